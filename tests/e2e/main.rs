@@ -46,6 +46,7 @@ mod logs;
 mod long_output;
 mod map;
 mod map_directories;
+mod map_groups;
 mod mcp;
 mod mqtt;
 mod names;

@@ -181,6 +181,28 @@ fn films_pass_through_a_small_store_to_and_from_an_older_device() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn groups_of_files_work_with_an_older_node() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let script = "rm -rf in; mkdir in; for n in $(seq 10 69); do echo $n > in/$n; done
+        rc-node map 'cp {} {}.copy' in/1?; rc-node map -N 12 --only-device barn 'gzip -k {}' in/[23]?; ls in | wc -l";
+    // Today's command line runs on both.
+    for node in &trio.nodes[..2] {
+        let said = crate::device::finish(crate::map::shell(node, here.path(), script), b"");
+        assert_eq!((said.code, said.out.trim()), (0, "90"), "{said:?}");
+    }
+    let script = "rc-node map -N 60 'cat {} | wc -l' in/??";
+    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    assert_eq!((said.code, said.out.trim()), (0, "60"), "{said:?}");
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {

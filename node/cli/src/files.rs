@@ -265,9 +265,12 @@ impl CommandFiles {
             (self.inline, self.has_inline_outputs) = (InlineInputs::new(inline_room(client).await), results);
             client.set_takes_inline(results);
         }
-        if let Some(StdinSource::Text(text)) = &self.stdin {
-            self.inline.reserve(text.len() as u64);
-        }
+        self.inline.reserve(self.text_bytes());
+    }
+
+    /// The length of the input that goes inside the task as text.
+    pub(super) fn text_bytes(&self) -> u64 {
+        if let Some(StdinSource::Text(text)) = &self.stdin { text.len() as u64 } else { 0 }
     }
 
     /// Uploads the files, directories and input that do not fit into the task. Any question about a directory comes first.

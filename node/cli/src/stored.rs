@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use tempfile::{NamedTempFile, TempPath};
 
 /// The directory in the data directory that remembers the hashes of local files.
-const HASHES_DIR: &str = "hashes";
+pub(crate) const HASHES_DIR: &str = "hashes";
 
 /// The blobs of the node on this device.
 pub(crate) struct NodeBlobs<'a>(pub(crate) &'a NodePaths);

@@ -3,8 +3,9 @@
 //! JSON for each file. What it wrote survives a crash of this program.
 
 mod entry;
+mod watched;
 
-pub use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, journal_path};
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
@@ -12,7 +13,7 @@ use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata, TryLockError};
+use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -64,12 +65,14 @@ pub struct KnownFile {
     content: Option<ShortHash>,
     /// Its task, if the output of that was not printed.
     pub unprinted: Option<String>,
+    /// [The group](ShortHash::of_group) that it was in.
+    pub group: Option<ShortHash>,
 }
 
 /// The last writer of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResultOwner {
-    /// The file that it is a result of.
+    /// The file that it is a result of, or the first one of the group.
     pub file: ShortHash,
     /// The number of the command that wrote it; 0 in an earlier run.
     pub number: u64,
@@ -89,6 +92,8 @@ pub struct MapJournal {
     settings: BTreeMap<String, ShortHash>,
     files: HashMap<ShortHash, KnownFile>,
     results: HashMap<ShortHash, ResultOwner>,
+    /// For each file, the first files of the groups that it was in during earlier runs.
+    groups: HashMap<ShortHash, Vec<ShortHash>>,
     /// The files that commands have removed.
     removed: HashSet<PathBuf>,
     /// The directories and data that it describes, each with how it has changed since.
@@ -100,10 +105,6 @@ pub struct MapJournal {
     is_anew: bool,
 }
 
-fn is_in_subdirectory(file: &Path) -> bool {
-    file.parent().is_some_and(|dir| !dir.as_os_str().is_empty())
-}
-
 impl MapJournal {
     fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, ShortHash>) -> Result<Self, MapError> {
         fs::create_dir_all(dir).map_err(|error| MapError::file("create", dir.display(), error))?;
@@ -112,8 +113,8 @@ impl MapJournal {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
         let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
-        let (files, results, removed, inputs, old) = Default::default();
-        Ok(Self { path, here, settings, files, results, removed, inputs, old, writer: None, is_anew: false })
+        let (files, results, groups, removed, inputs, old) = Default::default();
+        Ok(Self { path, here, settings, files, results, groups, removed, inputs, old, writer: None, is_anew: false })
     }
 
     /// Opens the journal of `map` with a command that `words` describe.
@@ -133,72 +134,6 @@ impl MapJournal {
             }
         }
         Ok(journal)
-    }
-
-    /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
-    /// the files there by their paths from it, with their stamps: they are not new.
-    pub fn of_watch(
-        data_dir: &Path,
-        words: &[Vec<u8>],
-        (typed, dir): (&Path, &Path),
-        here: &Path,
-        settings: BTreeMap<String, ShortHash>,
-        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
-    ) -> Result<Self, MapError> {
-        let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
-        let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
-        let is_first = !journal.path.exists();
-        if is_first {
-            // Older versions keep it with those of `map`.
-            let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
-            older.load(false)?;
-            let continues = older.path.exists() && older.files.is_empty();
-            let mut lines = Vec::new();
-            let was_done = |file: &Path| {
-                dir.join(file)
-                    .metadata()
-                    .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
-            };
-            for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
-                if !continues || was_done(&file) {
-                    let state = if continues { FileState::Done } else { FileState::Found };
-                    let entry = JournalEntry::of_real_path(&dir.join(file), Some(stamp), state);
-                    lines.append(&mut entry.line());
-                    journal.note_file(entry, JournalVerdict::DONE);
-                }
-            }
-            // With only some of them, the others would be new.
-            let draft = journal.path.with_extension("new");
-            fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
-        }
-        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
-            let what = "this command watches this directory already".to_owned();
-            return Err(MapError::Usage {
-                what,
-                why: "both would write the results of each file",
-                hint: String::new(),
-            });
-        }
-        if !is_first {
-            journal.load(false)?;
-        }
-        Ok(journal)
-    }
-
-    /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
-    /// for `dir` itself says that this has happened.
-    pub fn note_subdirectories(
-        &mut self,
-        dir: &Path,
-        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
-    ) -> Result<(), MapError> {
-        if self.known(ShortHash::of_real_path(dir), None).is_some() {
-            return Ok(());
-        }
-        for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
-            self.add(JournalEntry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
-        }
-        self.add(JournalEntry::of_real_path(dir, None, FileState::Found), 0)
     }
 
     fn unwritten(&self) -> impl Fn(io::Error) -> MapError + use<> {
@@ -231,7 +166,8 @@ impl MapJournal {
             let Some(entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
             let is_done = entry.state == FileState::Done;
             let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
-            self.note_file(entry, done);
+            entry.others.iter().for_each(|other| self.groups.entry(other.file).or_default().push(entry.file));
+            self.note_file(&entry, done);
         })
     }
 
@@ -287,12 +223,15 @@ impl MapJournal {
         }
         let is_altered = |file: &&FileVersion| {
             let path = self.full(&file.path);
-            let last = owner(&path).filter(|_| needs_results && ShortHash::of_path(&path) != entry.file);
-            last.is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
+            let (key, last) = (ShortHash::of_path(&path), |key| self.owner(key).filter(|_| needs_results));
+            last(key).is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
+                && entry.members().all(|member| member.file != key)
         };
         match &entry.unprinted {
             // Doing it again does no harm, and does not depend on the task being kept.
-            Some(_) if entry.wrote.is_empty() && !entry.is_changed => JournalVerdict::Unfinished,
+            Some(_) if entry.wrote.is_empty() && entry.members().all(|member| !member.is_changed) => {
+                JournalVerdict::Unfinished
+            }
             _ => JournalVerdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
         }
     }
@@ -306,13 +245,15 @@ impl MapJournal {
     }
 
     /// `done` is the verdict if the entry says that the file is done.
-    fn note_file(&mut self, entry: JournalEntry, done: JournalVerdict) {
+    fn note_file(&mut self, entry: &JournalEntry, done: JournalVerdict) {
         let verdict = match entry.state {
             FileState::Printed => {
-                let Some(known) = self.files.get_mut(&entry.file) else { return };
-                known.unprinted = None;
-                if known.verdict == JournalVerdict::Unfinished {
-                    known.verdict = JournalVerdict::DONE;
+                for member in entry.members() {
+                    let Some(known) = self.files.get_mut(&member.file) else { continue };
+                    known.unprinted = None;
+                    if known.verdict == JournalVerdict::Unfinished {
+                        known.verdict = JournalVerdict::DONE;
+                    }
                 }
                 return;
             }
@@ -321,8 +262,11 @@ impl MapJournal {
             FileState::Failed => JournalVerdict::Failed,
             FileState::Found => JournalVerdict::Found,
         };
-        let JournalEntry { file, stamp, is_changed, content, unprinted, .. } = entry;
-        self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted });
+        let group = ShortHash::of_group(entry.members().map(|member| member.file));
+        for GroupMember { file, stamp, is_changed, content } in entry.members() {
+            let (verdict, unprinted) = (verdict.clone(), entry.unprinted.clone());
+            self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted, group });
+        }
     }
 
     /// The number of files that earlier runs have done.
@@ -364,6 +308,12 @@ impl MapJournal {
         self.results.get(&path).copied()
     }
 
+    /// Whether a result is that of this file, alone or in a group.
+    pub fn is_result_of(&self, owner: ResultOwner, file: ShortHash) -> bool {
+        let was_in_group = || self.groups.get(&file).is_some_and(|firsts| firsts.contains(&owner.file));
+        owner.file == file || (owner.number == 0 && was_in_group())
+    }
+
     fn writer(&mut self) -> Result<&mut File, MapError> {
         let file = match self.writer.take() {
             Some(file) => file,
@@ -381,7 +331,7 @@ impl MapJournal {
     /// Notes an entry of the file with this number for this run only.
     pub fn remember(&mut self, entry: JournalEntry, number: u64) {
         self.note_results(&entry, number);
-        self.note_file(JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
+        self.note_file(&JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
     }
 
     /// Notes an entry of the file with this number.

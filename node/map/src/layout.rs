@@ -3,12 +3,12 @@
 
 use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
 use crate::file_system::{self, file_name, path_bytes};
-use crate::replacement::replaced_bytes;
+use crate::replacement::replaced_for_group;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
+use std::collections::{BTreeSet, HashMap};
+use std::ffi::{OsStr, OsString};
 use std::fs::DirEntry;
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -16,7 +16,8 @@ use std::path::{Component, Path, PathBuf};
 /// The directory in the command's work directory that has all of this. What programs leave in their home directory, the
 /// work directory itself, does not come back.
 pub const ROOT: &str = "files";
-/// Longest pattern for results in a payload, in bytes.
+/// Most patterns for results in a payload, and the longest one in bytes.
+const PATTERNS_MAX: usize = 32;
 const PATTERN_BYTES_MAX: usize = 256;
 /// Directories that every device has for itself.
 const SYSTEM_DIRS: [&str; 10] = ["/dev", "/proc", "/sys", "/etc", "/usr", "/bin", "/sbin", "/lib", "/lib64", "/opt"];
@@ -58,15 +59,19 @@ impl PlacedInput {
     }
 }
 
-/// The files and directories that belong to one file. All paths are those of this device.
+/// The files and directories that belong to one command. All paths are those of this device.
 #[derive(Debug)]
 pub struct JobLayout {
     /// The directory that [`ROOT`] stands for.
     base: PathBuf,
     /// The current directory.
     here: PathBuf,
-    /// The file itself comes first.
+    /// The files that the command runs for come first.
     pub named: Vec<NamedFile>,
+    /// The number of those files.
+    own_count: usize,
+    /// The index of each path in `named`.
+    indexes: HashMap<PathBuf, usize>,
     /// The directories of `--in`.
     pub trees: Vec<PlacedInput>,
     /// The files and directories of `--data`.
@@ -79,10 +84,12 @@ pub struct JobLayout {
     listed: Vec<PathBuf>,
     /// Paths in the command that lead to another place on the device than here.
     pub misleading: Vec<PathBuf>,
-    /// The file's name for the command.
-    pub word: Vec<u8>,
-    /// The patterns of `--out`, from `base`.
-    pub outs: Vec<Vec<u8>>,
+    /// The names of the files for the command.
+    pub words: Vec<Vec<u8>>,
+    /// The command, with these names.
+    command: String,
+    /// The patterns of `--out` from `base`, each with the index of its flag.
+    pub outs: Vec<(usize, Vec<u8>)>,
 }
 
 /// The flags that name files, with their replacement strings.
@@ -141,21 +148,28 @@ pub fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
     Ok(real(here, typed.parent().unwrap_or(Path::new("")))?.join(name))
 }
 
+/// The name for the command of a file that was typed in `here`.
+pub(crate) fn word_for(here: &Path, typed: &Path) -> io::Result<Vec<u8>> {
+    Ok(if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &real_file(here, typed)?)) })
+}
+
 impl JobLayout {
-    /// `here` is the current directory, without links; `typed` is the file as it was typed.
+    /// `here` is the current directory, without links; `typed` has the files as they were typed.
     pub fn new(
         here: &Path,
-        typed: &OsStr,
+        typed: &[OsString],
         number: u64,
         template: &CommandTemplate,
         flags: &FileFlags,
     ) -> io::Result<Self> {
-        let (typed, base) = (Path::new(typed), here.to_owned());
-        let file = real_file(here, typed)?;
-        let word = if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &file)) };
-        let filled = |text: &String| file_name(replaced_bytes(text, &word, number));
+        let words = typed.iter().map(|typed| word_for(here, typed.as_ref())).collect::<io::Result<Vec<_>>>()?;
+        let files = typed.iter().map(|typed| real_file(here, typed.as_ref())).collect::<io::Result<Vec<_>>>()?;
+        let (size, template) = (template.group_size(), template.for_group(words.len()));
+        let filled = |texts: &[String]| -> Vec<_> {
+            texts.iter().flat_map(|text| replaced_for_group(text, size, &words, number)).map(file_name).collect()
+        };
         let own = |texts: &[String]| -> io::Result<Vec<_>> {
-            texts.iter().map(|text| PlacedInput::in_place(here, filled(text).as_ref())).collect()
+            filled(texts).iter().map(|path| PlacedInput::in_place(here, path.as_ref())).collect()
         };
         let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
         let own_trees = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
@@ -164,18 +178,38 @@ impl JobLayout {
                 let mut places = BTreeSet::new();
                 common.iter().cloned().chain(own).filter(|input| places.insert(input.place.clone())).collect::<Vec<_>>()
             });
-        let urls = flags.urls.iter().map(|url| DataEntry::of_url(&filled(url).to_string_lossy())).collect();
+        let (mut urls, mut seen) = (filled(&flags.urls), BTreeSet::new());
+        urls.retain(|url| seen.insert(url.clone()));
+        let urls = urls.iter().map(|url| DataEntry::of_url(&url.to_string_lossy())).collect();
         let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
-        let (named, listed, misleading, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        let mut layout =
-            Self { dirs, here: base.clone(), base, named, trees, data, urls, listed, misleading, word, outs };
-        layout.name(NamedFile {
-            source: Some(file.clone()),
-            path: file.clone(),
-            access: FileAccess::Any,
-            is_common: false,
-        });
+        let (named, indexes, listed, misleading, outs) = Default::default();
+        let (base, command) = (here.to_owned(), template.script(&words, number));
+        let mut layout = Self {
+            base,
+            here: here.to_owned(),
+            named,
+            own_count: 0,
+            indexes,
+            trees,
+            data,
+            urls,
+            dirs,
+            listed,
+            misleading,
+            words,
+            command,
+            outs,
+        };
+        for file in &files {
+            layout.name(NamedFile {
+                source: Some(file.clone()),
+                path: file.clone(),
+                access: FileAccess::Any,
+                is_common: false,
+            });
+        }
+        layout.own_count = layout.named.len();
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
             layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
@@ -183,8 +217,9 @@ impl JobLayout {
         for PlacedInput { place: path, .. } in own_files {
             layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
-        for mention in template.mentions(&layout.word, number) {
-            layout.mention(mention, file.file_name().unwrap_or_default());
+        for mention in template.mentions(&layout.words, number) {
+            let own = mention.file.map_or(&files[..], |at| &files[at..=at]);
+            layout.mention(mention, own);
         }
         layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
         if layout.is_data(here) {
@@ -193,24 +228,37 @@ impl JobLayout {
             ));
         }
         layout.dirs = layout.dirs.iter().filter(|dir| !layout.is_data(dir)).cloned().collect();
-        let escaped = glob_escaped(&layout.word);
-        layout.outs = flags.outs.iter().map(|out| layout.pattern(&replaced_bytes(out, &escaped, number))).collect();
+        let escaped: Vec<_> = layout.words.iter().map(|word| glob_escaped(word)).collect();
+        for (flag, out) in flags.outs.iter().enumerate() {
+            let mut patterns: BTreeSet<_> = replaced_for_group(out, size, &escaped, number).into_iter().collect();
+            if patterns.is_empty() {
+                // It needs a file that the group lacks. Without any pattern, all results would come back.
+                patterns.insert(glob_escaped(out.as_bytes()));
+            }
+            let patterns: Vec<_> = patterns.iter().map(|pattern| (flag, layout.pattern(pattern))).collect();
+            layout.outs.extend(patterns);
+        }
         Ok(layout)
     }
 
     fn name(&mut self, file: NamedFile) {
-        self.dirs.extend(file.path.parent().filter(|dir| dir.is_dir()).map(Path::to_owned));
-        match self.named.iter_mut().find(|known| known.path == file.path) {
-            Some(known) => {
+        let new_dir = file.path.parent().filter(|dir| !self.dirs.contains(*dir) && dir.is_dir());
+        self.dirs.extend(new_dir.map(Path::to_owned));
+        match self.index_of(&file.path) {
+            Some(at) => {
+                let known = &mut self.named[at];
                 known.is_common |= file.is_common;
                 known.access = if known.access == file.access { file.access } else { FileAccess::Any };
             }
-            None => self.named.push(file),
+            None => {
+                self.indexes.insert(file.path.clone(), self.named.len());
+                self.named.push(file);
+            }
         }
     }
 
-    /// Takes in a word of the command. `own` is the name of the file.
-    fn mention(&mut self, PathMention { path, access, is_common, may_list }: PathMention, own: &OsStr) {
+    /// Takes in a word of the command. `own` has the files that it may concern.
+    fn mention(&mut self, PathMention { path, access, is_common, may_list, .. }: PathMention, own: &[PathBuf]) {
         let path = PathBuf::from(file_name(path));
         // The device has a plain directory in place of a link.
         if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
@@ -224,9 +272,14 @@ impl JobLayout {
             }
         } else if self.here.join(&path).is_dir() {
             let Ok(dir) = real(&self.here, &path) else { return };
-            // `cp` and its like put the file there under its own name.
-            self.name(NamedFile { path: dir.join(own), source: None, access: FileAccess::Any, is_common: false });
-            self.listed.extend(may_list.then_some(dir));
+            // `cp` and its like put a file there under its own name.
+            for name in own.iter().filter_map(|file| file.file_name()) {
+                self.name(NamedFile { path: dir.join(name), source: None, access: FileAccess::Any, is_common: false });
+            }
+            self.dirs.insert(dir.clone());
+            if may_list && !self.listed.contains(&dir) {
+                self.listed.push(dir);
+            }
         } else if let Ok(path) = real_file(&self.here, &path) {
             // `>` fails on a file that cannot be written, so the command has to see it.
             let is_protected =
@@ -266,9 +319,19 @@ impl JobLayout {
         self.urls.iter().map(|url| DataEntry { path: there(url), ..url.clone() }).collect()
     }
 
-    /// The file itself.
-    pub fn file(&self) -> &Path {
-        &self.named[0].path
+    /// The files that the command runs for, each once.
+    pub fn files(&self) -> impl ExactSizeIterator<Item = &Path> {
+        self.named[..self.own_count].iter().map(|named| named.path.as_path())
+    }
+
+    /// The index of a path in [`Self::named`].
+    pub fn index_of(&self, path: &Path) -> Option<usize> {
+        self.indexes.get(path).copied()
+    }
+
+    /// The index of a path in [`Self::files`].
+    pub fn own_index(&self, path: &Path) -> Option<usize> {
+        self.index_of(path).filter(|at| *at < self.own_count)
     }
 
     /// A path for people.
@@ -306,19 +369,13 @@ impl JobLayout {
 
     /// The directories that have files here which the command could look for in vain.
     pub fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
-        let is_unnamed = |entry: DirEntry| self.named.iter().all(|named| named.path != entry.path());
+        let is_unnamed = |entry: DirEntry| self.index_of(&entry.path()).is_none();
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
     /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. `renamed` has the files
     /// that go along under a stand-in, with their real names.
-    pub fn script<'a>(
-        &self,
-        template: &CommandTemplate,
-        number: u64,
-        renamed: impl Iterator<Item = (String, &'a BytePath)>,
-        hidden: &[PathBuf],
-    ) -> String {
+    pub fn script<'a>(&self, renamed: impl Iterator<Item = (String, &'a BytePath)>, hidden: &[PathBuf]) -> String {
         let mut script = String::new();
         for path in hidden {
             script.push_str(&format!("[ -d {0} ] || rm -f -- {0} || exit 125\n", quoted(&self.below_base(path))));
@@ -334,33 +391,38 @@ impl JobLayout {
         if self.here != self.base {
             script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
         }
-        script + &template.script(&self.word, number)
+        script + &self.command
     }
 
-    /// The patterns by which the other device finds the results. Without `--out`, everything comes back.
-    pub fn patterns(&self) -> Vec<String> {
-        let pattern = |out: &Vec<u8>| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
+    /// The patterns by which the other device finds the results. Without `--out`, everything comes back. So it
+    /// does if the files `are_packed` into a directory, because a device reports only removals there that match.
+    pub fn patterns(&self, are_packed: bool) -> Vec<String> {
+        let pattern = |(_, out): &(usize, Vec<u8>)| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
         let patterns = self.outs.iter().map(|out| pattern(out).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX));
-        let patterns = patterns.collect::<Option<Vec<_>>>().filter(|patterns| !patterns.is_empty());
+        let patterns = patterns
+            .collect::<Option<Vec<_>>>()
+            .filter(|patterns| !are_packed && (1..=PATTERNS_MAX).contains(&patterns.len()));
         patterns.unwrap_or_else(|| vec![format!("{ROOT}/**")])
     }
 
-    /// Whether a pattern of [`Self::outs`] matches a path.
-    pub fn matches(&self, out: &[u8], path: &Path) -> bool {
-        out_matches(out, &self.below_base(path))
+    /// For each pattern of [`Self::outs`], whether it matches a path.
+    pub fn matches(&self, path: &Path) -> impl Iterator<Item = bool> {
+        let path = self.below_base(path);
+        self.outs.iter().map(move |(_, out)| out_matches(out, &path))
     }
 
     /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
     /// files, and those outside of the directories that it was given.
     pub fn is_wanted(&self, path: &Path) -> bool {
         if !self.outs.is_empty() {
-            return self.outs.iter().any(|out| self.matches(out, path));
+            return self.matches(path).any(|matches| matches);
         }
         // The results of a hidden file are hidden, too.
-        let own = self.file().file_stem().unwrap_or_default().as_encoded_bytes();
-        let is_hidden =
-            |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !part.as_encoded_bytes().starts_with(own);
-        let given = self.dirs.iter().chain(self.named.iter().map(|named| &named.path));
+        let is_own = |part: &[u8]| {
+            self.files().any(|own| part.starts_with(own.file_stem().unwrap_or_default().as_encoded_bytes()))
+        };
+        let is_hidden = |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !is_own(part.as_encoded_bytes());
+        let given = path.ancestors().filter(|above| self.dirs.contains(*above) || self.index_of(above).is_some());
         given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().any(is_hidden))
     }
 }

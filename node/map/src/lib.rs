@@ -5,6 +5,7 @@
 
 mod error;
 pub mod file_system;
+pub mod groups;
 pub mod journal;
 pub mod layout;
 pub mod presence;

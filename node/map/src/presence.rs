@@ -12,7 +12,7 @@ pub struct DirectoryMarks(Vec<(PathBuf, Option<FileId>)>);
 impl DirectoryMarks {
     /// Looks at the directories now.
     pub fn new(layout: &JobLayout) -> Self {
-        let dirs = layout.file().parent().into_iter().chain(layout.dirs.iter().map(PathBuf::as_path));
+        let dirs = layout.files().filter_map(Path::parent).chain(layout.dirs.iter().map(PathBuf::as_path));
         Self(dirs.map(|dir| (dir.to_owned(), dir.metadata().ok().and_then(|about| file_id(&about)))).collect())
     }
 

@@ -1,6 +1,7 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
 use super::error::MapError;
+use std::ops::Range;
 
 /// A part of a file's name, or the file's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,11 +77,15 @@ fn dir(name: &[u8]) -> &[u8] {
 }
 
 impl FileNamePart {
+    fn named(inner: &str) -> Option<Self> {
+        ALL.iter().find(|(string, _)| string.get(1..string.len() - 1) == Some(inner)).map(|(_, part)| *part)
+    }
+
     /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
     /// `{.}`. `{1}` is none of them, because other programs use it, too.
     pub fn at(text: &str) -> Option<(Self, usize)> {
         let (position, inner, length) = braces_at(text)?;
-        let part = ALL.iter().find(|(string, _)| string.get(1..string.len() - 1) == Some(inner))?.1;
+        let part = Self::named(inner)?;
         (position.is_empty() || position == "-1" || (position == "1" && part != Self::Whole)).then_some((part, length))
     }
 
@@ -98,28 +103,89 @@ impl FileNamePart {
     }
 }
 
+/// A replacement string of a command that may get a group of files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplacementString {
+    /// The part of the name.
+    pub part: FileNamePart,
+    /// The file's place in the group, from 1, or from -1 at its end. `None` stands for each file.
+    pub position: Option<isize>,
+}
+
+impl ReplacementString {
+    /// The string that a text begins with, and its length, for groups of at most `size` files.
+    pub fn at(text: &str, size: usize) -> Option<(Self, usize)> {
+        let (position, inner, length) = braces_at(text)?;
+        let part = FileNamePart::named(inner)?;
+        let exists = |position: &isize| (1..=size.max(1)).contains(&position.unsigned_abs());
+        let position = if position.is_empty() { None } else { Some(position.parse().ok().filter(exists)?) };
+        Some((Self { part, position }, length))
+    }
+
+    /// All strings in a text, each with its bytes there.
+    pub fn all_in(text: &str, size: usize) -> impl Iterator<Item = (Self, Range<usize>)> {
+        let found = move |(at, _)| Self::at(&text[at..], size).map(|(string, length)| (string, at..at + length));
+        text.match_indices('{').filter_map(found)
+    }
+
+    /// Whether the word that has it is repeated for each file.
+    pub fn is_repeated(self) -> bool {
+        self.position.is_none() && self.part != FileNamePart::Number
+    }
+
+    /// The index of its file in a group of `count`; `each` is that of the repetition. `None` if the group is too short.
+    pub fn index(self, each: usize, count: usize) -> Option<usize> {
+        let index = match self.position {
+            _ if self.part == FileNamePart::Number => return Some(0),
+            None => each,
+            Some(position @ 1..) => position.unsigned_abs() - 1,
+            // GNU parallel goes round a short group once more.
+            Some(position) => count.checked_add_signed(position).or((2 * count).checked_add_signed(position))?,
+        };
+        (index < count).then_some(index)
+    }
+
+    /// Its value for a group with these names and this number.
+    pub fn value(self, each: usize, names: &[Vec<u8>], number: u64) -> Option<Vec<u8>> {
+        let name = names.get(self.index(each, names.len())?).map_or(&[][..], Vec::as_slice);
+        Some(self.part.of(name, number))
+    }
+}
+
+/// The value of a flag for a group of at most `size` files: once, or once for each file. A value that needs a file which
+/// the group lacks is left out.
+pub fn replaced_for_group(text: &str, size: usize, names: &[Vec<u8>], number: u64) -> Vec<Vec<u8>> {
+    let strings: Vec<_> = ReplacementString::all_in(text, size).collect();
+    let one = |each| {
+        let (mut whole, mut done) = (Vec::new(), 0);
+        for (string, range) in &strings {
+            whole.extend(text[done..range.start].bytes().chain(string.value(each, names, number)?));
+            done = range.end;
+        }
+        Some([&whole, &text.as_bytes()[done..]].concat())
+    };
+    let count = if strings.iter().any(|(string, _)| string.is_repeated()) { names.len() } else { 1 };
+    (0..count).filter_map(one).collect()
+}
+
 /// Whether a text has a replacement string.
 pub fn is_in(text: &str) -> bool {
     text.char_indices().any(|(at, _)| FileNamePart::at(&text[at..]).is_some())
 }
 
 /// A text with the parts of a name in place of its replacement strings.
-pub fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
+pub fn replaced(text: &str, name: &str, number: u64) -> String {
     let (mut whole, mut rest) = (Vec::new(), text);
     while let Some(c) = rest.chars().next() {
         let (value, length) = match FileNamePart::at(rest) {
-            Some((part, length)) => (part.of(name, number), length),
+            Some((part, length)) => (part.of(name.as_bytes(), number), length),
             None => (c.to_string().into_bytes(), c.len_utf8()),
         };
         whole.extend(value);
         rest = &rest[length..];
     }
-    whole
-}
-
-/// As [`replaced_bytes`]. A part of a text ends at an ASCII character, so it is text, too.
-pub fn replaced(text: &str, name: &str, number: u64) -> String {
-    String::from_utf8_lossy(&replaced_bytes(text, name.as_bytes(), number)).into_owned()
+    // A part of a text ends at an ASCII character, so it is text, too.
+    String::from_utf8_lossy(&whole).into_owned()
 }
 
 /// A replacement string of GNU parallel that is not filled in here.
@@ -152,6 +218,16 @@ impl<'a> UnknownString<'a> {
 
     /// The error for a command that has it.
     pub fn refusal(self) -> MapError {
+        if let Some((ReplacementString { position: Some(position), .. }, _)) =
+            ReplacementString::at(self.text, usize::MAX)
+        {
+            let count = position.unsigned_abs();
+            let what = format!(
+                "{} is a replacement string of GNU parallel for commands that get {count} files or more",
+                self.text
+            );
+            return MapError::usage(what, format!("rc-node map -N {count} …"));
+        }
         let hint = "use {}, {.}, {/}, {//}, {/.} and {#}, or variables of the shell: f={}; echo \"${f%%.*}\"";
         MapError::usage(
             format!("{} is a replacement string of GNU parallel that rc-node does not have", self.text),
@@ -168,6 +244,12 @@ impl<'a> UnknownString<'a> {
 /// The first [`UnknownString`] in a text.
 pub fn left_in(text: &str) -> Option<UnknownString<'_>> {
     text.match_indices('{').find_map(|(at, _)| UnknownString::at(text, at))
+}
+
+/// The same for groups of at most `size` files.
+pub fn left_for_group(text: &str, size: usize) -> Option<UnknownString<'_>> {
+    let mut others = text.match_indices('{').filter(|(at, _)| ReplacementString::at(&text[*at..], size).is_none());
+    others.find_map(|(at, _)| UnknownString::at(text, at))
 }
 
 #[cfg(test)]

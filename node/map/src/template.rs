@@ -1,10 +1,18 @@
 //! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
 //! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
 
+mod repeat;
+mod script;
+
+pub use script::{assignment, quoted};
+
 use crate::error::MapError;
-use crate::replacement::{FileNamePart, UnknownString};
-use rc_node_base::shell::{ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
-use std::collections::BTreeSet;
+use crate::replacement::{FileNamePart, ReplacementString, UnknownString};
+use rc_node_base::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
+use repeat::QuotedCommand;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.
 pub const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
@@ -15,32 +23,6 @@ const BLIND_TO_CONTENT: [&str; 6] = ["mkdir", "cd", "test", "[", "echo", "printf
 const TESTS: [&str; 3] = ["test", "[", "[["];
 /// Programs that look at the current directory if they get no other one.
 const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
-
-/// A replacement string in the command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ReplacementUse {
-    part: FileNamePart,
-    /// It begins a word, which a program could take for an option.
-    begins: bool,
-}
-
-impl ReplacementUse {
-    fn of(found: &ShellPlaceholder<FileNamePart>) -> Self {
-        Self { part: found.value, begins: found.begins_word && found.value != FileNamePart::Number }
-    }
-
-    fn variable(self) -> String {
-        let name = match self.part {
-            FileNamePart::Whole => "rc_file",
-            FileNamePart::Stem => "rc_stem",
-            FileNamePart::Name => "rc_name",
-            FileNamePart::Dir => "rc_dir",
-            FileNamePart::NameStem => "rc_name_stem",
-            FileNamePart::Number => "rc_number",
-        };
-        if self.begins { format!("{name}_") } else { name.to_owned() }
-    }
-}
 
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,105 +42,153 @@ pub struct PathMention {
     pub path: Vec<u8>,
     /// How the command uses it.
     pub access: FileAccess,
-    /// It is the same for all files.
+    /// The index of the first file whose name is in it. `None` if it is the same for all commands, or has only `{#}`.
+    pub file: Option<usize>,
+    /// It is the same for all commands.
     pub is_common: bool,
     /// If it is a directory, the command may look at the files in it.
     pub may_list: bool,
 }
 
-/// A command for each of many files.
-#[derive(Debug)]
+/// A command for each of many files, or for each group of them.
+#[derive(Clone, Debug)]
 pub struct CommandTemplate {
-    script: String,
-    used: BTreeSet<ReplacementUse>,
-    line: ShellLine<FileNamePart>,
-    /// Notices about replacement strings that stay as they are.
+    command: String,
+    line: ShellLine<ReplacementString>,
+    group_size: usize,
+    /// The parts of the command that are repeated for each file of a group.
+    repeated: Vec<Range<usize>>,
+    /// Notices about replacement strings that GNU parallel treats in another way.
     left: Vec<String>,
 }
 
 impl CommandTemplate {
-    /// Reads a command. Without any replacement string, the file's name becomes its last word.
-    pub fn read(command: &str) -> Result<Self, MapError> {
+    /// Reads a command that gets at most `group_size` files. Without any replacement string, their names become its
+    /// last words.
+    pub fn read(command: &str, group_size: usize) -> Result<Self, MapError> {
         let command = command.trim_end();
         if command.is_empty() {
             return Err(MapError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
         }
-        let template = Self::read_exactly(command)?;
-        if template.used.is_empty() { Self::read_exactly(&format!("{command} {{}}")) } else { Ok(template) }
+        let mut template = Self::read_exactly(command, group_size)?;
+        if template.line.placeholders.is_empty() {
+            template = Self::read_exactly(&format!("{command} {{}}"), group_size)?;
+        }
+        template.check().map(|()| template)
     }
 
-    fn read_exactly(command: &str) -> Result<Self, MapError> {
-        let mut unknown = Vec::new();
-        let line = ShellLine::read(command, |at, quoting| {
-            match UnknownString::at(command, at) {
-                // Single quotes hold the code of other programs.
-                Some(string)
-                    if string.text == "{1}" && matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double) =>
-                {
-                    return Some((FileNamePart::Whole, string.text.len()));
-                }
-                string => unknown.extend(string.map(|string| (string, quoting))),
-            }
-            FileNamePart::at(&command[at..])
+    fn read_exactly(text: &str, group_size: usize) -> Result<Self, MapError> {
+        let (mut unknown, mut command) = (Vec::new(), QuotedCommand { text, quotes: vec![None; text.len() + 1] });
+        command.quotes[text.len()] = Some(ShellQuoting::Bare);
+        let line = ShellLine::read(text, |at, quoting| {
+            command.quotes[at] = Some(quoting);
+            let other = UnknownString::at(text, at);
+            // Other programs use `{2}`, too, and single quotes hold their code.
+            let is_meant = |(string, _): &(ReplacementString, usize)| {
+                let is_plain = string.part == FileNamePart::Whole && string.position > Some(0);
+                !is_plain || (other.is_some() && matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double))
+            };
+            let found = ReplacementString::at(&text[at..], group_size).filter(is_meant);
+            unknown.extend(other.filter(|_| found.is_none()).map(|string| (string, quoting)));
+            found
         });
         if let Some((string, _)) =
             unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == ShellQuoting::Bare)
         {
             return Err(string.refusal());
         }
+        let mut left: Vec<_> = unknown.into_iter().map(|(string, _)| string.notice()).collect();
+        let (mut repeated, mut done) = (Vec::new(), 0);
+        for found in line.placeholders.iter().filter(|found| found.value.is_repeated() && group_size > 1) {
+            if found.range.start >= done {
+                let wide = command.between_blanks(&found.range, done);
+                let part = command.repeatable(&found.range, &wide);
+                if part != wide {
+                    let (part, wide) = (&text[part.clone()], text[wide].replace('\n', "\\n"));
+                    left.push(format!(
+                        "only {part} is repeated for each file; GNU parallel would repeat all of {wide}"
+                    ));
+                }
+                done = part.end;
+                repeated.push(part);
+            }
+        }
+        Ok(Self { command: text.to_owned(), line, group_size, repeated, left })
+    }
+
+    /// Refuses replacement strings in places where they cannot work.
+    fn check(&self) -> Result<(), MapError> {
+        let has = |word: &ShellWord<ReplacementString>, is_it: fn(ReplacementString) -> bool| {
+            word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(string) if is_it(*string)))
+        };
         // The inner shell would read the name as a part of its command.
-        let nested = line.words.windows(3).any(|words| {
-            let named = |piece: &WordPiece<FileNamePart>| {
-                matches!(piece, WordPiece::Placeholder(part) if *part != FileNamePart::Number)
-            };
+        let nested = self.line.words.windows(3).any(|words| {
             let texts = words[0].text().zip(words[1].text());
-            texts.is_some_and(|(program, option)| takes_line(program, option)) && words[2].pieces.iter().any(named)
+            texts.is_some_and(|(program, option)| takes_line(program, option))
+                && has(&words[2], |string| string.part != FileNamePart::Number)
         });
         if nested {
             let hint = "leave out `sh -c`: the command runs in a shell already";
             return Err(MapError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
         }
-        let (mut script, mut done) = (String::new(), 0);
-        for found in &line.placeholders {
-            let value = format!("${{{}}}", ReplacementUse::of(found).variable());
-            script.push_str(&command[done..found.range.start]);
-            done = found.range.end;
-            script.push_str(&match found.quoting {
-                ShellQuoting::Document => {
-                    let hint = "write it with printf, and pass it on with a pipe";
-                    return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
-                }
-                ShellQuoting::Single => format!("'\"{value}\"'"),
-                // Arithmetic takes no quotes, and a number needs none.
-                ShellQuoting::Bare if found.value != FileNamePart::Number => format!("\"{value}\""),
-                _ => value,
-            });
+        if self.line.placeholders.iter().any(|found| found.quoting == ShellQuoting::Document) {
+            let hint = "write it with printf, and pass it on with a pipe";
+            return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
         }
-        script.push_str(&command[done..]);
-        if line.operators.contains("&") && command.ends_with('&') {
-            // Every process of a command ends with it.
-            script.push_str("\nwait $! && wait");
+        let is_redirected = |word: &ShellWord<ReplacementString>| {
+            matches!(word.role, WordRole::Truncated | WordRole::Appended | WordRole::Input)
+                && has(word, ReplacementString::is_repeated)
+        };
+        if self.group_size > 1 && self.line.words.iter().any(is_redirected) {
+            let hint = "name it after the group, as in > {#}.txt or > {1.}.txt; or loop: for f in {} ; do … > \"$f.txt\"; done";
+            return Err(MapError::usage(
+                "< and > take one file, but with -N this word is repeated for each file",
+                hint,
+            ));
         }
-        let used = line.placeholders.iter().map(ReplacementUse::of).collect();
-        Ok(Self { script, used, line, left: unknown.into_iter().map(|(string, _)| string.notice()).collect() })
+        Ok(())
     }
 
-    /// The script for one file.
-    pub fn script(&self, name: &[u8], number: u64) -> String {
-        let mut script = String::new();
-        for used in &self.used {
-            let mut value = used.part.of(name, number);
-            if used.begins && value.starts_with(b"-") {
-                value = [b"./", &value[..]].concat();
+    /// The most files that the command gets.
+    pub const fn group_size(&self) -> usize {
+        self.group_size
+    }
+
+    /// The command for a group of `count` files, in which each replacement string has the position of its file.
+    pub fn for_group(&self, count: usize) -> Cow<'_, Self> {
+        if count < 2 {
+            return Cow::Borrowed(self);
+        }
+        let (mut command, mut strings) = (String::new(), BTreeMap::new());
+        let mut copy = |part: Range<usize>, each: Option<isize>| {
+            if each > Some(1) {
+                command.push(' ');
             }
-            script.push_str(&assignment(&used.variable(), &value));
+            for found in self.line.placeholders.iter().filter(|found| part.contains(&found.range.start)) {
+                let string = ReplacementString { position: found.value.position.or(each), ..found.value };
+                strings.insert(command.len() + found.range.start - part.start, (string, found.range.len()));
+            }
+            command.push_str(&self.command[part]);
+        };
+        let mut done = 0;
+        for part in &self.repeated {
+            copy(done..part.start, None);
+            (1..).take(count).for_each(|each| copy(part.clone(), Some(each)));
+            done = part.end;
         }
-        script + &self.script
+        copy(done..self.command.len(), None);
+        let line = ShellLine::read(&command, |at, _| strings.get(&at).copied());
+        Cow::Owned(Self { command, line, group_size: self.group_size, repeated: Vec::new(), left: Vec::new() })
     }
 
-    /// Whether the command has this replacement string.
-    pub fn uses(&self, part: FileNamePart) -> bool {
-        self.used.iter().any(|used| used.part == part)
+    /// The replacement strings of the command.
+    pub fn strings(&self) -> impl Iterator<Item = ReplacementString> {
+        self.line.placeholders.iter().map(|found| found.value)
+    }
+
+    /// Whether the command ends by starting a program with `&`.
+    fn ends_in_background(&self) -> bool {
+        self.line.operators.contains("&") && self.command.ends_with('&')
     }
 
     /// Whether the command has syntax that `sh` lacks.
@@ -175,28 +205,29 @@ impl CommandTemplate {
         self.line.programs().any(|named| named == program)
     }
 
-    fn program_of(&self, word: &ShellWord<FileNamePart>) -> &str {
-        let is_it = |other: &&ShellWord<FileNamePart>| other.command == word.command && other.role == WordRole::Program;
+    fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
+        let is_it =
+            |other: &&ShellWord<ReplacementString>| other.command == word.command && other.role == WordRole::Program;
         self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
     }
 
     /// Whether a program looks at the current directory without naming it.
-    fn lists_here(&self, program: &ShellWord<FileNamePart>) -> bool {
+    fn lists_here(&self, program: &ShellWord<ReplacementString>) -> bool {
         let is_own =
-            |word: &&ShellWord<FileNamePart>| word.command == program.command && word.role == WordRole::Argument;
+            |word: &&ShellWord<ReplacementString>| word.command == program.command && word.role == WordRole::Argument;
         let mut arguments = self.line.words.iter().filter(is_own);
         program.text().is_some_and(|name| LISTERS.contains(&name))
             && arguments.all(|word| word.text().is_some_and(|text| text.starts_with('-')))
     }
 
-    /// The words of the command for one file. An option's value counts as a word, and so does the directory before a
+    /// The words of the command [for a group](Self::for_group) with these names. An option's value counts as a word, and so does the directory before a
     /// part that only the shell knows.
-    pub fn mentions(&self, name: &[u8], number: u64) -> Vec<PathMention> {
+    pub fn mentions(&self, names: &[Vec<u8>], number: u64) -> Vec<PathMention> {
         let mut all = Vec::new();
         for (at, word) in self.line.words.iter().enumerate() {
             let known = word.pieces.iter().map_while(|piece| match piece {
                 WordPiece::Text(text) => Some(text.clone().into_bytes()),
-                WordPiece::Placeholder(part) => Some(part.of(name, number)),
+                WordPiece::Placeholder(string) => Some(string.value(0, names, number).unwrap_or_default()),
                 WordPiece::Computed => None,
             });
             let mut path: Vec<u8> = known.flatten().collect();
@@ -209,6 +240,7 @@ impl CommandTemplate {
                     all.push(PathMention {
                         path: b".".to_vec(),
                         access: FileAccess::Any,
+                        file: None,
                         is_common: true,
                         may_list: true,
                     });
@@ -221,15 +253,20 @@ impl CommandTemplate {
                 _ => FileAccess::Any,
             };
             let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
-            let is_argument =
-                |other: &ShellWord<FileNamePart>| other.command == word.command && other.role == WordRole::Argument;
+            let file = word.pieces.iter().find_map(|piece| match piece {
+                WordPiece::Placeholder(string) if string.part != FileNamePart::Number => string.index(0, names.len()),
+                _ => None,
+            });
+            let is_argument = |other: &ShellWord<ReplacementString>| {
+                other.command == word.command && other.role == WordRole::Argument
+            };
             let program = self.program_of(word);
             let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
             let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
             if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == FileAccess::Any) {
-                all.push(PathMention { path: path[equals + 1..].to_vec(), access, is_common, may_list: false });
+                all.push(PathMention { path: path[equals + 1..].to_vec(), access, file, is_common, may_list: false });
             }
-            all.push(PathMention { path, access, is_common, may_list });
+            all.push(PathMention { path, access, file, is_common, may_list });
         }
         all.retain(|mention| !mention.path.is_empty());
         all
@@ -266,12 +303,12 @@ impl CommandTemplate {
                 );
             }
             let has_backslash =
-                |piece: &WordPiece<FileNamePart>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
+                |piece: &WordPiece<ReplacementString>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
             if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
                 all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
             }
         }
-        let tests_computed = |pair: &[ShellWord<FileNamePart>]| {
+        let tests_computed = |pair: &[ShellWord<ReplacementString>]| {
             let is_test = pair[0].text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
             is_test && pair[1].pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(&pair[0]))
         };
@@ -279,7 +316,8 @@ impl CommandTemplate {
             all.push("the command tests a file whose name it computes; only files that it names go along".to_owned());
         }
         if self.line.operators.contains("&")
-            && !self.script.ends_with("wait")
+            && !self.ends_in_background()
+            && !self.command.ends_with("wait")
             && !self.runs("wait")
             && !self.runs("kill")
         {
@@ -287,34 +325,6 @@ impl CommandTemplate {
         }
         all
     }
-}
-
-/// A word for the shell with exactly these bytes. In text that is not UTF-8, newlines at the end are lost.
-pub fn quoted(value: &[u8]) -> String {
-    match std::str::from_utf8(value) {
-        Ok(text) => format!("'{}'", text.replace('\'', "'\\''")),
-        Err(_) => format!("\"$(printf '{}')\"", escaped(value)),
-    }
-}
-
-/// A line that gives a variable exactly these bytes. The script itself can only contain text.
-pub fn assignment(variable: &str, value: &[u8]) -> String {
-    match std::str::from_utf8(value) {
-        Ok(_) => format!("{variable}={}\n", quoted(value)),
-        // The shell removes newlines at the end of what a program prints.
-        Err(_) => format!("{variable}=$(printf '{}.')\n{variable}=${{{variable}%.}}\n", escaped(value)),
-    }
-}
-
-/// The bytes as `printf` reads them.
-fn escaped(value: &[u8]) -> String {
-    let one = |byte: &u8| match *byte {
-        // Some shells read the escapes first, and then the percent signs.
-        b'%' => "%%".to_owned(),
-        byte if byte.is_ascii_alphanumeric() || b"/._ ".contains(&byte) => char::from(byte).into(),
-        byte => format!("\\{byte:03o}"),
-    };
-    value.iter().map(one).collect()
 }
 
 #[cfg(test)]

@@ -50,12 +50,12 @@ impl CommitTurn<'_> {
         }
     }
 
-    /// Waits until the command for `file` may start.
-    pub async fn wait_to_start(&self, file: &Path) {
+    /// Waits until the command may start. `is_own` tells the files that it runs for.
+    pub async fn wait_to_start(&self, is_own: impl Fn(&Path) -> bool) {
         let own = self.turns.named.borrow().get(&self.number).cloned().unwrap_or_default();
         let is_contended =
             |path: &Path| self.turns.contended.borrow().contains(path) && own.iter().any(|own| own == path);
-        self.wait_for(|path| path == file || is_contended(path)).await;
+        self.wait_for(|path| is_own(path) || is_contended(path)).await;
     }
 }
 

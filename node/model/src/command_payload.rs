@@ -44,6 +44,9 @@ pub struct CommandPayload<'a> {
     /// Patterns of the files to store after the command has ended.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out: LazyField<'a, Vec<String>>,
+    /// Leaves out the files of `in` that the command has not touched, although `out` matches them.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub out_changed: LazyField<'a, bool>,
     /// `true` with `command`; older devices need it.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub shell: LazyField<'a, bool>,

@@ -139,7 +139,7 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
     let has_field = |entry: &serde_json::Value| {
         entry.get("directory").is_some() || entry.as_str().is_some_and(|text| text.ends_with(LIST_END))
     };
-    ["data", "inline", "inline_out"].iter().any(|field| payload.get(field).is_some())
+    ["data", "inline", "inline_out", "out_changed"].iter().any(|field| payload.get(field).is_some())
         || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 

@@ -40,7 +40,7 @@ const SEGMENT_WEIGHTS: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
 const SEGMENTS_WANTED: u64 = 32;
 /// An entry weighs as much as this many bytes in a pack.
 const ENTRY_WEIGHT: u64 = 4_096;
-const SEGMENT_ENTRIES_MAX: usize = 2_048;
+pub(crate) const SEGMENT_ENTRIES_MAX: usize = 2_048;
 /// The usual block of a file system.
 const BLOCK_BYTES: u64 = 4_096;
 

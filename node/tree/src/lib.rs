@@ -7,6 +7,7 @@ mod cache;
 mod error;
 mod format;
 mod ignores;
+mod listed;
 mod read;
 mod stamp;
 mod store;
@@ -18,6 +19,7 @@ mod walk;
 
 pub use error::{TreeError, TreeFailure};
 pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, TreeRoot, fuzz_decode};
+pub use listed::{FileList, ListedContents};
 pub use read::{BlobSource, find_entries};
 pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};

@@ -2,9 +2,13 @@
 //! refuses it, or says what differs.
 
 use super::tree::Tree;
-use crate::device::finish;
+use crate::device::{CliOutput, finish};
 use crate::trio::Trio;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 const FILES: [&str; 3] = ["Read me.TXT", "d/b.tar.gz", "d/e/c"];
@@ -58,26 +62,133 @@ const TOLD: [(&str, &str); 14] = [
     ("cp {} .hidden-{#}; cp {} .also$(echo 1)", "not fetched: .also1"),
 ];
 
+/// Words for commands that get groups.
+const WORDS: [&str; 22] = [
+    "{}",
+    "{.}",
+    "{/}",
+    "{//}",
+    "{/.}",
+    "{#}",
+    "{1}",
+    "{2}",
+    "{2.}",
+    "{3//}",
+    "{-1}",
+    "{-2/}",
+    "{-3/.}",
+    "a{}b",
+    "{/}={.}",
+    "{#}-{/.}",
+    "{1/}+{}",
+    "x{3}",
+    "'p'{}\"q\"",
+    "-i={}",
+    "$(echo){/}",
+    "plain",
+];
+/// Steps with files, for commands that get groups.
+const STEPS: [&str; 8] = [
+    "true",
+    "cat {} > {#}.all",
+    "gzip -n {}",
+    "cp {} dest",
+    "wc -l {} >> list",
+    "sed -i s/^/x/ {}",
+    "mv {1} {1.}.first",
+    "! grep -q tar {}",
+];
+
+/// Commands for groups that GNU parallel garbles, with what `map` prints for the first two files, and what it says.
+const REPAIRED: [(&str, &str, &str); 7] = [
+    ("for f in {/}; do echo \"$f\"; done", "Read me.TXT\nb.tar.gz\n", "only {/} is repeated"),
+    ("for f in \"{/}\"; do echo \"$f\"; done", "Read me.TXT\nb.tar.gz\n", "only \"{/}\" is repeated"),
+    ("cat {}|wc -l", "4\n", "would repeat all of {}|wc"),
+    ("echo $(cat {}|wc -l) `echo {/.}`", "4 Read me b.tar\n", "only {/.} is repeated"),
+    ("printf '[%s]' \"got {/.}\"", "[got Read me b.tar]", "only {/.} is repeated"),
+    ("cat {} > {.}.x", "", "< and > take one file"),
+    ("echo {3}", "", "-N 3"),
+];
+
+fn is_installed() -> bool {
+    let is_there = Command::new("parallel").arg("--version").output().is_ok_and(|said| said.stdout.starts_with(b"GNU"));
+    if !is_there {
+        assert!(std::env::var_os("CI").is_none(), "GNU parallel is not installed");
+        eprintln!("SKIPPED: this needs GNU parallel");
+    }
+    is_there
+}
+
+/// Runs a command line, followed by these files, in a new directory.
+fn run(mut command: Command, files: &[&str], home: &Path) -> (CliOutput, Tree) {
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let plant = "mkdir -p d/e dest; echo one > list; printf '#!/bin/sh\\nwc -c \"$1\"' > tool.sh; chmod +x tool.sh";
+    assert!(Command::new("sh").args(["-c", plant]).current_dir(here.path()).status().expect("a shell").success());
+    files.iter().for_each(|name| fs::write(here.path().join(name), format!("one\n{name}\n")).expect("room"));
+    command.args(files).current_dir(here.path()).env("QUALITY", "7").env("HOME", home);
+    (finish(command, b""), Tree::of(here.path()))
+}
+
+fn parallel(args: &[&str]) -> Command {
+    let mut parallel = Command::new("parallel");
+    parallel.env("PARALLEL_SHELL", "bash").args(["--will-cite", "-j1"]).args(args).arg(":::");
+    parallel
+}
+
+#[test]
+fn groups_are_those_of_gnu_parallel() {
+    if !is_installed() {
+        return;
+    }
+    let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
+    let map = |args: &[&str]| trio.nodes[0].command(&[&["map", "--delete", "--keep-order", "-j1"], args].concat());
+    let all = [&FILES[..], &["it's $x;.y", "d/e/z.tar"]].concat();
+    let words = proptest::collection::vec(select(&WORDS[..]), 0..4);
+    let cases = (0..=4_usize, 1..=all.len(), words, select(&STEPS[..]));
+    let rng_seed = RngSeed::Fixed(super::number("RC_DIFFERENTIAL_SEED", 1).into());
+    let config = Config {
+        cases: super::number("RC_DIFFERENTIAL_CASES", 30),
+        rng_seed,
+        max_shrink_iters: 30,
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let ran = TestRunner::new(config).run(&cases, |(size, count, mut words, step)| {
+        // `map` refuses a position that no group has.
+        words.retain(|word| {
+            word.chars().filter_map(|c| c.to_digit(10)).all(|position| position as usize <= size.max(1))
+        });
+        let line = format!("{} && printf '[%s]' {}", if size == 0 { "true" } else { step }, words.join(" "));
+        let args = ["-N", &size.to_string(), &line];
+        let (expected, expected_tree) = run(parallel(&args), &all[..count], home.path());
+        let (said, tree) = run(map(&args), &all[..count], home.path());
+        prop_assert_eq!((said.code, &said.out), (expected.code, &expected.out), "{:?}: {}", args, said.err);
+        prop_assert!(
+            expected_tree.differences(&tree).is_empty(),
+            "{:?}: {}\n{:#?}\n{:#?}",
+            args,
+            said.err,
+            expected_tree,
+            tree
+        );
+        Ok(())
+    });
+    ran.unwrap_or_else(|error| panic!("{error}"));
+    for (line, printed, told) in REPAIRED {
+        let (said, _) = run(map(&["-N2", line]), &FILES[..2], home.path());
+        assert!(said.out == printed && said.err.contains(told), "{line}: {said:?}");
+    }
+}
+
 #[test]
 fn map_does_what_gnu_parallel_does_or_says_so() {
-    if !Command::new("parallel").arg("--version").output().is_ok_and(|said| said.stdout.starts_with(b"GNU")) {
-        assert!(std::env::var_os("CI").is_none(), "GNU parallel is not installed");
-        return eprintln!("SKIPPED: this needs GNU parallel");
+    if !is_installed() {
+        return;
     }
-    let trio = Trio::start(&["--allow", "command"]);
-    let home = tempfile::tempdir().expect("a temporary directory");
-    let run = |mut command: Command| {
-        let here = tempfile::tempdir().expect("a temporary directory");
-        let plant = "mkdir -p d/e dest; echo one > list; printf '#!/bin/sh\\nwc -c \"$1\"' > tool.sh; chmod +x tool.sh";
-        assert!(Command::new("sh").args(["-c", plant]).current_dir(here.path()).status().expect("a shell").success());
-        FILES.iter().for_each(|name| fs::write(here.path().join(name), format!("one\n{name}\n")).expect("room"));
-        command.args(FILES).current_dir(here.path()).env("QUALITY", "7").env("HOME", home.path());
-        (finish(command, b""), Tree::of(here.path()))
-    };
+    let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
+    let run = |command| run(command, &FILES, home.path());
     for (line, told) in SAME.map(|line| (line, None)).into_iter().chain(TOLD.map(|(line, told)| (line, Some(told)))) {
-        let mut parallel = Command::new("parallel");
-        parallel.env("PARALLEL_SHELL", "bash").args(["--will-cite", "-j1", line, ":::"]);
-        let (expected, expected_tree) = run(parallel);
+        let (expected, expected_tree) = run(parallel(&[line]));
         let (said, tree) = run(trio.nodes[0].command(&["map", "--delete", "--keep-order", "-j1", line]));
         let differences = expected_tree.differences(&tree);
         let is_same = (said.code, &said.out) == (expected.code, &expected.out) && differences.is_empty();

@@ -26,18 +26,22 @@ pub(crate) struct EachFileFlags {
 Examples:
   rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
   rc-node map --resume 'convert {} -resize 800x small-{/}' photos/*.jpg
+  rc-node map -N 50 'python3 label.py {}' photos/*.jpg
   find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
 for its directory, {/.} for its name without extension, and {#} for its number.
 Each file goes to the device that works on it, with the other files that the command names, and what the command writes \
 comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
 also from a command that failed.
-Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-node failed.")]
+Exits with the number of commands that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(crate) struct MapArgs {
     /// Skip the files that earlier runs of this command in this directory have done, unless they, --in, --env or --with have changed or a result is gone
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Work on at most N files at once [default: two for each task slot of the devices]
+    /// Give at most N files to one command, as GNU parallel does: a word with {} is repeated for each, and {1}, {2.} or {-1} stand for one of them
+    #[arg(short = 'N', long, value_name = "N")]
+    pub(crate) max_replace_args: Option<u16>,
+    /// Run at most N commands at once [default: two for each task slot of the devices, more if they are very short]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(crate) jobs: Option<u16>,
     /// Print output in the order of the files, not as it comes

@@ -7,47 +7,47 @@ mod job;
 mod names;
 mod report;
 mod resume;
+mod submitter;
 mod trees;
 mod uploads;
 mod watch;
+mod window;
 mod work;
 
 use super::explain::advice;
 use crate::args::MapArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
+use crate::files::inline_room;
 use crate::interrupt::InterruptListener;
 use crate::notices::NoticeKind;
-use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use crate::watch::{NO_FIT_AFTER, NoFitReason};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use journal::MapJournal;
 use names::NameSource;
+use rc_node_map::groups::NameGroup;
 use rc_node_map::{journal, layout, presence, template, turns};
 use rc_node_model::api::PeerView;
 use rc_node_model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
-use rc_node_model::trace::TraceContext;
 use rc_scheduler::Reason;
 use report::MapReport;
-use resume::FilePlan;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 pub(super) use watch::watch;
+use window::{InFlightLimits, JOBS_MAX, JOBS_MIN};
 use work::{FileCommand, MapContext, delete_setting};
 
 /// Pause between two looks at the devices.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Files under way for each task that the devices can run at once: while some are worked on, others travel.
 const AHEAD: usize = 2;
-const JOBS_MIN: usize = 4;
-const JOBS_MAX: usize = 256;
 /// The share of this device's room for blobs that files under way may take.
 const ROOM_SHARE: u64 = 4;
 
-/// Errors of rc-node must not look like a number of failed files.
+/// Errors of rc-node must not look like a number of failed commands.
 fn ours(error: CliError) -> CliError {
     match error.exit {
         ExitKind::Usage | ExitKind::Ok => error,
@@ -56,7 +56,7 @@ fn ours(error: CliError) -> CliError {
 }
 
 pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
-    let mut command = FileCommand::new(&args.command, args.each, false)?;
+    let mut command = FileCommand::new(&args.command, args.max_replace_args.map_or(1, usize::from), args.each, false)?;
     let names = NameSource::open(args.names, args.null)?;
     let mut session = NodeSession::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
@@ -78,9 +78,8 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
             report
                 .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
         }
-        let trace = request::trace_of(command.task_flags.traceparent);
         let (work, jobs) = (MapContext::new(place, command, inputs, journal), args.jobs.map(usize::from));
-        MapRun { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
+        MapRun { work, names, report, jobs, resumes: args.resume }.all(&mut session).await
     };
     let done = done.await.map_err(ours);
     session.close();
@@ -92,24 +91,9 @@ struct MapRun {
     work: MapContext,
     names: NameSource,
     report: MapReport,
-    trace: Option<TraceContext>,
-    /// Most files under way, if the user has set it.
+    /// Most commands under way, if the user has set it.
     jobs: Option<usize>,
     resumes: bool,
-}
-
-/// The limits on files under way.
-struct InFlightLimits {
-    jobs: usize,
-    bytes: u64,
-    bytes_max: u64,
-}
-
-impl InFlightLimits {
-    /// Whether one more file may go. A single one always may.
-    const fn has(&self, under_way: usize, bytes: u64) -> bool {
-        under_way == 0 || (under_way < self.jobs && self.bytes.saturating_add(bytes) <= self.bytes_max)
-    }
 }
 
 /// Notices when no device runs the command, because the wait would be silent and without an end.
@@ -149,28 +133,25 @@ impl MapRun {
     /// Works on all files. Returns `false` if a signal ended that.
     async fn run(&mut self, session: &mut NodeSession, interrupt: &mut InterruptListener) -> Result<bool, CliError> {
         // The jobs share this, while the rest changes.
-        let Self { work, names, report, trace, jobs, resumes } = self;
+        let Self { work, names, report, jobs, resumes } = self;
         let work = &*work;
-        let mut room =
-            InFlightLimits { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
+        let mut room = InFlightLimits::new(*jobs, room_for_files(session).await?);
+        session.client.set_takes_inline(true);
+        work.inline_room.set(inline_room(&mut session.client).await);
         let mut running = FuturesUnordered::new();
         let mut software = Box::pin(work.preparing(std::future::pending::<()>()));
         let mut clients: Vec<ApiClient> = Vec::new();
-        let (mut next, mut has_more, mut number) = (None::<(OsString, u64)>, true, 0);
+        let (mut next, mut has_more, mut number) = (None::<(Vec<OsString>, u64, u64)>, true, 0);
+        let mut group = NameGroup::default();
         let mut stuck = MapStallDetector { since: Instant::now(), said: false };
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while has_more || next.is_some() || !running.is_empty() {
-            if let Some((name, bytes)) = next.take_if(|(_, bytes)| room.has(running.len(), *bytes)) {
-                room.bytes += bytes;
-                let mut client = clients.pop().unwrap_or_else(|| {
-                    let mut client = session.client.another();
-                    client.set_trace(*trace);
-                    client
-                });
+            if let Some((files, bytes, turn)) = next.take_if(|(_, bytes, _)| room.admits(running.len(), *bytes)) {
+                let mut client = clients.pop().unwrap_or_else(|| work.client());
                 running.push(async move {
-                    let finished = work.run(&mut client, number, &name).await;
-                    (number, name, bytes, finished, client)
+                    let finished = work.run(&mut client, number, &files).await;
+                    ((number, turn), files, bytes, finished, client)
                 });
             }
             let mut printed = Vec::new();
@@ -178,31 +159,39 @@ impl MapRun {
                 biased;
                 () = interrupt.hit() => return Ok(false),
                 () = &mut software => {}
-                Some((number, name, bytes, finished, client)) = running.next(), if !running.is_empty() => {
-                    room.bytes -= bytes;
+                Some((place, files, bytes, finished, client)) = running.next(), if !running.is_empty() => {
+                    room.note_end(bytes);
                     clients.push(client);
                     stuck = MapStallDetector { since: Instant::now(), said: false };
-                    printed = report.add(&mut session.client, number, &shown(&name), finished?).await?;
+                    printed = report.add(&mut session.client, place, &files, finished?).await?;
                     report.tell(names.total());
                 }
                 name = names.next(), if has_more && next.is_none() => {
-                    let Some(name) = name? else {
-                        has_more = false;
-                        continue;
+                    let name = name?;
+                    has_more = name.is_some();
+                    let complete = match name {
+                        Some(name) => group.push(name, &work.command.template, &work.command.here),
+                        None => group.take(),
                     };
+                    let Some(files) = complete else { continue };
                     number += 1;
                     let client = &mut session.client;
-                    match resume::plan(work, client, report, &name, *resumes).await {
-                        FilePlan::Run { bytes } => next = Some((name, bytes)),
-                        FilePlan::Skip(finished) => printed = report.skip(client, number, finished).await?,
-                        FilePlan::Fail(finished) => printed = report.add(client, number, &shown(&name), finished).await?,
+                    let plan = resume::plan(work, client, report, (number, files), *resumes).await;
+                    for finished in plan.skipped {
+                        printed.extend(report.skip(client, finished).await?);
                     }
+                    for (name, finished) in plan.failed {
+                        let turn = report.next_turn();
+                        printed.extend(report.add(client, (number, turn), &[name], finished).await?);
+                    }
+                    next = (!plan.names.is_empty()).then(|| (plan.names, plan.bytes, report.next_turn()));
                 }
                 _ = tick.tick() => {
                     // The node may be about to start again.
                     if jobs.is_none() && let Ok(slots) = slots(session).await {
-                        room.jobs = slots;
+                        room.usual = slots;
                     }
+                    work.inline_room.set(inline_room(&mut session.client).await);
                     let task = work.tasks.borrow().values().next().cloned();
                     match task {
                         Some(task) => match stuck.look(session, &task, report).await {
@@ -222,15 +211,17 @@ impl MapRun {
     /// Cancels the tasks under way, because nothing waits for them any more.
     async fn cancel(&mut self, session: &mut NodeSession) {
         let tasks = std::mem::take(&mut *self.work.tasks.borrow_mut());
-        for task in tasks.into_values() {
+        for task in tasks.into_values().chain(self.work.submitter.abandoned().await) {
             // It may have ended, or the node may be gone.
             drop(session.client.call(CANCEL.of(&task)).await);
         }
     }
 }
 
-fn shown(name: &OsStr) -> String {
-    name.to_string_lossy().into_owned()
+/// The files of a command, for people.
+fn shown(names: &[OsString]) -> String {
+    let first = names.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+    if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first.into_owned() }
 }
 
 /// The bytes of files under way that this device's node has room for.

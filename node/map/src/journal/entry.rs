@@ -3,7 +3,7 @@
 use crate::file_system::path_bytes;
 use rc_node_base::file_details::BytePath;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::path::Path;
@@ -49,6 +49,18 @@ impl ShortHash {
     /// As [`Self::of_path`], if no link leads to the file's directory.
     pub fn of_real_path(path: &Path) -> Self {
         Self::of(&path_bytes(path))
+    }
+
+    /// Stands for the file of the command with this number, if commands get none.
+    pub fn of_number(number: u64) -> Self {
+        Self::of(&number.to_le_bytes())
+    }
+
+    /// The same for the same files in the same order; `None` for a single file.
+    pub fn of_group(files: impl Iterator<Item = Self>) -> Option<Self> {
+        let mut seen = HashSet::new();
+        let all: Vec<_> = files.filter(|file| seen.insert(*file)).flat_map(|file| file.0).collect();
+        (seen.len() > 1).then(|| Self::of(&all))
     }
 
     /// The content of the blob with this hash.
@@ -120,7 +132,19 @@ impl FileVersion {
     }
 }
 
-/// The work of a command on one file. A later entry of the file replaces it.
+/// One of the files that a command has run for, with the fields that [`JournalEntry`] has for the first one.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the entry explains them")]
+pub struct GroupMember {
+    pub file: ShortHash,
+    pub stamp: Option<ShortHash>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_changed: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<ShortHash>,
+}
+
+/// The work of a command on one file, or on a group. A later entry of a file replaces it for that file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct JournalEntry {
     /// The digest of its path.
@@ -135,6 +159,9 @@ pub struct JournalEntry {
     /// Its content after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<ShortHash>,
+    /// The further files of its group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<GroupMember>,
     /// The variables and the input of the command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, ShortHash>,
@@ -168,6 +195,21 @@ impl JournalEntry {
     /// An entry without results.
     pub fn new(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
         Self { file: ShortHash::of_path(path), stamp, state, ..Self::default() }
+    }
+
+    /// The same entry for these files.
+    #[must_use]
+    pub fn with_members(self, members: &[GroupMember]) -> Self {
+        let Some((&GroupMember { file, stamp, is_changed, content }, others)) = members.split_first() else {
+            return self;
+        };
+        Self { file, stamp, is_changed, content, others: others.to_vec(), ..self }
+    }
+
+    /// All files that the command has run for.
+    pub fn members(&self) -> impl Iterator<Item = GroupMember> {
+        let Self { file, stamp, is_changed, content, .. } = *self;
+        [GroupMember { file, stamp, is_changed, content }].into_iter().chain(self.others.iter().copied())
     }
 
     /// As [`Self::new`], if no link leads to the file's directory.

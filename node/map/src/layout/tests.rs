@@ -3,7 +3,7 @@ use std::fs;
 
 fn layout(here: &Path, typed: &str, command: &str, outs: &[&str]) -> JobLayout {
     let flags = FileFlags { outs: outs.iter().map(ToString::to_string).collect(), ..FileFlags::default() };
-    JobLayout::new(here, typed.as_ref(), 1, &CommandTemplate::read(command).unwrap(), &flags).unwrap()
+    JobLayout::new(here, &[typed.into()], 1, &CommandTemplate::read(command, 1).unwrap(), &flags).unwrap()
 }
 
 #[test]
@@ -24,7 +24,11 @@ fn the_same_paths_lead_to_file_and_results() {
         (&media, "x", "files/media/in/a.jpg", "../../media/in/a.jpg"),
     ] {
         let layout = layout(&here, typed, command, &[]);
-        assert_eq!((&*layout.there(layout.file()), &*layout.word), (input.as_bytes(), word.as_bytes()), "{typed}");
+        assert_eq!(
+            (&*layout.there(&layout.named[0].path), &*layout.words[0]),
+            (input.as_bytes(), word.as_bytes()),
+            "{typed}"
+        );
         let result = layout.back(&Path::new(input).with_extension("png")).unwrap();
         assert_eq!(result, real_file(&here, Path::new(typed)).unwrap().with_extension("png"));
         assert!(layout.is_wanted(&result), "{typed}");
@@ -41,8 +45,8 @@ fn the_same_paths_lead_to_file_and_results() {
     assert!(is_wanted(&hidden, "files/.a.png") && !is_wanted(&hidden, "files/.b"));
 
     let chosen = layout(&here, "../in/[a].wav", "x", &[".git/*", "{.}.mp3"]);
-    assert_eq!(chosen.patterns(), ["files/project/.git/*", "files/in/\\[a\\].mp3"]);
+    assert_eq!(chosen.patterns(false), ["files/project/.git/*", "files/in/\\[a\\].mp3"]);
     assert!(is_wanted(&chosen, "files/project/.git/x") && is_wanted(&chosen, "files/in/[a].mp3"));
     assert!(!is_wanted(&chosen, "files/project/x") && !is_wanted(&chosen, "files/in/a.mp3"));
-    assert_eq!(layout(&here, "a", "x", &[&"x".repeat(300)]).patterns(), ["files/**"]);
+    assert_eq!(layout(&here, "a", "x", &[&"x".repeat(300)]).patterns(false), ["files/**"]);
 }

@@ -18,9 +18,13 @@ const NAMES: [&[u8]; 9] = [
 
 /// The output of a real shell for a command and a file's name.
 fn printed(command: &str, name: &[u8]) -> Vec<u8> {
-    let template = CommandTemplate::read(command).unwrap_or_else(|error| panic!("{command}: {error:?}"));
+    let template = CommandTemplate::read(command, 1).unwrap_or_else(|error| panic!("{command}: {error:?}"));
     let dir = tempfile::tempdir().unwrap();
-    let said = Command::new("sh").args(["-c", &template.script(name, 7)]).current_dir(dir.path()).output().unwrap();
+    let said = Command::new("sh")
+        .args(["-c", &template.script(&[name.to_vec()], 7)])
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
     assert!(said.status.success() && said.stderr.is_empty(), "{command} {name:?}: {said:?}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "{command} ran a part of {name:?}");
     said.stdout
@@ -58,10 +62,10 @@ fn names_reach_the_command_as_they_are_whatever_the_quotes() {
 #[test]
 fn a_command_that_would_run_a_name_is_refused() {
     for command in ["sh -c 'wc -l {}'", "ls; /bin/bash -ec \"wc {/}\"", "cat <<END\n{}\nEND", "", "  "] {
-        assert!(CommandTemplate::read(command).is_err(), "{command}");
+        assert!(CommandTemplate::read(command, 1).is_err(), "{command}");
     }
     for command in ["sh -c 'wc -l \"$1\"' sh {}", "cat <<< {}", "sh -c 'exit {#}'", "cat <<END >{/}\nx\nEND"] {
-        assert!(CommandTemplate::read(command).is_ok(), "{command}");
+        assert!(CommandTemplate::read(command, 1).is_ok(), "{command}");
     }
 }
 
@@ -69,9 +73,9 @@ fn a_command_that_would_run_a_name_is_refused() {
 fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
     assert_eq!(printed("printf '%s|' {1} \"{1}\" {1.} '{1/}' {-1/.}", b"d/a.b"), b"d/a.b|d/a.b|d/a|a.b|a|");
     for command in ["echo {%}", "echo '{%}'", "cp {} {2}", "echo {= s/a/b/ =}", "echo {..}", "echo {%.gz}"] {
-        assert!(CommandTemplate::read(command).unwrap_err().to_string().contains("GNU parallel"), "{command}");
+        assert!(CommandTemplate::read(command, 1).unwrap_err().to_string().contains("GNU parallel"), "{command}");
     }
-    let differences = |command: &str| CommandTemplate::read(command).unwrap().differences(&["CARGO"]).join("\n");
+    let differences = |command: &str| CommandTemplate::read(command, 1).unwrap().differences(&["CARGO"]).join("\n");
     for (command, told) in [
         ("grep -E 'a{2}' {}", "{2} stays as it is"),
         ("cp {} ~/", "do not come back"),
@@ -101,7 +105,12 @@ fn words_that_may_be_paths_are_found() {
             };
             format!("{mark}{}", String::from_utf8(mention.path).unwrap())
         };
-        CommandTemplate::read(command).unwrap().mentions(b"in/a b.jpg", 1).into_iter().map(shown).collect::<Vec<_>>()
+        CommandTemplate::read(command, 1)
+            .unwrap()
+            .mentions(&[b"in/a b.jpg".to_vec()], 1)
+            .into_iter()
+            .map(shown)
+            .collect::<Vec<_>>()
     };
     assert_eq!(paths("cp {} 'my out/'{/}"), ["?in/a b.jpg", "my out/a b.jpg"]);
     assert_eq!(paths("./x<{}>out/{/.}.txt 2>>log"), ["./x", "in/a b.jpg", ">out/a b.txt", ">>log"]);

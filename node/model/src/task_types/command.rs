@@ -21,7 +21,7 @@ use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 14] = [
+const FIELDS: [&str; 15] = [
     "command",
     "shell",
     "argv",
@@ -35,6 +35,7 @@ const FIELDS: [&str; 14] = [
     "out",
     "inline",
     "inline_out",
+    "out_changed",
     "with",
 ];
 
@@ -76,6 +77,8 @@ pub struct CheckedCommand {
     pub input_files: Vec<InputFile>,
     /// Whether small files come back inside the result.
     pub has_inline_outputs: bool,
+    /// Whether files of `in` that the command has not touched are left out of the result.
+    pub skips_unchanged: bool,
     /// Read-only input to link into it.
     pub data: Vec<DataInput>,
     /// Directories to copy into it, the deepest first. Files and deeper directories win over their content.
@@ -185,6 +188,7 @@ impl CheckedCommand {
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
             data,
             input_files,
+            skips_unchanged: fields.boolean("out_changed")?.unwrap_or(false),
             has_inline_outputs: fields.boolean("inline_out")?.unwrap_or(false),
             input_trees,
             input_archive: archive.transpose()?,
@@ -376,6 +380,7 @@ mod tests {
                 details: FileDetails::default(),
             }],
             has_inline_outputs: false,
+            skips_unchanged: false,
             data: Vec::new(),
             input_trees: Vec::new(),
             input_archive: None,

@@ -1,9 +1,10 @@
 //! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
+mod fetch;
 mod removal;
 
-use super::journal::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+use super::journal::{FileState, FileVersion, GroupMember, JournalEntry, ResultOwner, ShortHash, journal_path};
 use super::layout::{JobLayout, NamedFile};
 use super::template::FileAccess;
 use super::trees::JobInputs;
@@ -11,12 +12,9 @@ use super::uploads::FileSnapshot;
 use super::work::MapContext;
 use crate::error::CliError;
 use crate::files::{
-    ArrivedDirectory, FetchedFile, FileDestination, OutputFiles, OverwriteBasis, SentFile, backup_notice, device_path,
-    not_requested,
+    ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, SentFile, backup_notice, not_requested,
 };
 use crate::notices::{NoticeKind, PendingNotice};
-use crate::system::path_bytes;
-use rc_node_base::file_details::BytePath;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -27,6 +25,8 @@ pub(super) struct GivenFile {
     pub(super) named: NamedFile,
     pub(super) before: FileSnapshot,
     pub(super) sent: Option<SentFile>,
+    /// It went along in a directory that was made for the command.
+    pub(super) is_packed: bool,
 }
 
 impl GivenFile {
@@ -64,6 +64,7 @@ pub(super) struct ResultCommit<'a> {
     number: u64,
     name: &'a str,
     layout: &'a JobLayout,
+    /// In the order of the layout.
     given: &'a [GivenFile],
     inputs: &'a JobInputs,
     /// The changed and removed files that went along in a directory.
@@ -79,10 +80,8 @@ pub(super) struct ResultCommit<'a> {
     notices: Vec<PendingNotice>,
     problem: Option<String>,
     entry: JournalEntry,
-}
-
-fn is_below_any(path: &Path, dirs: &[&Path]) -> bool {
-    dirs.iter().any(|dir| path.starts_with(dir))
+    /// The files that the command has run for.
+    members: Vec<GroupMember>,
 }
 
 impl MapContext {
@@ -116,8 +115,15 @@ impl<'a> ResultCommit<'a> {
                 .filter(is_absent)
                 .map(|given| journal_path(&work.command.here, &given.named.path))
                 .collect(),
-            read: given.iter().skip(1).filter_map(version).collect(),
-            ..JournalEntry::new(layout.file(), given.first().and_then(|file| file.before.0), FileState::Failed)
+            read: given.iter().skip(layout.files().len()).filter_map(version).collect(),
+            // A command without files has no members.
+            file: ShortHash::of_number(number),
+            ..JournalEntry::default()
+        };
+        let member = |(path, given): (&Path, &GivenFile)| GroupMember {
+            file: ShortHash::of_path(path),
+            stamp: given.before.0,
+            ..GroupMember::default()
         };
         let (matched, notices) = (vec![false; layout.outs.len()], Vec::new());
         Self {
@@ -135,7 +141,30 @@ impl<'a> ResultCommit<'a> {
             notices,
             problem: None,
             entry,
+            members: layout.files().zip(given).map(member).collect(),
         }
+    }
+
+    /// The entry for the journal once the output is printed.
+    pub(super) fn printed_entry(&self) -> JournalEntry {
+        let members = self.members.iter().map(|member| GroupMember { file: member.file, ..GroupMember::default() });
+        let entry = JournalEntry { file: self.entry.file, state: FileState::Printed, ..JournalEntry::default() };
+        entry.with_members(&members.collect::<Vec<_>>())
+    }
+
+    /// The last writer of a result.
+    fn owner(&self, path: &Path) -> Option<ResultOwner> {
+        self.work.journal.borrow().owner(ShortHash::of_path(path))
+    }
+
+    /// Whether a result is that of other files than those of this command.
+    fn is_foreign(&self, owner: ResultOwner) -> bool {
+        let journal = self.work.journal.borrow();
+        owner.file != self.entry.file && !self.members.iter().any(|member| journal.is_result_of(owner, member.file))
+    }
+
+    fn named_at(&self, path: &Path) -> Option<&'a GivenFile> {
+        self.given.get(self.layout.index_of(path)?)
     }
 
     /// Adds the files of directories that the command has changed or removed.
@@ -152,7 +181,7 @@ impl<'a> ResultCommit<'a> {
     }
 
     fn given_at(&self, path: &Path) -> Option<&'a GivenFile> {
-        self.given.iter().find(|given| given.named.path == path).or_else(|| self.in_trees?.get(path))
+        self.named_at(path).or_else(|| self.in_trees?.get(path))
     }
 
     /// Whether the command may have looked for a file that only exists here: by a script, a pattern or a computed name.
@@ -162,8 +191,8 @@ impl<'a> ResultCommit<'a> {
     }
 
     fn note_matches(&mut self, path: &Path) {
-        for (out, matched) in self.layout.outs.iter().zip(&mut self.matched) {
-            *matched |= self.layout.matches(out, path);
+        for (matches, matched) in self.layout.matches(path).zip(&mut self.matched) {
+            *matched |= matches;
         }
     }
 
@@ -180,47 +209,6 @@ impl<'a> ResultCommit<'a> {
         false
     }
 
-    /// Fetches the results that are wanted and differ from what was sent. Fails if one is for a directory that is `away`.
-    pub(super) async fn fetch(&mut self, left: &OutputFiles, away: &[&Path]) -> Result<Vec<FetchedFile>, CliError> {
-        let work = self.work;
-        let mut router = |name: &Path, blob: Option<&str>| {
-            let path = self.layout.back(name).ok_or_else(|| not_requested(name))?;
-            self.note_matches(&path);
-            let given = self.given_at(&path);
-            let is_same = given.and_then(|given| given.sent.as_ref()).is_some_and(|sent| blob == Some(&sent.blob));
-            let is_in = |list: &[BytePath]| list.iter().any(|listed| listed.0 == path_bytes(name));
-            let (is_unchanged, is_replaced) = match &left.details {
-                Some(details) => (is_in(&details.unchanged), is_in(&details.replaced)),
-                None => (is_same && !(self.has_succeeded && self.layout.is_wanted(&path)), false),
-            };
-            Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
-                _ if is_unchanged || !self.wants(&path) => FileDestination::Nowhere,
-                _ if is_below_any(&path, away) => {
-                    return Err(CliError::file("write", path.display(), &std::io::ErrorKind::NotFound.into()));
-                }
-                true => FileDestination::Known(path),
-                false => FileDestination::At(path),
-            })
-        };
-        let mut arrivals = left.fetch(&work.place, &mut router).await?;
-        let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
-        arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
-        arrivals.retain(|arrival| self.given_at(&arrival.path).is_some() || !self.inputs.is_as_sent(arrival));
-        // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
-        let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == FileAccess::Appends);
-        arrivals.sort_by_key(|arrival| (arrival.path == self.layout.file(), appends(&arrival.path)));
-        Ok(arrivals)
-    }
-
-    /// Whether writing the results would change something in one of these directories.
-    pub(super) fn touches(&self, dirs: &[&Path], arrivals: &[FetchedFile], left: &OutputFiles) -> bool {
-        let removed =
-            left.details.iter().flat_map(|details| &details.removed).filter_map(|name| device_path(name).ok());
-        let made = left.directories().into_iter().flatten().map(|(name, _)| name);
-        let others = removed.chain(made).filter_map(|name| self.layout.back(&name));
-        others.chain(arrivals.iter().map(|arrival| arrival.path.clone())).any(|path| is_below_any(&path, dirs))
-    }
-
     fn decide(&self, arrival: &FetchedFile) -> ResultDecision<'a> {
         let (path, watches) = (&arrival.path, self.work.command.watches);
         let unseen = ResultDecision::Write(OverwriteBasis::Unseen);
@@ -230,11 +218,11 @@ impl<'a> ResultCommit<'a> {
             return ResultDecision::Write(OverwriteBasis::Appended);
         }
         let now = self.work.snapshot(path);
-        let owner = now.0.and_then(|_| self.work.journal.borrow().owner(ShortHash::of_path(path)));
-        let is_own = path == self.layout.file();
+        let owner = now.0.and_then(|_| self.owner(path));
+        let is_own = self.layout.own_index(path).is_some();
         // Such as the archive that each command adds to.
         let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == FileAccess::Any);
-        match owner.filter(|owner| owner.file != self.entry.file && !is_own && !is_shared) {
+        match owner.filter(|owner| !is_own && !is_shared && self.is_foreign(*owner)) {
             Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => return unseen,
             Some(_) if !watches => return ResultDecision::Taken,
             Some(owner) if owner.number > self.number => return ResultDecision::Overtaken,
@@ -293,7 +281,11 @@ impl<'a> ResultCommit<'a> {
         let mut directories = Vec::new();
         let written = self.directories(left, has_conflict, &mut directories).and_then(|()| {
             self.note_missing(left);
-            decided.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))
+            let (mut own, others): (Vec<_>, Vec<_>) =
+                decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
+            others.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))?;
+            self.announce(&mut own)?;
+            own.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))
         });
         let written = written.and_then(|()| directories.iter().try_for_each(ArrivedDirectory::make));
         let written = written.and_then(|()| self.remove(left));
@@ -309,11 +301,28 @@ impl<'a> ResultCommit<'a> {
         Ok(CommitOutcome::Ended { notices: self.notices, problem: self.problem })
     }
 
+    /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not
+    /// follow, the stamp does not fit.
+    fn announce(&self, own: &mut [(ResultDecision<'_>, FetchedFile)]) -> Result<(), CliError> {
+        let (mut members, mut has_any) = (self.members.clone(), false);
+        for (_, arrival) in own.iter_mut().filter(|(decision, _)| matches!(decision, ResultDecision::Write(_))) {
+            let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
+            if let Some((at, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
+                (members[at].stamp, members[at].is_changed) = (Some(ShortHash::future_stamp(bytes, modified)), true);
+                has_any = true;
+            }
+        }
+        if has_any {
+            self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
+        }
+        Ok(())
+    }
+
     fn final_entry(&self) -> JournalEntry {
         // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
         let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
         let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
-        let mut entry = self.entry.clone();
+        let mut entry = self.entry.clone().with_members(&self.members);
         entry.absent.retain(|path| !entry.made.contains(path) && entry.wrote.iter().all(|file| file.path != *path));
         JournalEntry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
     }
@@ -336,63 +345,36 @@ impl<'a> ResultCommit<'a> {
         Ok(())
     }
 
-    /// Notes the results that the device has not returned.
-    fn note_missing(&mut self, left: &OutputFiles) {
-        let here = String::from_utf8_lossy(&self.layout.there(&self.work.command.here)).into_owned();
-        let root = format!("{}/", here.trim_end_matches('/'));
-        for why in &left.skipped {
-            self.tell(NoticeKind::NotFetched, &format!("not fetched: {}", why.strip_prefix(&root).unwrap_or(why)));
-        }
-        for name in left.details.iter().flat_map(|details| &details.left) {
-            let text = match device_path(name).ok().and_then(|name| self.layout.back(&name)) {
-                Some(path) => format!("not fetched: {} (no --out matches it)", self.layout.shown(&path).display()),
-                None => format!("not fetched: {name} (it was written to ~, /tmp or above the current directory)"),
-            };
-            self.tell(NoticeKind::NotFetched, &text);
-        }
-        self.is_complete &=
-            left.skipped.is_empty() && left.details.as_ref().is_some_and(|details| details.left_count == 0);
-        self.problem = left.limit().map(|limit| format!("not all results were fetched: {limit}"));
-        let outs = self.work.command.file_flags.outs.iter().zip(self.matched.clone());
-        for (out, _) in outs.filter(|(_, matched)| !matched && left.are_listed()) {
-            self.tell(NoticeKind::Unmatched, &format!("no result matches --out '{out}'"));
-        }
-    }
-
-    fn carry_out(&mut self, decision: ResultDecision<'_>, mut arrival: FetchedFile) -> Result<(), CliError> {
+    fn carry_out(&mut self, decision: ResultDecision<'_>, arrival: FetchedFile) -> Result<(), CliError> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
         let shown = self.layout.shown(&path);
         let why = match decision {
             ResultDecision::Write(basis) => {
-                let is_own = path == self.layout.file();
-                if is_own {
-                    // Ahead of the change, so that no crash can hide it. If the change does not follow, the stamp does
-                    // not fit.
-                    let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
-                    let stamp = arrival.content.bytes().map(|bytes| ShortHash::future_stamp(bytes, modified));
-                    let entry = JournalEntry { stamp, is_changed: true, ..self.final_entry() };
-                    stamp.map(|_| self.work.journal.borrow_mut().add(entry, self.number)).transpose()?;
-                }
                 // A script that adds to a new file of a directory would have found the first result here.
-                let writer = self.work.journal.borrow().owner(ShortHash::of_path(&path));
                 if self.given_at(&path).is_none()
-                    && writer.is_some_and(|writer| writer.file != self.entry.file)
                     && self.inputs.trees.iter().any(|(place, _)| path.starts_with(place))
+                    && self.owner(&path).is_some_and(|writer| self.is_foreign(writer))
                 {
                     let text =
                         format!("several commands have created {}, each without seeing the others", shown.display());
                     self.notices.push((NoticeKind::Differs, text));
                 }
+                // In a directory, a device may take a new file for the one that it has replaced.
+                let is_packed_link = matches!(basis, OverwriteBasis::Seen(sent) if sent.details.linked)
+                    && !arrival.is_replaced
+                    && self.named_at(&path).is_some_and(|given| given.is_packed);
                 // Here a script might have moved the file away before `>` empties it.
                 let is_at_risk = self.unseen.is_some()
+                    || is_packed_link
                     || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
                 if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
-                let is_shared = self.given.iter().any(|given| given.named.path == path && given.named.is_common);
+                let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
                 // The command runs for a directory, and has changed a file in it.
-                self.entry.is_changed |=
-                    matches!(basis, OverwriteBasis::Seen(_)) && path.starts_with(self.layout.file());
+                for at in path.ancestors().filter_map(|above| self.layout.own_index(above)) {
+                    self.members[at].is_changed |= matches!(basis, OverwriteBasis::Seen(_));
+                }
                 if matches!(basis, OverwriteBasis::Appended) || (is_shared && matches!(basis, OverwriteBasis::Seen(_)))
                 {
                     self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
@@ -401,9 +383,9 @@ impl<'a> ResultCommit<'a> {
                 self.entry
                     .wrote
                     .extend(stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob)));
-                if is_own {
-                    (self.entry.stamp, self.entry.is_changed) = (stamp, true);
-                    self.entry.content = Some(ShortHash::of_blob(&blob));
+                if let Some(at) = self.layout.own_index(&path) {
+                    let content = Some(ShortHash::of_blob(&blob));
+                    self.members[at] = GroupMember { stamp, is_changed: true, content, ..self.members[at] };
                 }
                 return Ok(());
             }

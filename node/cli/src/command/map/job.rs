@@ -1,31 +1,32 @@
-//! Runs the command for one file: sends the files that it names, waits for the task's end, and has the results written.
+//! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results written.
+
+mod sending;
 
 use super::commit::{CommitOutcome, GivenFile, ResultCommit};
-use super::journal::{FileState, JournalEntry, ShortHash};
-use super::layout::{JobLayout, NamedFile};
+use super::journal::JournalEntry;
+use super::layout::JobLayout;
 use super::presence::DirectoryMarks;
+use super::shown;
+use super::submitter::{SubmitFailure, SubmittedTask};
 use super::template::FileAccess;
 use super::trees::JobInputs;
 use super::turns::CommitTurn;
-use super::work::{JobFiles, MapContext};
-use crate::client::{ApiClient, TransferError};
+use super::work::MapContext;
+use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output};
 use crate::error::{CliError, ExitKind};
-use crate::files::{OutputFiles, SentFile, as_data, device_path};
+use crate::files::{OutputFiles, device_path};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::progress::ProgressReporter;
-use crate::system::{has_other_names, open_current, path_bytes};
+use crate::system::{has_other_names, path_bytes};
 use crate::watch::end_of;
-use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
-use rc_node_model::command_payload::CommandFile;
-use rc_node_model::routes::{SUBMIT, SubmitQuery};
-use rc_scheduler::{Status, shell_word};
+use rc_scheduler::Status;
 use std::collections::HashSet;
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::fs::{self, Metadata};
-use std::io::{self, Seek};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -104,12 +105,12 @@ enum RunEnd {
     Lost(String),
 }
 
-/// The work on one file.
+/// The work on one file or group.
 struct MapJob<'a> {
     work: &'a MapContext,
     client: &'a mut ApiClient,
     number: u64,
-    /// The file as it was typed.
+    /// The files, for people.
     name: String,
     layout: JobLayout,
     marks: DirectoryMarks,
@@ -122,9 +123,15 @@ struct MapJob<'a> {
 }
 
 impl MapContext {
-    /// Runs the command for a file. Poll these futures first in the order of their numbers. An error concerns all files.
-    pub(super) async fn run(&self, client: &mut ApiClient, number: u64, typed: &OsStr) -> Result<JobOutcome, CliError> {
+    /// Runs the command for these files. Poll these futures first in the order of their numbers. An error concerns all files.
+    pub(super) async fn run(
+        &self,
+        client: &mut ApiClient,
+        number: u64,
+        names: &[OsString],
+    ) -> Result<JobOutcome, CliError> {
         let command = &self.command;
+        let typed = &names[..names.len().min(command.template.group_size())];
         let layout = match JobLayout::new(&command.here, typed, number, &command.template, &command.file_flags) {
             Ok(layout) => layout,
             Err(error) => return Ok(JobOutcome::failed(reason(&error))),
@@ -133,14 +140,14 @@ impl MapContext {
         let ordered = layout.named.iter().filter(|named| named.access != FileAccess::Appends);
         let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
         let (turn, inputs) = (self.turns.enter(number, ordered.cloned().collect()), JobInputs::default());
-        let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
+        let (name, given, notices) = (shown(names), Vec::new(), Vec::new());
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
         let mut job =
             MapJob { work: self, client, number, name, layout, marks, turn, given, inputs, held: Vec::new(), notices };
         job.note_differences(typed);
         let mut again = 0;
         let mut finished = loop {
-            job.turn.wait_to_start(job.layout.file()).await;
+            job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
             let end = job.run_once().await;
             self.tasks.borrow_mut().remove(&number);
             self.uploads.put_back(job.client, job.held.drain(..)).await;
@@ -177,20 +184,21 @@ impl MapContext {
 
 impl MapJob<'_> {
     /// Notes what looks different to the command than it does here.
-    fn note_differences(&mut self, typed: &OsStr) {
+    fn note_differences(&mut self, typed: &[OsString]) {
         let (layout, flags) = (&self.layout, &self.work.command.task_flags);
         let mut all = Vec::new();
-        if layout.word != path_bytes(Path::new(typed)) {
-            all.push(
-                "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
-            );
-        }
-        if layout.word.starts_with(b"-") {
-            all.push("the command gets ./ before a name that begins with -".to_owned());
-        }
-        let is_link = |about: Metadata| about.is_file() && (layout.file().is_symlink() || has_other_names(&about));
-        if layout.file().metadata().is_ok_and(is_link) {
-            all.push(format!("{} is a link; the command sees a plain file", self.name));
+        for (typed, word) in typed.iter().map(Path::new).zip(&layout.words) {
+            if *word != path_bytes(typed) {
+                all.push(
+                    "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
+                );
+            }
+            if word.starts_with(b"-") {
+                all.push("the command gets ./ before a name that begins with -".to_owned());
+            }
+            if typed.metadata().is_ok_and(|about| about.is_file() && (typed.is_symlink() || has_other_names(&about))) {
+                all.push(format!("{} is a link; the command sees a plain file", typed.display()));
+            }
         }
         if flags.allowed_paths.is_empty() && flags.allow_filesystem != Some(true) {
             let paths = layout.misleading.iter().map(|path| path.display());
@@ -199,135 +207,37 @@ impl MapJob<'_> {
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
 
-    /// Stores a file that the command names, if it has to go along. The inner error concerns only this file.
-    async fn give(&mut self, named: NamedFile) -> Result<Result<u64, String>, CliError> {
-        let work = self.work;
-        let source = named.source.clone().unwrap_or_else(|| named.path.clone());
-        let (is_needed, goes) = (named.source.is_some(), named.access == FileAccess::Any);
-        // A directory from elsewhere may have a file of this name.
-        let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
-        let is_there = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
-        let before = work.snapshot(&source);
-        let mut given = GivenFile { named, before, sent: None };
-        let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() + self.inputs.trees.len()
-            >= SINGLE_FILES_MAX;
-        // Opening a pipe would wait for its writer.
-        let open = || regular_file(&source).and_then(|_| open_current(&source).map_err(|error| reason(&error)));
-        let shown = self.layout.shown(&source);
-        let unread =
-            |why: String| if self.given.is_empty() { why } else { format!("cannot read {}: {why}", shown.display()) };
-        let (file, about) = match (goes && !is_there && (is_needed || before.0.is_some())).then(open) {
-            Some(Ok(opened)) if is_needed || !is_full => opened,
-            Some(Err(why)) if is_needed => return Ok(Err(unread(why))),
-            unsent => {
-                let too_many = || format!("at most {SINGLE_FILES_MAX} files do");
-                let why = unsent.map(|opened| opened.err().unwrap_or_else(too_many));
-                self.notices.extend(
-                    why.map(|why| (NoticeKind::Differs, format!("{} does not go along: {why}", shown.display()))),
-                );
-                self.given.push(given);
-                return Ok(Ok(0));
-            }
-        };
-        given.before.0 = Some(ShortHash::stamp(&about));
-        let blob = loop {
-            let stored = match (&file).rewind() {
-                Err(error) => Err(TransferError::Local(error)),
-                Ok(()) if given.named.is_common => {
-                    work.uploads.store_common((&work.place, self.client), (&source, given.before), &file, &about).await
-                }
-                Ok(()) => work.uploads.store(&work.place, &source, &file, &about).await,
-            };
-            match stored {
-                Ok(blob) => break blob,
-                Err(TransferError::Local(error)) => {
-                    return Ok(Err(format!("cannot read {}: {}", shown.display(), reason(&error))));
-                }
-                Err(TransferError::Node(error)) => match CliError::from(error) {
-                    error if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
-                    // The node has no room for this one.
-                    error => return Ok(Err(error.in_one_line())),
-                },
-            }
-        };
-        self.held.push(blob.clone());
-        given.sent = Some(SentFile { blob, ..SentFile::new(self.layout.there(&given.named.path), &source, &about) });
-        self.given.push(given);
-        Ok(Ok(about.len()))
-    }
-
-    /// Stores the directories and the data. The inner error concerns only this file.
-    async fn give_inputs(&mut self) -> Result<Result<JobFiles, String>, CliError> {
-        let (work, layout) = (self.work, &self.layout);
-        let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
-        self.inputs = JobInputs::default();
-        for (at, input) in layout.trees.iter().chain(&layout.data).enumerate() {
-            let Ok(path) = String::from_utf8(layout.there(&input.place)) else {
-                return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
-            };
-            let stored = loop {
-                match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
-                    Ok(stored) => break stored,
-                    Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
-                    Err(error) => return Ok(Err(error.in_one_line())),
-                }
-            };
-            let CommandFile { blob, bytes, .. } = stored.entry.clone();
-            if at < layout.trees.len() {
-                files.sent.push(SentFile { blob, tree_bytes: bytes, ..SentFile::directory(path.into_bytes()) });
-                files.bytes += bytes.unwrap_or(0);
-                self.inputs.trees.push((input.place.clone(), stored));
-            } else {
-                // It is never put back: a file or a result with the same content must not release it.
-                work.uploads.hold(&blob);
-                files.data.push(as_data(CommandFile { path, ..stored.entry.clone() }));
-                self.inputs.data.push(stored);
-            }
-        }
-        for dir in layout.incomplete_directories().filter(|dir| !self.inputs.has_directory(dir) && !layout.is_data(dir))
-        {
-            let dir = layout.shown(dir);
-            let advice = format!("to send all of it, add --in {}", shell_word(&dir.to_string_lossy()));
-            let text =
-                format!("in the directory {}, the command sees only files that it names; {advice}", dir.display());
-            self.notices.push((NoticeKind::Differs, text));
-        }
-        Ok(Ok(files))
-    }
-
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
-        let failed = |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why))));
-        let mut files = match self.give_inputs().await? {
-            Ok(files) => files,
+        let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
+        let body = match self.give_all().await? {
+            Ok(files) => work.command.request(&self.layout, &self.name, &files),
             Err(why) => return failed(why),
         };
-        for named in self.layout.named.clone() {
-            match self.give(named).await? {
-                Ok(more) => files.bytes += more,
-                Err(why) => return failed(why),
-            }
-        }
-        files.sent.extend(self.given.iter().filter_map(|given| given.sent.clone()));
-        // A file after `>>` has to be empty, and a link to a directory that stays here must not be in the way.
-        let is_unsent = |given: &&GivenFile| {
-            let is_gone = |path| self.inputs.tree_of(path).is_some() && Path::symlink_metadata(path).is_err();
-            given.named.access != FileAccess::Any || is_gone(&given.named.path)
-        };
-        let unsent = self.given.iter().filter(is_unsent).map(|given| given.named.path.as_path());
-        let hidden = self.layout.dirs.iter().flat_map(|dir| dir.ancestors()).chain(unsent);
-        files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();
-        self.inputs.hidden.clone_from(&files.hidden);
-        let body = match self.work.command.request(&self.layout, self.number, &self.name, &files) {
+        let body = match body {
             Ok(body) => body.bytes,
             Err(error) => return failed(error.in_one_line()),
         };
-        let work = self.work;
-        // If this device fails, so does this program: waiting for more copies of the task would help nobody.
-        let query = SubmitQuery { disks: Some(1), wait: None };
-        let task = self.client.call(SUBMIT.call().query(&query).body(body)).await?.task_id;
+        let SubmittedTask { id: task, end } = loop {
+            let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.clone()).await {
+                Ok(task) => break task,
+                Err(failure) => failure,
+            };
+            // With its key, `watch` finds its task again.
+            if error.exit != ExitKind::NoDaemon
+                || (may_be_accepted && !work.command.may_repeat() && !work.command.watches)
+            {
+                return Err(error);
+            }
+            work.wait_for_node(self.client, error).await?;
+        };
         work.tasks.borrow_mut().insert(self.number, task.clone());
+        let mut streamed = end.await.ok();
         loop {
-            let ended = match end_of(self.client, &task).await {
+            let view = match streamed.take() {
+                Some(view) => Ok(view),
+                None => end_of(self.client, &task).await,
+            };
+            let ended = match view {
                 Ok(view) => self.finish(&view).await,
                 Err(error) if error.exit == ExitKind::NotFound => Ok(RunEnd::Lost(error.in_one_line())),
                 Err(error) => Err(error),
@@ -367,8 +277,16 @@ impl MapJob<'_> {
             _ => {}
         }
         work.uploads.put_back(self.client, self.held.drain(..)).await;
+        // Files that come back as they were sent are released already, or had no blob.
+        let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
         let streams = command_output(view).into_iter().flat_map(CommandOutput::blobs);
-        for blob in left.blobs().map(str::to_owned).chain(streams).collect::<HashSet<_>>() {
+        for blob in left
+            .stored_blobs()
+            .filter(|blob| !sent.contains(blob))
+            .map(str::to_owned)
+            .chain(streams)
+            .collect::<HashSet<_>>()
+        {
             work.uploads.release(self.client, &blob).await;
         }
         let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
@@ -389,13 +307,14 @@ impl MapJob<'_> {
             return postponed();
         }
         let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
+        let printed = commit.printed_entry();
         // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
         let removed = left.details.iter().flat_map(|details| &details.removed);
         let removed = removed.filter_map(|name| self.layout.back(&device_path(name).ok()?));
         let in_trees = self.inputs.given(work, arrivals.iter().map(|arrival| arrival.path.clone()).chain(removed));
         let notices = match commit.seeing(&in_trees).write(arrivals, &left, has_output.then(|| task.clone()))? {
             CommitOutcome::Stale(path) => {
-                let is_named = self.layout.named.iter().any(|named| named.path == path);
+                let is_named = self.layout.index_of(&path).is_some();
                 work.turns.contend(self.inputs.tree_of(&path).filter(|_| !is_named).unwrap_or(&path));
                 let path = self.layout.shown(&path);
                 let text = format!("several commands change {}, so they run one after the other", path.display());
@@ -409,7 +328,6 @@ impl MapJob<'_> {
         };
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
-        let printed = JournalEntry::new(self.layout.file(), None, FileState::Printed);
         let when_printed = (has_output && failure.is_none()).then_some(printed);
         Ok(RunEnd::Finished(Box::new(JobOutcome { task, output, failure, notices, when_printed, is_postponed: false })))
     }

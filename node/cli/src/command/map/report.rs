@@ -2,15 +2,17 @@
 
 use super::job::JobOutcome;
 use super::journal::JournalEntry;
+use super::shown;
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output, print_streams};
-use crate::error::{CliError, ExitKind};
+use crate::error::CliError;
 use crate::notices::{NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
 use rc_node_base::units::show_duration;
 use rc_node_model::routes::RESULT;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io::Stdout;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,7 +21,7 @@ use tokio::time::Instant;
 const HELD_BYTES_MAX: usize = 16 << 20;
 /// Failed files that are named again at the end.
 const NAMED_MAX: usize = 20;
-/// The largest number of failed files that the exit code gives.
+/// The largest number of failed commands that the exit code gives.
 const COUNTED_MAX: usize = 100;
 
 /// Output that waits for that of earlier files.
@@ -37,8 +39,9 @@ pub(super) struct MapReport {
     output: FormatPrinter<Stdout>,
     began: Instant,
     keep_order: bool,
-    /// The file whose output is printed next.
+    /// The turn whose output is printed next, and the last one that was given out.
     turn: u64,
+    last_turn: u64,
     /// Each with the journal's entry for the time when it is printed.
     held: BTreeMap<u64, (HeldOutput, Option<JournalEntry>)>,
     held_bytes: usize,
@@ -47,6 +50,10 @@ pub(super) struct MapReport {
     skipped: usize,
     /// The first failed files.
     named: Vec<String>,
+    /// The numbers of the first commands that have failed for some file.
+    failed_commands: BTreeSet<u64>,
+    /// The tasks of earlier runs whose output this one prints.
+    pub(super) recovered: BTreeSet<String>,
 }
 
 impl MapReport {
@@ -58,12 +65,15 @@ impl MapReport {
             began: Instant::now(),
             keep_order,
             turn: 1,
+            last_turn: 0,
             held: BTreeMap::new(),
             held_bytes: 0,
             completed: 0,
             failed: 0,
             skipped: 0,
             named: Vec::new(),
+            failed_commands: BTreeSet::new(),
+            recovered: BTreeSet::new(),
         }
     }
 
@@ -99,46 +109,56 @@ impl MapReport {
         self.notices.tell(&mut self.progress, notice);
     }
 
+    /// Reserves the next place in the order of the output.
+    pub(super) const fn next_turn(&mut self) -> u64 {
+        self.last_turn += 1;
+        self.last_turn
+    }
+
     /// An earlier run has done this file; `finished` has its output, if that was not printed. Returns the entries of
     /// files whose output is printed now.
     pub(super) async fn skip(
         &mut self,
         client: &mut ApiClient,
-        number: u64,
         finished: JobOutcome,
     ) -> Result<Vec<JournalEntry>, CliError> {
         self.skipped += 1;
-        self.print(client, number, finished.output, finished.task, finished.when_printed).await
+        let turn = self.next_turn();
+        self.print(client, turn, finished.output, finished.task, finished.when_printed).await
     }
 
-    /// A file is finished. `name` is the file as it was typed. Returns the entries of files whose output is printed now.
+    /// The command with this number has ended for the files with these `names`. Returns the entries of files whose
+    /// output is printed now.
     pub(super) async fn add(
         &mut self,
         client: &mut ApiClient,
-        number: u64,
-        name: &str,
+        (number, turn): (u64, u64),
+        names: &[OsString],
         finished: JobOutcome,
     ) -> Result<Vec<JournalEntry>, CliError> {
         let JobOutcome { task, output, failure, notices, when_printed: done, .. } = finished;
         notices.into_iter().for_each(|notice| self.notice(notice));
         match failure {
-            None => self.completed += 1,
+            None => self.completed += names.len(),
             Some(failure) => {
-                self.failed += 1;
-                self.progress.notice(&failure.of(name));
-                if self.named.len() < NAMED_MAX {
-                    self.named.push(name.to_owned());
+                self.failed += names.len();
+                self.progress.notice(&failure.of(&shown(names)));
+                let more = names.iter().take(NAMED_MAX - self.named.len());
+                self.named.extend(more.map(|name| name.to_string_lossy().into_owned()));
+                // One more stands for all larger numbers.
+                if self.failed_commands.len() <= COUNTED_MAX {
+                    self.failed_commands.insert(number);
                 }
             }
         }
-        self.print(client, number, output, task, done).await
+        self.print(client, turn, output, task, done).await
     }
 
     /// Prints the output of a file, and of others that waited for it.
     async fn print(
         &mut self,
         client: &mut ApiClient,
-        number: u64,
+        turn: u64,
         output: Option<CommandOutput>,
         task: String,
         done: Option<JournalEntry>,
@@ -149,14 +169,14 @@ impl MapReport {
         }
         let bytes = output.as_ref().map_or(0, CommandOutput::bytes);
         let held = match output {
-            Some(output) if bytes > 0 && (number == self.turn || self.held_bytes + bytes <= HELD_BYTES_MAX) => {
+            Some(output) if bytes > 0 && (turn == self.turn || self.held_bytes + bytes <= HELD_BYTES_MAX) => {
                 self.held_bytes += bytes;
                 HeldOutput::Here(output)
             }
             Some(_) if bytes > 0 => HeldOutput::There(task),
             _ => HeldOutput::Nothing,
         };
-        self.held.insert(number, (held, done));
+        self.held.insert(turn, (held, done));
         let mut printed = Vec::new();
         while let Some((held, done)) = self.held.remove(&self.turn) {
             self.turn += 1;
@@ -194,7 +214,7 @@ impl MapReport {
         Ok(())
     }
 
-    /// Sums up, and returns the exit code: the number of failed files.
+    /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
         self.notices.end(&mut self.progress);
         let seconds = self.began.elapsed();
@@ -212,11 +232,7 @@ impl MapReport {
             text.push_str(&format!(", {} failed: {}{more}", self.failed, self.named.join(", ")));
         }
         self.progress.notice(&text);
-        match self.failed {
-            0 => ExitKind::Ok.code(),
-            // One more stands for all larger numbers.
-            failed => u8::try_from(failed.min(COUNTED_MAX + 1)).unwrap_or(u8::MAX),
-        }
+        u8::try_from(self.failed_commands.len()).unwrap_or(u8::MAX)
     }
 }
 

@@ -74,7 +74,7 @@ impl JobInputs {
         paths.filter_map(|path| Some((path.clone(), self.given_at(work, path)?))).collect()
     }
 
-    fn given_at(&self, work: &MapContext, path: PathBuf) -> Option<GivenFile> {
+    pub(super) fn given_at(&self, work: &MapContext, path: PathBuf) -> Option<GivenFile> {
         let (entry, _) = self.find(&path).filter(|(_, own)| own.is_some())?;
         let now = work.snapshot(&path);
         let (blob, is_as_sent, mode) = match &entry.kind {
@@ -99,6 +99,6 @@ impl JobInputs {
         // No file has this state.
         let before = if is_as_sent { now } else { (Some(ShortHash::default()), None) };
         let named = NamedFile { path, source: None, access: FileAccess::Any, is_common: true };
-        Some(GivenFile { named, before, sent: Some(sent) })
+        Some(GivenFile { named, before, sent: Some(sent), is_packed: false })
     }
 }

@@ -14,7 +14,6 @@ use crate::notices::{NoticeKind, NoticeLog};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::replacement::FileNamePart;
-use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use crate::system::file_id;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -38,8 +37,8 @@ fn command(words: &[String]) -> String {
 }
 
 pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
-    let mut command = FileCommand::new(&command(&args.argv), args.each, true)?;
-    if command.template.uses(FileNamePart::Number) {
+    let mut command = FileCommand::new(&command(&args.argv), 1, args.each, true)?;
+    if command.template.strings().any(|string| string.part == FileNamePart::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
     let filter = NameFilter::new(args.recursive, &args.include, &args.exclude)?;
@@ -76,7 +75,6 @@ async fn run(
     let (mut progress, mut output) = (ProgressReporter::stderr(), FormatPrinter::stdout(OutputFormat::Table));
     let (mut running, mut jobs_max) = (FuturesUnordered::new(), jobs.unwrap_or(JOBS_MIN));
     let (mut clients, mut notices, mut number) = (Vec::<ApiClient>::new(), NoticeLog::default(), 0);
-    let trace = request::trace_of(work.command.task_flags.traceparent);
     let mut tick = tokio::time::interval(LOOK_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     work.command.differences.iter().for_each(|notice| notices.tell(&mut progress, notice.clone()));
@@ -87,13 +85,9 @@ async fn run(
             && let Some((file, stamp)) = inbox.take(&work.journal.borrow())
         {
             number += 1;
-            let typed = inbox.typed.join(&file).into_os_string();
+            let typed = [inbox.typed.join(&file).into_os_string()];
             progress.notice(&format!("rc-node: {} submitted", shown(&typed)));
-            let mut client = clients.pop().unwrap_or_else(|| {
-                let mut client = session.client.another();
-                client.set_trace(trace);
-                client
-            });
+            let mut client = clients.pop().unwrap_or_else(|| work.client());
             running.push(async move {
                 let finished = work.run(&mut client, number, &typed).await;
                 (file, stamp, finished, client)
@@ -131,7 +125,7 @@ async fn run(
                 match failure {
                     None if is_postponed => progress.notice(&format!("rc-node: {} waits: its directory is away", name.display())),
                     None => progress.notice(&format!("rc-node: {} done", name.display())),
-                    Some(failure) => progress.notice(&failure.of(&shown(name.as_os_str()))),
+                    Some(failure) => progress.notice(&failure.of(&name.to_string_lossy())),
                 }
                 if let Some(printed) = printed {
                     match crate::command::result::print_streams(&mut output, &printed) {

@@ -1,8 +1,9 @@
-//! The parts of `map` and `watch` that all files have in common, and the request for one file.
+//! The parts of `map` and `watch` that all files have in common, and the request for one command.
 
 use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
 use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
+use super::submitter::TaskSubmitter;
 use super::template::CommandTemplate;
 use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
@@ -12,7 +13,7 @@ use crate::command::exec::awaited_command;
 use crate::error::CliError;
 use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns, stand_in};
 use crate::notices::{NoticeKind, PendingNotice};
-use crate::replacement::{is_in, left_in};
+use crate::replacement::{ReplacementString, is_in, left_for_group};
 use crate::request::{self, RequestBody};
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
@@ -20,6 +21,7 @@ use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -58,6 +60,10 @@ pub(super) struct FileCommand {
 pub(super) struct JobFiles {
     pub(super) sent: Vec<SentFile>,
     pub(super) data: Vec<DataEntry>,
+    /// The content of small ones among `sent`.
+    pub(super) inline: InlineInputs,
+    /// Files that the command names may be inside a directory of `sent`.
+    pub(super) are_packed: bool,
     /// The length of `sent`.
     pub(super) bytes: u64,
     /// The paths at which the command must not find the file that a directory brings.
@@ -72,7 +78,10 @@ pub(super) struct MapContext {
     pub(super) turns: CommitOrder,
     pub(super) uploads: UploadTracker,
     pub(super) inputs: InputCache,
-    /// The tasks that have not ended, by the number of their file.
+    pub(super) submitter: TaskSubmitter,
+    /// The room for files inside a task. `watch` uses none, because a key needs the same task in every version.
+    pub(super) inline_room: Cell<InlineRoom>,
+    /// The tasks that have not ended, by the number of their command.
     pub(super) tasks: RefCell<BTreeMap<u64, String>>,
     /// The outage of the node was reported already.
     pub(super) waits: Cell<bool>,
@@ -80,8 +89,19 @@ pub(super) struct MapContext {
 
 impl MapContext {
     pub(super) fn new(place: &NodePaths, command: FileCommand, inputs: InputCache, journal: MapJournal) -> Self {
-        let (turns, uploads, tasks, waits) = Default::default();
-        Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, inputs, tasks, waits }
+        let mut client = ApiClient::new(&place.socket);
+        client.set_trace(request::trace_of(command.task_flags.traceparent));
+        client.set_takes_inline(true);
+        let (place, journal, submitter) = (place.clone(), RefCell::new(journal), TaskSubmitter::start(client));
+        let (turns, uploads, inline_room, tasks, waits) = Default::default();
+        Self { place, command, journal, turns, uploads, inputs, submitter, inline_room, tasks, waits }
+    }
+
+    /// A client for one command at a time.
+    pub(super) fn client(&self) -> ApiClient {
+        let mut client = ApiClient::new(&self.place.socket);
+        client.set_takes_inline(true);
+        client
     }
 
     /// Does `work`, and meanwhile shows the software that the first task waits for.
@@ -106,15 +126,17 @@ fn placed(here: &Path, text: &OsString, flag: &str) -> Result<PlacedInput, CliEr
 }
 
 impl FileCommand {
-    /// Checks the command and its flags; nothing is sent yet.
-    pub(super) fn new(line: &str, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
+    /// Checks the command, which gets at most `group_size` files, and its flags; nothing is sent yet.
+    pub(super) fn new(line: &str, group_size: usize, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
         let EachFileFlags { delete, files, backup, task } = flags;
-        let template = CommandTemplate::read(line)?;
+        let template = CommandTemplate::read(line, group_size)?;
         if task.idempotency_key.is_some() {
             let hint = "`map --resume` and `watch` skip the files that they have done";
             return Err(CliError::usage("--idempotency-key is for a single task", hint));
         }
-        if let Some(left) = files.outs.iter().find_map(|out| left_in(out).filter(|left| left.is_certain)) {
+        if let Some(left) =
+            files.outs.iter().find_map(|out| left_for_group(out, group_size).filter(|left| left.is_certain))
+        {
             return Err(left.refusal().into());
         }
         let unread = |error| CliError::file("read", "the current directory", &error);
@@ -123,7 +145,8 @@ impl FileCommand {
         let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
         let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
         let data = files.data.iter().map(|word| [b"--data=", word.as_encoded_bytes()].concat());
-        let identity = identity.map(<[u8]>::to_vec).chain(data).collect();
+        let identity =
+            identity.map(<[u8]>::to_vec).chain(data).chain((group_size == 0).then(|| b"-N0".to_vec())).collect();
 
         let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
         let unfilled = files.env.iter().filter(|text| is_in(text));
@@ -132,8 +155,9 @@ impl FileCommand {
         let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
         let (mut file_flags, mut ins) = (FileFlags { outs: patterns(&files.outs), ..FileFlags::default() }, Vec::new());
-        let own =
-            |text: &OsString| text.to_str().filter(|own| is_in(own) && !Path::new(own).exists()).map(str::to_owned);
+        let is_own =
+            |text: &&str| ReplacementString::all_in(text, group_size).next().is_some() && !Path::new(text).exists();
+        let own = |text: &OsString| text.to_str().filter(is_own).map(str::to_owned);
         for text in files.ins {
             match own(&text) {
                 Some(own) => file_flags.own_ins.push(own),
@@ -191,7 +215,7 @@ impl FileCommand {
     /// Checks the request for some file.
     fn check(&self) -> Result<(), CliError> {
         // The directories of `--in '{}…'` depend on the file.
-        let Ok(layout) = JobLayout::new(&self.here, "rc-file".as_ref(), 1, &self.template, &self.file_flags) else {
+        let Ok(layout) = JobLayout::new(&self.here, &["rc-file".into()], 1, &self.template, &self.file_flags) else {
             return Ok(());
         };
         let file = |path| {
@@ -200,7 +224,7 @@ impl FileCommand {
         };
         let sent: Vec<_> =
             layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();
-        self.request(&layout, 1, "file", &JobFiles { sent, data: layout.downloads(), ..JobFiles::default() }).map(drop)
+        self.request(&layout, "file", &JobFiles { sent, data: layout.downloads(), ..JobFiles::default() }).map(drop)
     }
 
     /// The variables, the input and the software, for the journal. Call it once the input is uploaded.
@@ -209,24 +233,26 @@ impl FileCommand {
         self.input.settings().chain([software]).map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
     }
 
+    /// Whether the command or its flags use the number of a group, or the position of a file in it.
+    pub(super) fn counts_places(&self) -> bool {
+        let (flags, size) = (&self.file_flags, self.template.group_size());
+        let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs].into_iter().flatten();
+        let in_flags = texts.flat_map(|text| ReplacementString::all_in(text, size)).map(|(string, _)| string);
+        self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
+    }
+
     /// Whether running the command once more changes nothing but its files.
     pub(super) fn may_repeat(&self) -> bool {
         let flags = &self.task_flags;
         flags.idempotent || (flags.allow_network != Some(true) && flags.required_permissions.is_empty())
     }
 
-    /// The request for one file.
-    pub(super) fn request(
-        &self,
-        layout: &JobLayout,
-        number: u64,
-        name: &str,
-        files: &JobFiles,
-    ) -> Result<RequestBody, CliError> {
+    /// The request for one command.
+    pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<RequestBody, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
         let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
-        let script = layout.script(&self.template, number, renamed, &files.hidden);
+        let script = layout.script(renamed, &files.hidden);
         let mut payload = match self.template.needs_bash() {
             true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
             false => CommandPayload::of_line(script),
@@ -234,8 +260,13 @@ impl FileCommand {
         self.input.apply(&mut payload, false)?;
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
         payload.cwd.set(ROOT.to_owned());
-        payload.out.set(layout.patterns());
+        payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
+        files.inline.apply(&mut payload, true);
+        if payload.inline_out.clone().read() == Some(true) {
+            // The files that went along are here, and would take the room of the results.
+            payload.out_changed.set(true);
+        }
         let mut task = awaited_command(&payload);
         let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
         task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
@@ -246,8 +277,8 @@ impl FileCommand {
         let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
-            let request =
-                [&request::of_object(&task)?.bytes[..], layout.file().as_os_str().as_encoded_bytes()].concat();
+            let mut request = request::of_object(&task)?.bytes;
+            request.extend(layout.files().flat_map(|file| file.as_os_str().as_encoded_bytes()));
             task.set("idempotency_key", format!("watch-{}", String::from(ShortHash::of(&request))))?;
         }
         request::of_object(&task)

@@ -100,6 +100,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) directory_dates: BTreeMap<PathBuf, i64>,
     /// The symbolic links to read-only data, which are neither inputs to compare nor outputs.
     pub(super) data_links: BTreeSet<PathBuf>,
+    /// Files that the command has not touched are no outputs.
+    pub(super) skips_unchanged: bool,
     bytes: u64,
 }
 
@@ -119,6 +121,7 @@ pub(super) async fn copy_inputs(
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
     let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
+    inputs.skips_unchanged = payload.skips_unchanged;
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
     let locked = user.filter(|_| has_trees);
@@ -174,6 +177,7 @@ impl WorkDirSnapshot {
             directories,
             directory_dates: BTreeMap::new(),
             data_links: BTreeSet::new(),
+            skips_unchanged: false,
             bytes: 0,
         })
     }

@@ -21,6 +21,10 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 /// Size of the buffer between reading files and storing the archive.
 const PIPE_BYTES: usize = 256 * 1024;
 
+/// If a result that may have files inside has more small ones than this, and they do not fit, they go into the archive.
+const UNPACKED_MAX: usize = 8;
+const PACKED_BYTES_MAX: u64 = 256 * 1024;
+
 /// Most bytes that the entries of one file add to a result besides its path and content, and that an outcome has
 /// besides the result.
 const ENTRY_BYTES: usize = 320;
@@ -53,6 +57,21 @@ pub(super) async fn store_outputs(
         return Ok(());
     }
     let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
+    if is_inline && single.len() > UNPACKED_MAX {
+        // The submitter fetches all of them at once, and each blob would cost syncs and a round trip.
+        let mut bytes = 0;
+        let is_small = |path: &PathBuf| {
+            let is_new = |about: &Stat| !inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(about));
+            let about = open(&root, &inputs, path).ok().map(|(_, about)| about).filter(is_new);
+            let small = about.and_then(|about| u64::try_from(about.st_size).ok()).filter(|own| *own < PACKED_BYTES_MAX);
+            small.inspect(|own| bytes += own).is_some()
+        };
+        let (small, others): (Vec<_>, Vec<_>) = single.iter().cloned().partition(is_small);
+        if small.len() > UNPACKED_MAX && bytes > INLINE_BYTES_MAX {
+            single = others;
+            packed.splice(..0, small);
+        }
+    }
     if single.len() > SINGLE_FILES_MAX || !packed.is_empty() {
         // The archive is a blob, too.
         let rest = single.split_off(single.len().min(SINGLE_FILES_MAX - 1));

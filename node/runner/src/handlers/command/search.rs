@@ -189,7 +189,9 @@ impl OutputSearch<'_> {
             Some(copied) if copied.is_replaced(about) => self.found.details.replaced.push(bytes_of(&path)),
             _ => {}
         }
-        self.found.files.push(path);
+        if !(is_unchanged && self.inputs.skips_unchanged) {
+            self.found.files.push(path);
+        }
     }
 
     /// Lists a directory, unless its files say all about it.

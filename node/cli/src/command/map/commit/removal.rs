@@ -42,8 +42,8 @@ impl ResultCommit<'_> {
                         );
                         self.tell(NoticeKind::BackedUp, &text);
                     }
-                    if path == self.layout.file() {
-                        (self.entry.stamp, self.entry.is_changed) = (None, true);
+                    if let Some(at) = self.layout.own_index(&path) {
+                        (self.members[at].stamp, self.members[at].is_changed) = (None, true);
                     }
                     self.entry.removed.push(journal_path(&self.work.command.here, &path));
                     continue;

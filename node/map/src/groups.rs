@@ -1,0 +1,39 @@
+//! Cuts the names of files into the groups that one command gets.
+
+use crate::layout::word_for;
+use crate::template::{CommandTemplate, assignment};
+use std::ffi::OsString;
+use std::path::Path;
+
+/// A group ends early when its names take this many bytes of the script. The script is one argument of the shell, and
+/// Linux allows 128 KiB for that.
+const SCRIPT_BYTES_MAX: usize = 96 << 10;
+
+/// The group that is being filled.
+#[derive(Debug, Default)]
+pub struct NameGroup {
+    names: Vec<OsString>,
+    script_bytes: usize,
+}
+
+impl NameGroup {
+    /// Adds a name as it was typed in the directory `here`. Returns the group if it is complete now.
+    pub fn push(&mut self, name: OsString, template: &CommandTemplate, here: &Path) -> Option<Vec<OsString>> {
+        let is_full = self.names.len() + 1 >= template.group_size();
+        if !is_full {
+            let word = word_for(here, Path::new(&name)).unwrap_or_default();
+            let is_beside_last =
+                self.names.last().is_some_and(|last| Path::new(last).parent() == Path::new(&name).parent());
+            // The script names each directory twice, on a line that makes it.
+            let directory = if is_beside_last { 0 } else { 2 * assignment("[ -d ] || mkdir -p --", &word).len() };
+            self.script_bytes += template.script_bytes(&word) + directory;
+        }
+        self.names.push(name);
+        (is_full || self.script_bytes >= SCRIPT_BYTES_MAX).then(|| self.take()).flatten()
+    }
+
+    /// Ends the group. `None` if it is empty.
+    pub fn take(&mut self) -> Option<Vec<OsString>> {
+        Some(std::mem::take(self).names).filter(|names| !names.is_empty())
+    }
+}

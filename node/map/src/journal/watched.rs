@@ -1,0 +1,79 @@
+//! Opens the journal of a watched directory.
+
+use super::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
+use crate::error::MapError;
+use std::collections::BTreeMap;
+use std::fs::{self, TryLockError};
+use std::path::{Path, PathBuf};
+
+fn is_in_subdirectory(file: &Path) -> bool {
+    file.parent().is_some_and(|dir| !dir.as_os_str().is_empty())
+}
+
+impl MapJournal {
+    /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
+    /// the files there by their paths from it, with their stamps: they are not new.
+    pub fn of_watch(
+        data_dir: &Path,
+        words: &[Vec<u8>],
+        (typed, dir): (&Path, &Path),
+        here: &Path,
+        settings: BTreeMap<String, ShortHash>,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
+    ) -> Result<Self, MapError> {
+        let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
+        let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
+        let is_first = !journal.path.exists();
+        if is_first {
+            // Older versions keep it with those of `map`.
+            let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
+            older.load(false)?;
+            let continues = older.path.exists() && older.files.is_empty();
+            let mut lines = Vec::new();
+            let was_done = |file: &Path| {
+                dir.join(file)
+                    .metadata()
+                    .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
+            };
+            for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
+                if !continues || was_done(&file) {
+                    let state = if continues { FileState::Done } else { FileState::Found };
+                    let entry = JournalEntry::of_real_path(&dir.join(file), Some(stamp), state);
+                    lines.append(&mut entry.line());
+                    journal.note_file(&entry, JournalVerdict::DONE);
+                }
+            }
+            // With only some of them, the others would be new.
+            let draft = journal.path.with_extension("new");
+            fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
+        }
+        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
+            let what = "this command watches this directory already".to_owned();
+            return Err(MapError::Usage {
+                what,
+                why: "both would write the results of each file",
+                hint: String::new(),
+            });
+        }
+        if !is_first {
+            journal.load(false)?;
+        }
+        Ok(journal)
+    }
+
+    /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
+    /// for `dir` itself says that this has happened.
+    pub fn note_subdirectories(
+        &mut self,
+        dir: &Path,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
+    ) -> Result<(), MapError> {
+        if self.known(ShortHash::of_real_path(dir), None).is_some() {
+            return Ok(());
+        }
+        for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
+            self.add(JournalEntry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
+        }
+        self.add(JournalEntry::of_real_path(dir, None, FileState::Found), 0)
+    }
+}

@@ -1,0 +1,48 @@
+//! Finds the part of a command around a replacement string that is repeated for each file of a group.
+//!
+//! GNU parallel repeats all that stands between two blanks, also the `;` of `for f in {}; do` and one quote of
+//! `"got {}"`. Here the part ends earlier in such a case, so that the command keeps its structure.
+
+use rc_node_base::shell::ShellQuoting;
+use std::ops::Range;
+
+/// A command, with the quotes at each byte at which the shell begins to read something.
+pub(super) struct QuotedCommand<'a> {
+    pub(super) text: &'a str,
+    pub(super) quotes: Vec<Option<ShellQuoting>>,
+}
+
+impl QuotedCommand<'_> {
+    /// The part that GNU parallel repeats. It begins at `from` or later.
+    pub(super) fn between_blanks(&self, string: &Range<usize>, from: usize) -> Range<usize> {
+        let begin = self.text[from..string.start].rfind([' ', '\t']).map_or(from, |blank| from + blank + 1);
+        begin..self.text[string.end..].find([' ', '\t']).map_or(self.text.len(), |blank| string.end + blank)
+    }
+
+    /// The longest part of `wide` around the string that can be repeated.
+    pub(super) fn repeatable(&self, string: &Range<usize>, wide: &Range<usize>) -> Range<usize> {
+        let longest_from =
+            |begin| self.ends(begin, wide.end).filter(|end| *end >= string.end).last().map(|end| begin..end);
+        (wide.start..string.start + 1).find_map(longest_from).unwrap_or_else(|| string.clone())
+    }
+
+    /// The ends up to `limit` of the parts from `begin` that close all quotes and parentheses that they open, and no
+    /// others, and that have no operator.
+    fn ends(&self, begin: usize, limit: usize) -> impl Iterator<Item = usize> {
+        let (mut depth, mut is_in_backticks, mut is_over) = (0_usize, false, self.quotes[begin].is_none());
+        (begin..=limit).filter(move |at| {
+            let Some(quoting) = self.quotes[*at].filter(|_| !is_over) else { return false };
+            let is_end = depth == 0 && !is_in_backticks && Some(quoting) == self.quotes[begin];
+            match (quoting, &self.text.as_bytes()[*at..]) {
+                (ShellQuoting::Single, _) => {}
+                (_, [b'`', ..]) => is_in_backticks = !is_in_backticks,
+                (_, [b'$', b'(', ..]) => depth += 1,
+                (ShellQuoting::Bare, [b'(', ..]) if depth > 0 => depth += 1,
+                (ShellQuoting::Bare, [b')', ..]) if depth > 0 => depth -= 1,
+                (ShellQuoting::Bare, [next, ..]) => is_over = depth == 0 && b";|&<>()\n".contains(next),
+                _ => {}
+            }
+            is_end
+        })
+    }
+}

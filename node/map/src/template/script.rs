@@ -1,0 +1,104 @@
+//! Writes the script for a command and the names of its files.
+
+use super::CommandTemplate;
+use crate::replacement::FileNamePart;
+use rc_node_base::shell::ShellQuoting;
+use std::collections::BTreeSet;
+
+/// A variable for a replacement string.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct NameVariable {
+    /// The index of its file.
+    file: usize,
+    part: FileNamePart,
+    /// It begins a word, which a program could take for an option.
+    begins: bool,
+}
+
+impl NameVariable {
+    fn name(self) -> String {
+        let name = match self.part {
+            FileNamePart::Whole => "rc_file",
+            FileNamePart::Stem => "rc_stem",
+            FileNamePart::Name => "rc_name",
+            FileNamePart::Dir => "rc_dir",
+            FileNamePart::NameStem => "rc_name_stem",
+            FileNamePart::Number => "rc_number",
+        };
+        let file = if self.file == 0 { String::new() } else { self.file.to_string() };
+        format!("{name}{file}{}", if self.begins { "_" } else { "" })
+    }
+}
+
+impl CommandTemplate {
+    /// The script of the command [for a group](Self::for_group) with these names and this number.
+    pub fn script(&self, names: &[Vec<u8>], number: u64) -> String {
+        let (mut line, mut used, mut done) = (String::new(), BTreeSet::new(), 0);
+        for found in &self.line.placeholders {
+            line.push_str(&self.command[done..found.range.start]);
+            done = found.range.end;
+            let part = found.value.part;
+            let Some(file) = found.value.index(0, names.len()) else {
+                // As in GNU parallel, a missing file leaves no word, and the directory of no file is the current one.
+                line.push_str(if names.is_empty() && part == FileNamePart::Dir { "." } else { "" });
+                continue;
+            };
+            let variable = NameVariable { file, part, begins: found.begins_word && part != FileNamePart::Number };
+            used.insert(variable);
+            let value = format!("${{{}}}", variable.name());
+            line.push_str(&match found.quoting {
+                ShellQuoting::Single => format!("'\"{value}\"'"),
+                // Arithmetic takes no quotes, and a number needs none.
+                ShellQuoting::Bare if part != FileNamePart::Number => format!("\"{value}\""),
+                _ => value,
+            });
+        }
+        line.push_str(&self.command[done..]);
+        if self.ends_in_background() {
+            // Every process of a command ends with it.
+            line.push_str("\nwait $! && wait");
+        }
+        let assign = |variable: NameVariable| {
+            let value = variable.part.of(names.get(variable.file).map_or(&[][..], Vec::as_slice), number);
+            let dot: &[u8] = if variable.begins && value.starts_with(b"-") { b"./" } else { b"" };
+            assignment(&variable.name(), &[dot, &value].concat())
+        };
+        used.into_iter().map(assign).chain([line]).collect()
+    }
+
+    /// The most bytes that one more file with this name adds to the script.
+    pub fn script_bytes(&self, name: &[u8]) -> usize {
+        let variable = "rc_name_stem9999_";
+        let strings = self.strings().filter(|string| string.is_repeated()).count();
+        let words: usize = self.repeated.iter().map(|part| part.len() + 1).sum();
+        words + strings * (assignment(variable, name).len() + variable.len())
+    }
+}
+
+/// A word for the shell with exactly these bytes. In text that is not UTF-8, newlines at the end are lost.
+pub fn quoted(value: &[u8]) -> String {
+    match std::str::from_utf8(value) {
+        Ok(text) => format!("'{}'", text.replace('\'', "'\\''")),
+        Err(_) => format!("\"$(printf '{}')\"", escaped(value)),
+    }
+}
+
+/// A line that gives a variable exactly these bytes. The script itself can only contain text.
+pub fn assignment(variable: &str, value: &[u8]) -> String {
+    match std::str::from_utf8(value) {
+        Ok(_) => format!("{variable}={}\n", quoted(value)),
+        // The shell removes newlines at the end of what a program prints.
+        Err(_) => format!("{variable}=$(printf '{}.')\n{variable}=${{{variable}%.}}\n", escaped(value)),
+    }
+}
+
+/// The bytes as `printf` reads them.
+fn escaped(value: &[u8]) -> String {
+    let one = |byte: &u8| match *byte {
+        // Some shells read the escapes first, and then the percent signs.
+        b'%' => "%%".to_owned(),
+        byte if byte.is_ascii_alphanumeric() || b"/._ ".contains(&byte) => char::from(byte).into(),
+        byte => format!("\\{byte:03o}"),
+    };
+    value.iter().map(one).collect()
+}
