@@ -54,6 +54,11 @@ impl<'de> Deserialize<'de> for RawObject {
 }
 
 impl RawObject {
+    /// The object as JSON, without any check.
+    pub(super) fn encode(&self) -> Result<Vec<u8>, CliError> {
+        serde_json::to_vec(&self.0).map_err(|error| CliError::usage(error.to_string(), ""))
+    }
+
     /// The fields of a request or a payload.
     pub(super) fn of(value: &impl Serialize) -> Result<Self, CliError> {
         let object = serde_json::to_string(value).and_then(|json| serde_json::from_str(&json));
@@ -321,8 +326,7 @@ pub(super) fn with_flags(task: &TaskRequest, flags: &TaskFlags) -> Result<RawObj
 
 /// Builds a request from the fields of one task.
 pub(super) fn of_object(object: &RawObject) -> Result<RequestBody, CliError> {
-    let bytes = serde_json::to_vec(&object.0);
-    check(bytes.map_err(|error| CliError::usage(error.to_string(), ""))?)
+    check(object.encode()?)
 }
 
 /// Validates the request as the node will, except for device names, which only a node knows.

@@ -104,11 +104,12 @@ impl OutputFiles {
                 FileDestination::Nowhere => continue,
                 FileDestination::Known(path) => (path, None),
                 FileDestination::At(path) => {
-                    let fill = async |sink: &mut DownloadWriter| match self.inline.get(blob) {
-                        Some(content) => sink.write_all(&content).await.map_err(TransferError::Local),
-                        None => download(&place.socket, blob, sink).await,
+                    let draft = match self.inline.get(blob) {
+                        Some(content) => TempDownload::write(&path, &content)?,
+                        None => {
+                            TempDownload::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?
+                        }
                     };
-                    let draft = TempDownload::fetch(&path, fill).await?;
                     (path, Some(draft))
                 }
             };

@@ -9,7 +9,7 @@ use rc_node_tree::BACKUP_DIR;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Mutex};
@@ -131,24 +131,33 @@ impl TempDownload {
         }
     }
 
-    /// Lets `fill` write the content for `path`; if possible on the same file system, so that it need not be copied.
+    /// Creates the file for `path`; if possible on the same file system, so that it need not be copied.
+    fn create_for(path: &Path) -> io::Result<(Self, File)> {
+        let target = resolved(path);
+        let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        let beside = if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
+        match beside {
+            // A file can be writable although its directory is not.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.exists() => {
+                Self::create_in(&std::env::temp_dir())
+            }
+            beside => beside,
+        }
+    }
+
+    /// Writes a short content for `path`, which takes less time than waking another thread.
+    pub(super) fn write(path: &Path, content: &[u8]) -> Result<Self, CliError> {
+        let written = Self::create_for(path).and_then(|(draft, mut file)| file.write_all(content).map(|()| draft));
+        written.map_err(|error| CliError::file("write", path.display(), &error))
+    }
+
+    /// Lets `fill` write the content for `path`.
     pub(crate) async fn fetch(
         path: &Path,
         fill: impl AsyncFnOnce(&mut DownloadWriter) -> Result<(), TransferError>,
     ) -> Result<Self, CliError> {
         let fetched = async {
-            let target = resolved(path);
-            let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-            let beside =
-                if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
-            let (draft, file) = match beside {
-                // A file can be writable although its directory is not.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.exists() => {
-                    Self::create_in(&std::env::temp_dir())
-                }
-                beside => beside,
-            }
-            .map_err(TransferError::Local)?;
+            let (draft, file) = Self::create_for(path).map_err(TransferError::Local)?;
             let mut sink = BufWriter::new(tokio::fs::File::from_std(file));
             fill(&mut sink).await?;
             sink.shutdown().await.map_err(TransferError::Local)?;

@@ -214,7 +214,7 @@ impl MapJob<'_> {
             Err(why) => return failed(why),
         };
         let body = match body {
-            Ok(body) => body.bytes,
+            Ok(body) => body,
             Err(error) => return failed(error.in_one_line()),
         };
         let SubmittedTask { id: task, end } = loop {

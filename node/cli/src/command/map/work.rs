@@ -14,7 +14,7 @@ use crate::error::CliError;
 use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns, stand_in};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::replacement::{ReplacementString, is_in, left_for_group};
-use crate::request::{self, RequestBody};
+use crate::request;
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
@@ -248,7 +248,7 @@ impl FileCommand {
     }
 
     /// The request for one command.
-    pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<RequestBody, CliError> {
+    pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<Vec<u8>, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
         let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
@@ -262,11 +262,6 @@ impl FileCommand {
         payload.cwd.set(ROOT.to_owned());
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
-        files.inline.apply(&mut payload, true);
-        if payload.inline_out.clone().read() == Some(true) {
-            // The files that went along are here, and would take the room of the results.
-            payload.out_changed.set(true);
-        }
         let mut task = awaited_command(&payload);
         let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
         task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
@@ -281,6 +276,15 @@ impl FileCommand {
             request.extend(layout.files().flat_map(|file| file.as_os_str().as_encoded_bytes()));
             task.set("idempotency_key", format!("watch-{}", String::from(ShortHash::of(&request))))?;
         }
-        request::of_object(&task)
+        let checked = request::of_object(&task)?;
+        // The check would decode and hash these files once more.
+        files.inline.apply(&mut payload, true);
+        if payload.inline_out.clone().read() != Some(true) {
+            return Ok(checked.bytes);
+        }
+        // The files that went along are here, and would take the room of the results.
+        payload.out_changed.set(true);
+        task.set("payload", &payload)?;
+        task.encode()
     }
 }
