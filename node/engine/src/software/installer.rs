@@ -84,7 +84,9 @@ impl SoftwareInstaller {
     }
 
     /// Adds the installed software, and the failures with their whole texts.
-    pub(super) fn described(&self, mut status: DeviceSoftware) -> DeviceSoftware {
+    pub(super) async fn described(&self, mut status: DeviceSoftware) -> DeviceSoftware {
+        // A node that has just started would list nothing.
+        self.environments.loaded().await;
         let all = self.environments.list();
         let bytes = |id: &String| all.iter().find(|known| known.locks.contains(id)).map_or(0, |known| known.bytes);
         status.installed = self.environments.ready().iter().map(|id| (id.clone(), bytes(id))).collect();

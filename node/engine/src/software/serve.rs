@@ -29,7 +29,7 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
     Box::pin(async move {
         let (software, is_trusted) = (node.software(), peers::trust(&node)(from));
         match call {
-            SoftwareCall::Status => Ok(SoftwareAnswer::Status(Box::new(status(&node)?))),
+            SoftwareCall::Status => Ok(SoftwareAnswer::Status(Box::new(status(&node).await?))),
             SoftwareCall::Extend { id, platform } => {
                 let job = |progress| extend(node.clone(), id.clone(), platform.clone(), progress);
                 let end = software.jobs.start(format!("{id} {platform}"), job);
@@ -77,7 +77,7 @@ fn local(node: &NodeHandle) -> Result<&LocalSoftware, SoftwareFailure> {
     node.software().local.as_ref().ok_or_else(not_allowed)
 }
 
-fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
+async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     let (local, jobs) = (local(node)?, &node.software().jobs);
     let status = DeviceSoftware {
         platform: Some(local.platform.clone()),
@@ -91,7 +91,7 @@ fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     };
     #[cfg(unix)]
     if let Some(installer) = &local.installer {
-        return Ok(installer.described(status));
+        return Ok(installer.described(status).await);
     }
     Ok(status)
 }
