@@ -161,7 +161,8 @@ fn a_lone_device_runs_requirements_and_scripts_without_a_node() {
     desk.write("src/own.py", "");
     assert_eq!(desk.run("exec --script src/s.py --in src -- --size 2"), "2.0 ['src/s.py', '--size', '2']\n");
     let listed = desk.run("software ls");
-    assert!(listed.contains(&format!("python {}.0", channel.python)), "{listed}");
+    assert!(listed.contains(&format!("  pure 2.0, python {}.0", channel.python)), "{listed}");
+    assert_eq!(desk.node.json(&["software", "ls"])["software"][0]["installed"].as_array().map(Vec::len), Some(1));
     desk.write("plain.py", "print(6 * 7)\n");
     assert_eq!(desk.run("exec --script ./plain.py"), "42\n");
 }
@@ -253,8 +254,7 @@ fn software_is_listed_updated_and_removed() {
     assert_eq!(map(), "hello 2.0\n");
     assert_eq!(desk.node.json(&["software", "ls", "hello"])["current"], true);
     assert_eq!(desk.run("software rm hello"), "removed hello\n");
-    let left = desk.node.json(&["software", "ls"]);
-    assert!(left["software"].as_array().expect("a list").iter().all(|entry| entry["current"] == false), "{left:#}");
+    assert_eq!(desk.node.json(&["software", "ls"])["software"], json!([]));
     desk.fails("software rm whereami", 3, "has no software");
 }
 

@@ -187,7 +187,7 @@ impl From<MapError> for CliError {
 
 impl From<ApiProblem> for CliError {
     fn from(problem: ApiProblem) -> Self {
-        if let Some(error) = crate::software::too_old(&problem) {
+        if let Some(error) = crate::software::refusal(&problem) {
             return error;
         }
         let exit = match ErrorCode::from_word(&problem.code) {

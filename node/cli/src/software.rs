@@ -18,8 +18,10 @@ use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
 use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, SoftwareRequest};
 use std::path::{Component, Path, PathBuf};
 
+const HELP: &str = "see `rc-node help software`";
+
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
-    CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), "see `rc-node help software`")
+    CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), HELP)
 }
 
 fn entries(listed: ListedSoftware) -> Vec<String> {
@@ -89,9 +91,13 @@ pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> 
     mentions(request, b"\"with\"").then(|| client.another())
 }
 
-/// The error for the answer of a node whose version knows no software.
-pub(super) fn too_old(problem: &ApiProblem) -> Option<CliError> {
-    let has_no_route = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoRoute) && problem.detail.contains(SOFTWARE.path());
+/// The error for an answer that refuses the software of `--with`, also because the node's version knows none.
+pub(super) fn refusal(problem: &ApiProblem) -> Option<CliError> {
+    if let Some(why) = ["`payload.with`: ", "`with`: "].iter().find_map(|field| problem.detail.strip_prefix(field)) {
+        return Some(CliError::new(ExitKind::Usage, "cannot install this software", why, HELP));
+    }
+    let has_no_route =
+        ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoRoute) && problem.detail.contains(SOFTWARE.path());
     (has_no_route || problem.detail.contains("unknown payload field `with`")).then(|| {
         let what = "the node that runs on this device is too old to install software";
         CliError::usage(what, "restart it with this version of rc-node, and with --allow command,software")

@@ -178,7 +178,7 @@ pub(super) async fn one(
     let mut no_fit_since = None;
     let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
     let mut no_fit = None;
-    let (mut waiting, mut software) = (WaitReasonReporter::default(), SoftwareProgress::default());
+    let (mut waiting, mut software) = (WaitReasonReporter::default(), SoftwareProgress::new(progress.share()));
     // One look at least: on a busy machine the time may be over before the first one.
     let mut looked = false;
     loop {
@@ -206,7 +206,14 @@ pub(super) async fn one(
         let holder = task.device_id.clone().filter(|_| !waits_for_device(task.status()));
         let blobs = task.payload.as_ref().filter(|_| holder.is_some());
         fetching.replace(blobs.map(|payload| transfers::blobs_of(&bars, payload.get().as_bytes(), holder)));
-        if software.of_task(&mut poll, &task).await {
+        // The node asks other devices about software, and one of them may be slow to answer.
+        let is_preparing = tokio::select! {
+            biased;
+            is_preparing = software.of_task(&mut poll, &task) => is_preparing,
+            view = &mut asked => return Ok(WaitOutcome::Settled(Box::new(view?))),
+            () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
+        };
+        if is_preparing {
             (no_fit, no_fit_since) = (None, None);
             continue;
         }

@@ -182,6 +182,10 @@ def check_device(task_id: str) -> Steps:
     end = time.monotonic() + _NO_DEVICE_SECONDS
     while True:
         status = yield step("_call", _calls.result(task_id, 0.25), 0.25)
+        if (status.raw.get("cause") or {}).get("code") == "preparing_software":
+            # The installation may yet fail on all devices.
+            end = time.monotonic() + _NO_DEVICE_SECONDS
+            continue
         # A device that is merely busy does not count.
         if status.status != "pending" or status.raw.get("reason") in (None, "WaitingDependency"):
             return

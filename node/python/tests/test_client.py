@@ -137,6 +137,14 @@ class Commands(NodeCase):
         with self.assertRaises(rc_node.TaskFailed):
             done.check()
 
+    def test_software_goes_into_the_payload(self):
+        with self.assertRaisesRegex(rc_node.RequestRefused, "write ==1"):
+            self.client.run("true", software=["ffmpeg", "pip:a=1"])
+        # The owner of this node has not allowed software.
+        with self.assertRaises(rc_node.RequestRefused) as refused:
+            self.client.run("true", software="ffmpeg")
+        self.assertEqual(refused.exception.code, "software_unavailable")
+
     def test_long_output_is_whole_though_its_reader_is_late(self):
         pauses = iter([3])
         done = self.client.run("seq 500000", on_log=lambda _: time.sleep(next(pauses, 0)))

@@ -128,6 +128,14 @@ class PageTest(unittest.TestCase):
             expect(picture).to_be_visible()
             page.wait_for_function("picture => picture.naturalWidth == 1", arg=picture.element_handle())
 
+    def test_a_command_names_its_software(self):
+        page = self.browser()
+        self.go(page, "submit")
+        page.get_by_label("Command line").fill("true")
+        page.get_by_label("Software to install").fill("ffmpeg  pip:a=1")
+        page.get_by_role("button", name="Run", exact=True).click()
+        expect(page.get_by_text('"pip:a=1": `=` is not an operator for wheels')).to_be_visible()
+
     def test_forms_for_types_and_templates(self):
         page = self.browser()
         self.go(page, "submit")

@@ -100,6 +100,10 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
                 print_done(&mut out, &updated, &updated.now.id, &changes(&updated))
             }
             SoftwareVerb::Rm(_) => {
+                // A request stands for its replaced versions, too.
+                for earlier in list.software.iter().filter(|other| other.with == with && other.id != entry.id) {
+                    session.client.call(REMOVE_SOFTWARE.of(&earlier.id)).await?;
+                }
                 let removed = session.client.call(REMOVE_SOFTWARE.of(&entry.id)).await?;
                 print_done(&mut out, &removed, &removed.id, &format!("removed {}\n", removed.with.join(" ")))
             }
@@ -202,7 +206,7 @@ impl TableRow for SoftwareView {
     }
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let is_named = |name: &str| {
-            let is_end = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || "-_.".contains(c));
+            let is_end = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || "-_.:".contains(c));
             name == "python" || self.with.iter().any(|entry| entry.strip_prefix(name).is_some_and(is_end))
         };
         let named = versions(self).into_iter().filter(|(name, _)| is_named(name));

@@ -32,12 +32,17 @@ pub(crate) struct SoftwareProgress {
 
 impl Default for SoftwareProgress {
     fn default() -> Self {
-        let progress = ProgressReporter::stderr().with_bars(true);
-        Self { bar: TransferBar::new(&progress), progress, said: BTreeSet::new() }
+        Self::new(ProgressReporter::stderr())
     }
 }
 
 impl SoftwareProgress {
+    /// Uses the line of this reporter, until a command's output takes it.
+    pub(crate) fn new(progress: ProgressReporter) -> Self {
+        let progress = progress.with_bars(true);
+        Self { bar: TransferBar::new(&progress), progress, said: BTreeSet::new() }
+    }
+
     /// Shows the work on the software that a task waits for. Returns whether it waits for any.
     pub(crate) async fn of_task(&mut self, client: &mut ApiClient, task: &TaskDetail) -> bool {
         let Some(ReasonKind::PreparingSoftware { .. }) = task.cause.as_ref().map(CodedReason::kind) else {
@@ -83,7 +88,13 @@ impl SoftwareProgress {
         all.retain(|activity| !activity.failed);
         // Other devices wait for the one that moves the most bytes.
         match (&mut self.bar, all.iter().rev().max_by_key(|activity| activity.bytes_total)) {
-            (Some(bar), Some(first)) => bar.show_step(&line(first), first.bytes_done, first.bytes_total),
+            (Some(bar), Some(first)) => {
+                // The bar has the bytes, with which some texts end.
+                let line = line(first);
+                let step =
+                    line.rsplit_once(", ").filter(|(_, end)| end.ends_with('B')).map_or(&*line, |(step, _)| step);
+                bar.show_step(step, first.bytes_done, first.bytes_total);
+            }
             _ => self.hide(),
         }
         !all.is_empty()

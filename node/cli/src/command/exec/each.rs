@@ -78,6 +78,8 @@ impl PrefixedWriter<'_> {
             line.push(b'\n');
         }
         let line = [format!("{} | ", padded(self.name, self.width)).as_bytes(), &line].concat();
+        // Another device may still install software.
+        ProgressReporter::stderr().clear();
         if is_error {
             // If stderr is closed, there is no other place to report to.
             let _ = std::io::stderr().write_all(&line);
