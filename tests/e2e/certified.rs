@@ -6,7 +6,7 @@ use crate::wait::until;
 use insta::assert_snapshot;
 use serde_json::Value;
 
-fn sees(node: &Device, count: usize) {
+pub fn sees(node: &Device, count: usize) {
     until("it sees them", PATIENCE, || match node.sees() {
         seen if seen.len() == count => Ok(()),
         seen => Err(format!("{} sees {seen:?}", node.name)),

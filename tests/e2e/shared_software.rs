@@ -1,12 +1,12 @@
 //! The way of `--with` through a cluster: one lock for a request, one download for a platform, and the devices that
 //! install. The test channel is the only source.
 
+use crate::certified::sees;
 use crate::channel::TestChannel;
 use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
 use crate::wait::until;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 pub const WITHOUT_MICROMAMBA: [&str; 4] = ["--allow", "command,software", "--micromamba", "/nowhere/micromamba"];
 
@@ -38,11 +38,7 @@ fn join(mut late: Device, member: &Device, count: usize) -> Device {
     late.join(&member.ticket());
     late.flags.extend(["--peer".to_owned(), address(member)]);
     late.start();
-    for node in [&late, member] {
-        until("it has joined", PATIENCE, || {
-            Some(node.sees()).filter(|seen| seen.len() == count).ok_or_else(String::new)
-        });
-    }
+    [&late, member].into_iter().for_each(|node| sees(node, count));
     late
 }
 
@@ -131,14 +127,29 @@ fn software_is_downloaded_once_and_then_comes_from_other_devices() {
     assert!(packages.contains(&json!({"name": "libgreet", "version": "2.0", "pip": false})), "{software:#}");
     assert_eq!((channel.requests().len(), channel.downloads("hello"), channel.downloads("large")), (requests, 1, 1));
 
-    // One device with the pack is left, after a restart and after its store was pruned.
+    // A look at the catalog would be a frame to each other device. Just after a change, every submit looks.
+    let frames = |request: &Value| {
+        let sent = || barn.get("/v1/cluster").expect("a status")["frames_out"].as_u64().expect("a number");
+        let before = sent();
+        (0..20).for_each(|_| assert!(call(barn, "POST", "/v1/plan", request)["rows"].is_array()));
+        sent() - before
+    };
+    until("a known request asks no device", PATIENCE, || match frames(&task(&["hello", "large"], "hello")) {
+        0..20 => Ok(()),
+        count => Err(format!("{count} frames")),
+    });
+
+    // Only a device with the pack is left, which need not store the lock's entry. It restarts, and is pruned.
     channel.stop();
-    trio.nodes.iter_mut().for_each(Device::kill);
-    trio.nodes[1].start();
-    assert_eq!(trio.nodes[1].say(&["blob", "prune"]).code, 0);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let den = join(device(&dir, "den", &WITHOUT_MICROMAMBA), &trio.nodes[1], 2);
+    let mut den = join(device(&dir, "den", &WITHOUT_MICROMAMBA), barn, 4);
     assert_eq!(run(&den, &on("den", task(&["hello", "large"], "hello"))), "hello 2.0");
+    trio.nodes.iter_mut().for_each(Device::kill);
+    den.kill();
+    den.start();
+    assert_eq!(den.say(&["blob", "prune"]).code, 0);
+    let eaves = join(device(&dir, "eaves", &WITHOUT_MICROMAMBA), &den, 2);
+    assert_eq!(run(&eaves, &on("eaves", task(&["hello", "large"], "hello"))), "hello 2.0");
 }
 
 #[test]
@@ -270,33 +281,43 @@ fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
 }
 
 #[test]
-fn a_device_that_only_runs_tasks_gets_software_and_supplies_none() {
+fn guests_get_software_and_supply_none() {
     let (channel, own_channel) = (TestChannel::start(), TestChannel::start());
-    let mut trio = Trio::start_with(&[], |node| {
-        if node.name == "cellar" {
-            set_variables(node, &own_channel.variables());
-            node.flags.extend(["--allow", "command,software"].map(String::from));
-        } else {
-            assign_part(node, &channel);
-        }
-    });
-    for args in [&["peers", "certify"][..], &["peers", "role", "cellar", "worker-only"]] {
-        let said = trio.nodes[0].say(args);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut attic = device(&dir, "attic", &[]);
+    assign_part(&mut attic, &channel);
+    attic.start();
+    assert_eq!(attic.say(&["peers", "certify"]).code, 0);
+    let [runner, submitter] = ["worker-only", "submit-only"].map(|role| {
+        let peer = address(&attic);
+        let mut guest = device(&dir, role, &["--allow", "command,software", "--peer", &peer]);
+        set_variables(&mut guest, &own_channel.variables());
+        let words = attic.say(&["invite", "--words", "--role", role]).out;
+        let said = guest.say(&[&["join"], &Vec::from_iter(words.split_whitespace())[..], &["--peer", &peer]].concat());
         assert_eq!(said.code, 0, "{said:?}");
-        trio.complete();
-    }
-    for node in &trio.nodes {
-        let role = || Some(crate::certified::membership(node, "cellar")).filter(|role| role == "worker-only");
-        until("all know its role", PATIENCE, || role().ok_or_else(String::new));
-    }
-    assert_eq!(run(&trio.nodes[1], &on("cellar", task(&["hello"], "hello"))), "hello 2.0");
-    assert_eq!(call(&trio.nodes[2], "POST", "/v1/software", &json!({"with": ["large"]}))["code"], "may_not_submit");
-    trio.nodes[0].kill();
-    let online =
-        || Some(trio.nodes[1].sees()).filter(|seen| *seen == BTreeSet::from(["barn", "cellar"].map(String::from)));
-    until("attic is gone", PATIENCE, || online().ok_or_else(String::new));
-    let refused = call(&trio.nodes[1], "POST", "/v1/software", &json!({"with": ["large"]}));
-    assert!(refused["detail"].to_string().contains("offline: attic"), "{refused:#}");
+        guest.start();
+        guest
+    });
+    [&attic, &runner, &submitter].into_iter().for_each(|node| sees(node, 3));
+    assert_eq!(run(&submitter, &task(&["hello"], "hello")), "hello 2.0");
+    let large = json!({"with": ["large"]});
+    assert_eq!(call(&runner, "POST", "/v1/software", &large)["code"], "may_not_submit");
+    assert_eq!(call(&submitter, "DELETE", "/v1/software/hello", &Value::Null)["code"], "may_not_submit");
+
+    let metadata =
+        json!({"id": "0".repeat(16), "generation": 9, "resolved_ms": 0, "platforms": 1, "is_removed": false});
+    let blob = &call(&submitter, "POST", "/v1/blobs", &large)["blob"];
+    let entry = json!({"task_type": "software_lock", "name": "own", "metadata": metadata, "blobs": [blob]});
+    let count = |node| {
+        submit(node, &entry);
+        listed(&attic)["software"].as_array().map(Vec::len)
+    };
+    assert_eq!([count(&submitter), count(&attic)], [Some(1), Some(2)], "only a member's entry counts");
+
+    attic.kill();
+    sees(&submitter, 2);
+    let refused = call(&submitter, "POST", "/v1/software", &large);
+    assert!(refused["detail"].to_string().contains("offline: attic; neither member nor worker: "), "{refused:#}");
     assert_eq!(own_channel.requests(), [""; 0]);
 }
 

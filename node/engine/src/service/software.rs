@@ -10,7 +10,7 @@ use crate::node::api::NodeApi;
 use crate::software::locks::{self, KnownLocks, LockCatalog, StoredLock};
 use crate::software::peers;
 use crate::software::sources::ask_sources;
-use crate::software::wire::{FailureKind, SoftwareAnswer, SoftwareCall};
+use crate::software::wire::{FailureKind, SoftwareAnswer, SoftwareCall, SoftwareFailure};
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareUpdated, SoftwareView};
 use rc_node_model::catalog::LockRecord;
@@ -153,9 +153,12 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
         return Err(DriverError::Refused(CommandRefusal::MayNotSubmit).into());
     }
     let (name, call) = (locks::name_of(&with), SoftwareCall::Resolve { with, replaces });
-    match ask_sources(node, &name, &call, &|_| {}).await {
-        Ok(SoftwareAnswer::Lock(lock)) => Ok(lock.id),
-        Ok(_) => Err(ApiProblem::new(ErrorCode::NoAnswer, "a device gave no list of versions").into()),
+    let id = |answer| match answer {
+        SoftwareAnswer::Lock(lock) => Ok(lock.id),
+        _ => Err(SoftwareFailure::wrong_answer()),
+    };
+    match ask_sources(node, &name, &call, &|_| {}).await.and_then(id) {
+        Ok(id) => Ok(id),
         Err(failure) if failure.kind == FailureKind::Mistake => Err(ResolveError::Mistake(failure.message)),
         Err(failure) => Err(ApiProblem::software_unavailable(failure.message)
             .hint("`rc-node help software` says what the cluster needs")

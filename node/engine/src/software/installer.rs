@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// Most locks and notes in a device's record, which every device gets again and again.
 const LISTED_MAX: usize = 64;
 const NOTES_MAX: usize = 8;
+/// A failure is forgotten when no planner has asked for this long, so no task waits for the software.
+const FAILURE_TIME: Duration = super::planner::RETRY_MAX.saturating_mul(2);
 /// Time for the first task to arrive after an installation. Until then, the next one does not evict it.
 const LEASE_TIME: Duration = Duration::from_secs(3);
 /// Time between two looks at the owner's policy, and at the progress of a transfer.
@@ -44,6 +46,12 @@ struct InstallState {
     /// Another try would fail in the same way.
     is_lasting: bool,
     since: Instant,
+}
+
+impl InstallState {
+    fn has_failed(&self) -> bool {
+        self.note.as_ref().is_some_and(SoftwareNote::has_given_up)
+    }
 }
 
 /// Why an installation has failed.
@@ -73,7 +81,8 @@ impl SoftwareInstaller {
     }
 
     pub(super) fn offer(&self, platform: &SoftwarePlatform) -> SoftwareOffer {
-        let (mut ready, asked) = (self.environments.ready(), locked(&self.asked));
+        let (mut ready, mut asked) = (self.environments.ready(), locked(&self.asked));
+        asked.retain(|state| !state.has_failed() || state.since.elapsed() < FAILURE_TIME);
         ready.sort_by_key(|id| asked.iter().position(|state| state.id == *id).unwrap_or(usize::MAX));
         let notes =
             asked.iter().filter_map(|state| Some((software_permission(&state.id), state.note.as_ref()?.encode())));
@@ -128,7 +137,9 @@ pub(super) async fn publish_changes(node: &NodeHandle) {
     let Some((_, installer)) = parts(node) else { return std::future::pending().await };
     let mut changes = installer.environments.changes();
     while node.offer_software(node.software().offer()).await.is_ok() {
+        let has_failures = locked(&installer.asked).iter().any(InstallState::has_failed);
         tokio::select! {
+            () = sleep(FAILURE_TIME), if has_failures => {}
             () = installer.changed.notified() => {}
             Ok(()) = changes.changed() => {}
         }
@@ -152,8 +163,13 @@ pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>,
     if id.len() > 64 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(SoftwareFailure::of_device("the software's id is not valid"));
     }
-    let has_failed = locked(&installer.asked).iter().any(|state| state.id == id && state.is_lasting);
-    if (again || !has_failed) && may_work(node).await {
+    let lasting =
+        |state: &InstallState| (state.id == id && state.is_lasting).then(|| (state.with.clone(), state.note.clone()));
+    let failure = locked(&installer.asked).iter().find_map(lasting).filter(|_| !again);
+    if let Some((with, note)) = failure {
+        // The record has room for the latest notes only.
+        installer.set(&id, with, note, true);
+    } else if may_work(node).await {
         let own = node.clone();
         node.software().jobs.start(software_permission(&id), |progress| async move {
             let (local, installer) = parts(&own).ok_or_else(no_installer)?;

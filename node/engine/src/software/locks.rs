@@ -208,12 +208,16 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
     let catalog = LockCatalog::list(node).await?;
     let current = catalog.current(name).map(|lock| lock.record.id.clone());
     let ids = catalog.of_request(name).iter().map(|lock| lock.record.id.clone());
-    let locks = KnownLocks { earlier: ids.filter(|id| Some(id) != current.as_ref()).collect(), current };
-    let mut cache = locked(&node.software().cache.0);
+    let mut locks = KnownLocks { earlier: ids.filter(|id| Some(id) != current.as_ref()).collect(), current };
     if catalog.of_request(name).is_empty() && !catalog.is_complete {
         // The devices that store the entry may all be offline.
-        return Ok(cache.get(name).map_or(locks, |(_, known)| known.clone()));
+        let cached = locked(&node.software().cache.0).get(name).map(|(_, known)| known.clone());
+        locks = match cached {
+            Some(known) => known,
+            None => KnownLocks { current: packed_for(node, name).await, earlier: Vec::new() },
+        };
     }
+    let mut cache = locked(&node.software().cache.0);
     if cache.len() >= CACHED_MAX {
         cache.clear();
     }
@@ -223,6 +227,27 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
         cache.remove(name);
     }
     Ok(locks)
+}
+
+/// The locks that online devices keep beside their packs, each device's newest first.
+pub(super) async fn beside_packs(node: &NodeHandle) -> Vec<LockRef> {
+    let members = peers::members(node).await.unwrap_or_default();
+    let (devices, is_trusted) = (peers::survey(node, &members).await, peers::trust(node));
+    let trusted = devices.into_iter().filter_map(|(peer, status)| status.filter(|_| is_trusted(peer.id)));
+    trusted.flat_map(|status| status.packs).map(|(_, lock)| lock).collect()
+}
+
+/// The id of such a lock for the request with this name.
+async fn packed_for(node: &NodeHandle, name: &str) -> Option<String> {
+    let mut seen = BTreeSet::new();
+    for lock in beside_packs(node).await {
+        if seen.insert(lock.id.clone())
+            && RequestedLock::load(node.blobs(), &lock).await.is_ok_and(|loaded| name_of(&loaded.with) == name)
+        {
+            return Some(lock.id);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

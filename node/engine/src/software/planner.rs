@@ -1,13 +1,13 @@
 //! Asks devices to install the software for which tasks wait: one device for each task, the best first. Does nothing
 //! while this device has no open task with software.
 
-use super::locks::LockCatalog;
+use super::locks::{LockCatalog, beside_packs};
 use super::peers;
 use super::wire::{CallOutcome, SoftwareAnswer, SoftwareCall};
 use crate::driver::NodeHandle;
 use futures_util::future::join_all;
 use rc_node_model::software_notes::SoftwareNote;
-use rc_scheduler::{BlobHash, DeviceId};
+use rc_scheduler::DeviceId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 /// The pause before devices that have failed are asked again; it doubles.
 const RETRY_MIN: Duration = Duration::from_secs(3);
-const RETRY_MAX: Duration = Duration::from_secs(900);
+pub(super) const RETRY_MAX: Duration = Duration::from_secs(900);
 
 /// Waiting tasks with the same software and the same requirements.
 #[derive(Clone, Debug, Default)]
@@ -141,7 +141,8 @@ pub(super) async fn run(node: &NodeHandle) {
 async fn order(node: NodeHandle, id: String, orders: InstallOrders) -> CallOutcome {
     let lock = match LockCatalog::list(&node).await?.by_id(&id) {
         Some(stored) => Some(stored.blob),
-        None => beside_a_pack(&node, &id).await,
+        // The entry is gone, or on devices that are offline.
+        None => beside_packs(&node).await.into_iter().find(|lock| lock.id == id).map(|lock| lock.blob),
     };
     let mut sent = Vec::new();
     for (device, again) in orders {
@@ -151,16 +152,6 @@ async fn order(node: NodeHandle, id: String, orders: InstallOrders) -> CallOutco
     // The records of the devices tell the outcomes.
     join_all(sent).await;
     Ok(SoftwareAnswer::Done)
-}
-
-/// The blob of a lock whose entry is gone, or on devices that are offline.
-async fn beside_a_pack(node: &NodeHandle, id: &str) -> Option<BlobHash> {
-    let members = peers::members(node).await.ok()?;
-    let devices = peers::survey(node, &members).await;
-    let is_trusted = peers::trust(node);
-    let trusted = devices.into_iter().filter(|(peer, _)| is_trusted(peer.id));
-    let mut packs = trusted.filter_map(|(_, status)| status).flat_map(|status| status.packs);
-    packs.find_map(|(_, lock)| (lock.id == id).then_some(lock.blob))
 }
 
 #[cfg(test)]

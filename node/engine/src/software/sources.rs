@@ -4,6 +4,7 @@
 use super::peers::{self, SoftwarePeer};
 use super::wire::{CallOutcome, DeviceSoftware, FailureKind, SoftwareCall, SoftwareFailure};
 use crate::driver::NodeHandle;
+use rc_scheduler::DeviceId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,7 +51,7 @@ pub(crate) async fn ask_sources(
             }
         }
         if !failures.values().any(is_lost) || lost_at.get_or_insert_with(Instant::now).elapsed() > RETURN_TIME_MAX {
-            return Err(nobody(failures.into_values().collect(), &members));
+            return Err(nobody(failures.into_values().collect(), &members, is_trusted));
         }
         sleep(RETURN_PAUSE).await;
     }
@@ -71,7 +72,11 @@ fn place(peer: &SoftwarePeer, key: &str) -> [u8; 32] {
 }
 
 /// Says why no device has done the work, and what would help.
-fn nobody(mut failures: Vec<(String, SoftwareFailure)>, members: &[SoftwarePeer]) -> SoftwareFailure {
+fn nobody(
+    mut failures: Vec<(String, SoftwareFailure)>,
+    members: &[SoftwarePeer],
+    is_trusted: impl Fn(DeviceId) -> bool,
+) -> SoftwareFailure {
     failures.sort_by(|(one, a), (other, b)| (a.kind, one).cmp(&(b.kind, other)));
     let mut message = match failures.first() {
         None => "no device that is online downloads software for the cluster; start the node of one with \
@@ -86,10 +91,13 @@ fn nobody(mut failures: Vec<(String, SoftwareFailure)>, members: &[SoftwarePeer]
             format!("no device can download the packages; {}", Vec::from_iter(tried).join("; "))
         }
     };
-    let offline = members.iter().filter(|peer| peer.allows && !peer.is_online).take(NAMED_MAX);
-    let offline = Vec::from_iter(offline.map(|peer| peer.name.as_str()));
-    if !offline.is_empty() {
-        message = format!("{message}; offline: {}", offline.join(", "));
+    for (state, are_trusted) in [("offline", true), ("neither member nor worker", false)] {
+        let is_meant = |peer: &&SoftwarePeer| is_trusted(peer.id) == are_trusted && peer.is_online != are_trusted;
+        let others = members.iter().filter(|peer| peer.allows).filter(is_meant).take(NAMED_MAX);
+        let names = Vec::from_iter(others.map(|peer| peer.name.as_str()));
+        if !names.is_empty() {
+            message = format!("{message}; {state}: {}", names.join(", "));
+        }
     }
     SoftwareFailure::of_device(message)
 }

@@ -9,7 +9,7 @@ use crate::service::batches::{batch_status, cancel_all};
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
 use rc_node_model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
-use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::problem::{ApiProblem, ErrorCode, SOFTWARE_UNAVAILABLE};
 use rc_node_model::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{SETTLE_MS, ScheduleState, ScheduleStep};
 use rc_scheduler::{TaskId, TimeSpan};
@@ -156,6 +156,10 @@ impl ScheduleRunner {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {
+                        skipped(SkippedRun::Refused, &problem.detail)
+                    }
+                    // Its software was removed. Further tries could take minutes, in which no other schedule runs.
+                    Err(problem) if &*problem.code == SOFTWARE_UNAVAILABLE => {
                         skipped(SkippedRun::Refused, &problem.detail)
                     }
                     Err(problem) => return Err(problem),
