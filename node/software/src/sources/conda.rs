@@ -3,19 +3,23 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::failure;
 use super::settings::host_of;
 use super::tool::{ToolOutput, ToolSession, write};
+use super::{cache, failure};
 use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwarePlatform};
 
-/// micromamba asks several times in a row, and waits this long each time where packets vanish.
-const CONNECT_TIMEOUT_SECONDS: u32 = 5;
+/// The time in which a mirror must begin to answer. Where packets vanish, micromamba would try twelve times, whatever
+/// its settings say.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// The first three tries outlast [`ANSWER_TIMEOUT`], so micromamba notes no failure that looks like an answer.
+const CONNECT_TIMEOUT_SECONDS: u32 = 8;
 const LIST_TTL_SECONDS: u32 = 3600;
 const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
@@ -57,7 +61,6 @@ fn create(session: &ToolSession<'_>, prefix: &Path, packages: &Path, own: &Value
         "add_pip_as_python_dependency": false,
         "skip_run_link_scripts": true,
         "compile_pyc": false,
-        "remote_max_retries": 0,
         "remote_connect_timeout_secs": CONNECT_TIMEOUT_SECONDS,
     });
     for (key, value) in [&session.channel.network, own].into_iter().filter_map(Value::as_object).flatten() {
@@ -114,7 +117,13 @@ pub(super) async fn solve(
             command.args(["--platform", subdir.unwrap_or("noarch")]);
         }
         command.arg("--dry-run").args(specs);
-        let output = session.run(command).await?;
+        let output = tokio::select! {
+            output = session.run(command) => output?,
+            () = silence(session.lane.lists()), if ttl == 0 => {
+                let why = format!("cannot get packages from conda-forge at {}: it does not answer", host_of(&mirror));
+                return Err(SoftwareError::Unreachable(why));
+            }
+        };
         let said = all_messages(&output);
         if failure::misses_list(&said, output.succeeded) {
             return Err(failed(session, &said, &mirror));
@@ -127,6 +136,20 @@ pub(super) async fn solve(
         Err(unsolvable.map_or_else(|| failed(session, &said, &mirror), SoftwareError::Unsolvable))
     })
     .await
+}
+
+/// Ends if micromamba writes nothing to its lists in time. It also notes there that a list has not changed.
+async fn silence(lists: PathBuf) {
+    // The clock of file systems is coarse.
+    let start = SystemTime::now() - Duration::from_millis(50);
+    tokio::time::sleep(ANSWER_TIMEOUT).await;
+    let mut has_answer = false;
+    cache::visit_files(&lists, &|name| name != "uv", &mut |path, size| {
+        has_answer |= size > 0 && path.metadata().and_then(|found| found.modified()).is_ok_and(|time| time >= start);
+    });
+    if has_answer {
+        std::future::pending::<()>().await;
+    }
 }
 
 /// micromamba adds pip to a request for Python, whatever its settings say. An environment is read-only, and pip's

@@ -43,7 +43,7 @@ pub(super) async fn fetch(
     (session.progress)(progress);
     for batch in batches(missing) {
         check_room(&session.lane.cache_dir, progress.bytes_total - progress.bytes_done)?;
-        let (mut left, mut has_failed) = (batch, false);
+        let mut left = batch;
         while !left.is_empty() {
             let (before, dir) = (left.len(), session.lane.scratch()?);
             let result = download(session, &left, python, &dir, progress).await;
@@ -55,9 +55,9 @@ pub(super) async fn fetch(
                 ))
             });
             cache::remove(dir).await;
-            // A broken connection gets a second try, and more as long as packages arrive.
+            // The tools retry a few times. On a bad link, they get more tries as long as packages arrive.
             match damaged.map_or(result, Err) {
-                Err(SoftwareError::Unreachable(_)) if !has_failed || left.len() < before => has_failed = true,
+                Err(SoftwareError::Unreachable(_)) if left.len() < before => {}
                 Err(error) if !left.is_empty() => return Err(error),
                 _ => {}
             }

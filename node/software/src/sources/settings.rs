@@ -10,8 +10,6 @@ use saphyr_parser::{Event, Parser};
 use serde_json::{Value, json};
 
 const CHANNEL: &str = "conda-forge";
-const CHANNEL_ALIAS_DEFAULT: &str = "https://conda.anaconda.org";
-const INDEX_DEFAULT: &str = "https://pypi.org/simple";
 
 /// Variables that all tools get as they are, in upper or lower case.
 const PASSED_VARIABLES: [&str; 10] = [
@@ -100,8 +98,9 @@ pub(super) struct ChannelSettings {
 }
 
 impl ChannelSettings {
-    /// `files` holds the texts of micromamba's files, the one with the highest precedence first.
-    pub fn read(files: &[String], variables: &OwnerVariables) -> Self {
+    /// `files` holds the texts of micromamba's files, the one with the highest precedence first. `usual_alias` is the
+    /// place where micromamba looks for channels by itself.
+    pub fn read(files: &[String], usual_alias: &str, variables: &OwnerVariables) -> Self {
         let files: Vec<_> = files.iter().map(|text| yaml_values(&variables.expand(text))).collect();
         let all = |key: &str| {
             let mut lists = files.iter().map(|file| {
@@ -121,7 +120,7 @@ impl ChannelSettings {
             all(&format!("custom_channels/{CHANNEL}")).into_iter().map(below).collect(),
             urls("channels").filter(|url| url.contains("://") && url.ends_with(&format!("/{CHANNEL}"))).collect(),
         ];
-        let alias = || vec![below(setting("channel_alias").unwrap_or_else(|| CHANNEL_ALIAS_DEFAULT.to_owned()))];
+        let alias = || vec![below(setting("channel_alias").unwrap_or_else(|| usual_alias.to_owned()))];
         let mirrors = choices.into_iter().find(|urls| !urls.is_empty()).unwrap_or_else(alias);
 
         let proxies = files.iter().rev().flatten();
@@ -173,7 +172,8 @@ fn yaml_values(text: &str) -> Vec<(String, String)> {
 /// The way to the wheel index, for uv and pip alike.
 #[derive(Clone)]
 pub(super) struct IndexSettings {
-    pub url: String,
+    /// `None` leaves it to the tools.
+    pub url: Option<String>,
     pub variables: Vec<(&'static str, String)>,
 }
 
@@ -201,14 +201,17 @@ impl IndexSettings {
 
         let url = (variables.first(&["UV_DEFAULT_INDEX", "UV_INDEX_URL", "PIP_INDEX_URL"]))
             .or_else(|| uv_files.iter().find_map(uv_default_index))
-            .or_else(|| pip("index-url"))
-            .unwrap_or_else(|| INDEX_DEFAULT.to_owned());
+            .or_else(|| pip("index-url"));
         // uv allows `NAME=URL`.
-        let url = url.split_once('=').filter(|(name, _)| !name.contains('/')).map_or(&*url, |(_, url)| url).to_owned();
-        let mut set = vec![("UV_DEFAULT_INDEX", url.clone()), ("PIP_INDEX_URL", url.clone())];
+        let url = url.map(|url| match url.split_once('=') {
+            Some((name, rest)) if !name.contains('/') => rest.to_owned(),
+            _ => url,
+        });
+        let mut set = Vec::new();
         let mut add = |names: &[&'static str], value: Option<String>| {
             set.extend(names.iter().filter_map(|&name| Some((name, value.clone()?))));
         };
+        add(&["UV_DEFAULT_INDEX", "PIP_INDEX_URL"], url.clone());
 
         let wants_system = variables.first(&["UV_SYSTEM_CERTS", "UV_NATIVE_TLS"]).is_some()
             || ["system-certs", "native-tls"].iter().any(|key| uv(key).and_then(toml::Value::as_bool) == Some(true));
@@ -228,7 +231,7 @@ impl IndexSettings {
         let mut insecure: Vec<String> = listed.filter_map(toml::Value::as_str).map(str::to_owned).collect();
         insecure.extend(variables.first(&["UV_INSECURE_HOST"]).into_iter().chain(pip("trusted-host")));
         // Unlike uv, pip ignores an index without TLS unless it is listed.
-        insecure.extend(url.starts_with("http://").then(|| host_of(&url).to_owned()));
+        insecure.extend(url.iter().filter(|url| url.starts_with("http://")).map(|url| host_of(url).to_owned()));
         add(&["UV_INSECURE_HOST", "PIP_TRUSTED_HOST"], Some(insecure.join(" ")).filter(|hosts| !hosts.is_empty()));
         Self { url, variables: set }
     }
@@ -271,7 +274,7 @@ pub(super) fn host_of(url: &str) -> &str {
 
 pub(super) fn fuzz(text: &str) {
     let (files, variables) = ([text.to_owned()], OwnerVariables(BTreeMap::new()));
-    assert!(!ChannelSettings::read(&files, &variables).mirrors.is_empty());
+    assert!(!ChannelSettings::read(&files, "", &variables).mirrors.is_empty());
     drop(IndexSettings::read(&files, &files, &variables));
 }
 
@@ -287,7 +290,7 @@ mod tests {
     fn mirrors_of_the_channel_are_found_and_other_channels_ignored() {
         let owner = variables(&[("TOKEN", "t0"), ("HOME", "/h")]);
         for (text, expected) in [
-            ("channels: [defaults, 'https://m/other']\nchannel_alias:", "https://conda.anaconda.org/conda-forge"),
+            ("channels: [defaults, 'https://m/other']\nchannel_alias:", "https://usual/conda-forge"),
             ("channel_alias: https://u:${TOKEN}@m/c/", "https://u:t0@m/c/conda-forge"),
             ("custom_channels:\n  other: https://o\n  conda-forge: https://m\n", "https://m/conda-forge"),
             ("channels:\n  - https://m/cloud/conda-forge/\n  - defaults\n", "https://m/cloud/conda-forge"),
@@ -296,10 +299,10 @@ mod tests {
                 "https://a/x https://b/y",
             ),
         ] {
-            assert_eq!(ChannelSettings::read(&[text.to_owned()], &owner).mirrors.join(" "), expected);
+            assert_eq!(ChannelSettings::read(&[text.to_owned()], "https://usual", &owner).mirrors.join(" "), expected);
         }
         let files = ["ssl_verify: ~/ca.pem", "ssl_verify: False\nproxy_servers:\n  https: http://p:1\n"];
-        let network = ChannelSettings::read(&files.map(str::to_owned), &owner).network;
+        let network = ChannelSettings::read(&files.map(str::to_owned), "", &owner).network;
         assert_eq!(network, json!({"ssl_verify": "/h/ca.pem", "proxy_servers": {"https": "http://p:1"}}));
     }
 
@@ -310,11 +313,11 @@ mod tests {
                 .into()];
         let read = |uv: &str, set: &[(&str, &str)]| IndexSettings::read(&[uv.to_owned()], &pip, &variables(set));
         let from_pip = read("[[index]]\nurl = 'https://other'", &[]);
-        assert_eq!(from_pip.url, "https://p/simple");
+        assert_eq!(from_pip.url.unwrap(), "https://p/simple");
         assert!(from_pip.variables.contains(&("SSL_CERT_FILE", "/ca.pem".to_owned())));
         assert!(from_pip.variables.contains(&("UV_INSECURE_HOST", "a b".to_owned())));
-        assert_eq!(read("[[index]]\nurl = 'https://u'\ndefault = true", &[]).url, "https://u");
-        assert_eq!(read("[pip]\nindex-url = 'https://u'", &[]).url, "https://u");
-        assert_eq!(read("index-url = 'https://u'", &[("UV_DEFAULT_INDEX", "m=https://v")]).url, "https://v");
+        assert_eq!(read("[[index]]\nurl = 'https://u'\ndefault = true", &[]).url.unwrap(), "https://u");
+        assert_eq!(read("[pip]\nindex-url = 'https://u'", &[]).url.unwrap(), "https://u");
+        assert_eq!(read("index-url = 'https://u'", &[("UV_DEFAULT_INDEX", "m=https://v")]).url.unwrap(), "https://v");
     }
 }

@@ -39,23 +39,26 @@ impl<'a> ToolSession<'a> {
         progress: &'a ProgressSink<'a>,
     ) -> Result<Self, SoftwareError> {
         let lane = CacheLane::enter(cache_dir, lane).await?;
-        let (channel, index) = (ChannelSettings::read(&[], variables), IndexSettings::load(variables));
+        let (channel, index) = (ChannelSettings::read(&[], "", variables), IndexSettings::load(variables));
         let mut session = Self { micromamba, lane, channel, index, progress, variables };
         // micromamba lists its files, but prints their values with the passwords masked.
-        let mut list = session.command(&session.micromamba);
-        list.args(["config", "sources"]).envs(variables.locating_rc_files());
-        let listed = session.run(list).await?;
-        if !listed.succeeded {
-            let why = listed.stderr.trim().lines().last().unwrap_or("it printed no reason");
-            return Err(SoftwareError::Failed(format!(
-                "{} config sources failed: {why}",
-                session.micromamba.display()
-            )));
-        }
-        let paths = listed.stdout.lines().map(|line| variables.path(line.trim())).filter(|path| path.is_absolute());
+        let listed = session.ask_settings(&["sources"], variables.locating_rc_files().collect()).await?;
+        let paths = listed.lines().map(|line| variables.path(line.trim())).filter(|path| path.is_absolute());
         let files: Vec<_> = paths.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
-        session.channel = ChannelSettings::read(&files, variables);
+        let usual = session.ask_settings(&["list", "--no-rc", "channel_alias"], Vec::new()).await?;
+        session.channel = ChannelSettings::read(&files, usual.split_whitespace().last().unwrap_or_default(), variables);
         Ok(session)
+    }
+
+    async fn ask_settings(&self, words: &[&str], variables: Vec<(&str, &str)>) -> Result<String, SoftwareError> {
+        let mut command = self.command(&self.micromamba);
+        command.arg("config").args(words).envs(variables);
+        let output = self.run(command).await?;
+        if output.succeeded {
+            return Ok(output.stdout);
+        }
+        let why = output.stderr.trim().lines().last().unwrap_or("it printed no reason");
+        Err(SoftwareError::Failed(format!("{} cannot read its settings: {why}", self.micromamba.display())))
     }
 
     /// A session in the lane for downloading, for one that resolves.

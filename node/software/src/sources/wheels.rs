@@ -62,7 +62,8 @@ async fn run(session: &ToolSession<'_>, command: Command) -> Result<String, Stri
 }
 
 fn failed(session: &ToolSession<'_>, name: &str, said: &str) -> SoftwareError {
-    let source = format!("the wheel index at {}", host_of(&session.index.url));
+    let mirror = session.index.url.as_ref().map(|url| format!("the wheel index at {}", host_of(url)));
+    let source = mirror.unwrap_or_else(|| "PyPI".to_owned());
     let error = failure::of_tool(name, said, &source, &session.lane.cache_dir);
     if matches!(error, SoftwareError::Failed(_)) && !failure::is_wrong_sum(said) {
         // A power cut may have damaged the tools, so the next call installs them again.
