@@ -7,7 +7,7 @@
 use super::cluster::{percentiles, run_batch};
 use super::nodes::{BenchCluster, run_one};
 use super::{BenchArgs, BenchResult, figure, peers};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs::{self, File};
@@ -99,8 +99,13 @@ async fn on_nodes(
         eprintln!("bench: the sandbox has level {level} here, not 2");
     }
     let batch = |tasks: usize| {
+        let list = cluster.dir.join("tasks.jsonl");
+        fs::write(
+            &list,
+            format!("{}\n", json!({"task_type": "command", "payload": {"argv": ["/bin/true"]}})).repeat(tasks),
+        )?;
         let mut command = cluster.command(0)?;
-        command.args(["batch", "submit", "--array", &format!("1-{tasks}"), "--wait", "--", "/bin/true"]);
+        command.args(["batch", "submit", "--wait"]).arg(list);
         seconds(command)
     };
     // The peers get such a warm-up, too.

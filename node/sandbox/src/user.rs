@@ -27,7 +27,7 @@ const NOBODY: TaskUser = TaskUser { uid: 65_534, gid: 65_534 };
 const ONLY_ROOT: TaskUser = TaskUser { uid: 0, gid: 0 };
 /// The groups that may use GPUs and cameras.
 const HARDWARE_GROUPS: [&str; 2] = ["render", "video"];
-/// Those of them to which the owner has added [`OWN_NAME`]. They are looked up before any fork.
+/// The ids of those groups to which the owner has added [`OWN_NAME`]. They are looked up before any fork.
 static OWN_GROUPS: OnceLock<Vec<libc::gid_t>> = OnceLock::new();
 /// Most bytes that are read of the list of accounts.
 const PASSWD_BYTES_MAX: u64 = 4 << 20;
