@@ -49,6 +49,12 @@ impl TestChannel {
     }
 
     fn start_by(mut python: Command) -> Self {
+        for tool in ["micromamba", "uv"] {
+            assert!(
+                Command::new(tool).arg("--version").output().is_ok(),
+                "the tests of software need {tool} on the PATH"
+            );
+        }
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join("control"), "").expect("a new file");
         python.args(["-c", include_str!("channel.py")]).arg(dir.path());
