@@ -33,6 +33,8 @@ use tokio::time::Instant;
 /// Polling interval while waiting; it grows for batches that take long.
 const LOOK_MIN: Duration = Duration::from_millis(150);
 const LOOK_MAX: Duration = Duration::from_secs(2);
+/// The interval right before the expected end.
+const LOOK_LAST: Duration = Duration::from_millis(20);
 /// For a large batch, it is at least this many times as long as a look takes.
 const LOOK_PAUSE_FACTOR: u32 = 10;
 /// Maximum number of notices about tasks that no device is suitable for.
@@ -326,7 +328,7 @@ pub(super) async fn wait_over(
     let mut interrupt = InterruptListener::arm()?;
     let mut progress = ProgressReporter::stderr();
     let began = Instant::now();
-    let mut pause = LOOK_MIN;
+    let (mut pause, mut next) = (LOOK_MIN, LOOK_MIN);
     let mut stuck = BatchStallDetector::default();
     // Keep the id: `last` may name another batch in the meantime.
     let mut view = look(session, id, TaskSelection::None, 1).await?;
@@ -346,7 +348,7 @@ pub(super) async fn wait_over(
             ));
         }
         stuck.check(session, &view, &mut progress).await;
-        let left = timeout.map_or(pause, |timeout| timeout.saturating_sub(began.elapsed()).min(pause));
+        let left = timeout.map_or(next, |timeout| timeout.saturating_sub(began.elapsed()).min(next));
         tokio::select! {
             () = tokio::time::sleep(left) => {}
             () = interrupt.hit() => {
@@ -355,11 +357,15 @@ pub(super) async fn wait_over(
             }
         }
         pause = (pause + pause / 4).min(LOOK_MAX);
-        let asked = Instant::now();
+        let (asked, completed) = (Instant::now(), view.completed);
         view = look(session, &id, TaskSelection::None, 1).await?;
+        // The estimate says nothing while the last tasks hang.
+        let to_end =
+            view.eta_seconds.filter(|_| view.completed > completed).and_then(|s| Duration::try_from_secs_f64(s).ok());
+        next = to_end.map_or(pause, |to_end| to_end.max(LOOK_LAST).min(pause));
         // Counting a million tasks is work for every device.
         if view.total > BATCH_TASKS_SHOWN_MAX {
-            pause = pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
+            next = next.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
         }
     }
     progress.clear();
