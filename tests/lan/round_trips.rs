@@ -12,9 +12,11 @@ fn exec_takes_two_round_trips_with_and_without_small_files_and_one_with_a_credit
     let jobs = |lan: &_| vec![ExecJob::without_files(), ExecJob::with_files(lan, 1_000)];
     let Some(lan) = DelayedLan::new(150, jobs) else { return };
     for job in 0..2 {
-        until("no further round trip shows", PATIENCE, || match lan.measure(job) {
+        let run = || match lan.measure(job) {
             counted if counted.first < 2.5 && counted.next < 1.5 => Ok(()),
             counted => Err(format!("job {job}: {counted:?}")),
-        });
+        };
+        // One good run may have won a race.
+        until("two runs in a row need no more", PATIENCE, || run().and_then(|()| run()));
     }
 }

@@ -209,7 +209,7 @@ impl LogFollower {
             let opened = loop {
                 tokio::select! {
                     opened = &mut opening => break opened,
-                    () = news(&mut self.news, self.task), if stay => {}
+                    () = news(&mut self.news, self.task), if self.stay => {}
                 }
                 if self.read_record(&self.handle.task(self.task).await?, from).await? {
                     return Ok(true);
@@ -271,13 +271,13 @@ impl LogFollower {
                 frame = frames.recv() => frame,
                 () = out.closed() => return Err(GONE),
                 () = late => return Ok(FollowOutcome::Nothing),
-                () = news(&mut self.news, self.task), if until.is_none() => {
+                () = news(&mut self.news, self.task), if self.stay => {
                     let report = self.handle.task(self.task).await?;
                     self.copy(&report, from).await?;
                     if self.read_record(&report, from).await? {
                         return Ok(FollowOutcome::All);
                     }
-                    if is_over(&report, from.epoch) {
+                    if until.is_none() && is_over(&report, from.epoch) {
                         until = Some(Instant::now() + LAST_OUTPUT_TIME);
                     }
                     continue;

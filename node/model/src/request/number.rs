@@ -92,13 +92,9 @@ pub(crate) fn exact(field: &str, json: &str) -> Result<(), InvalidRequest> {
     while let Some(at) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
         rest = &rest[at..];
         if let Some(text) = rest.strip_prefix('"') {
-            let mut escaped = false;
-            let ends = |c: char| {
-                let is_end = c == '"' && !escaped;
-                escaped = c == '\\' && !escaped;
-                is_end
-            };
-            rest = text.find(ends).map_or("", |end| &text[end + 1..]);
+            // Searching for one character is fast, and a string may hold a file.
+            let is_end = |at: &usize| text[..*at].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
+            rest = text.match_indices('"').map(|(at, _)| at).find(is_end).map_or("", |end| &text[end + 1..]);
             continue;
         }
         let end = rest.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c)).unwrap_or(rest.len());
