@@ -68,8 +68,11 @@ fn software_reaches_hosts_without_internet() {
     let Some(mut lan) = Lan::new(3, Family::Both) else { return };
     let mut proxy = connect_first_host(&mut lan);
     // The first has only micromamba, the second nothing, the third its own Python.
-    let lacking =
-        [&["ffmpeg", "uv", "python*"][..], &["ffmpeg", "uv", "python*", "micromamba"], &["ffmpeg", "uv", "micromamba"]];
+    let lacking = [
+        &["ff[mp]*", "uv", "python*"][..],
+        &["ff[mp]*", "uv", "python*", "micromamba"],
+        &["ff[mp]*", "uv", "micromamba"],
+    ];
     for (host, programs) in lan.hosts.iter().zip(lacking) {
         programs.iter().for_each(|program| host.hide(program));
     }

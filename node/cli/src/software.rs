@@ -18,6 +18,9 @@ use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
 use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, SoftwareRequest};
 use std::path::{Component, Path, PathBuf};
 
+/// The words with which older versions refuse a command that names software.
+const UNKNOWN_FIELD: &str = "unknown payload field `with`";
+const TOO_OLD: &str = "the running node is too old to install software";
 const HELP: &str = "see `rc-node help software`";
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
@@ -98,8 +101,6 @@ pub(super) fn refusal(problem: &ApiProblem) -> Option<CliError> {
     }
     let has_no_route =
         ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoRoute) && problem.detail.contains(SOFTWARE.path());
-    (has_no_route || problem.detail.contains("unknown payload field `with`")).then(|| {
-        let what = "the node that runs on this device is too old to install software";
-        CliError::usage(what, "restart it with this version of rc-node, and with --allow command,software")
-    })
+    (has_no_route || problem.detail.contains(UNKNOWN_FIELD))
+        .then(|| CliError::usage(TOO_OLD, "restart it with this version of rc-node, and with --allow command,software"))
 }

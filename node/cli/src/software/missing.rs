@@ -13,6 +13,10 @@ const ENTRIES_MAX: usize = 5_000;
 
 /// The message of a command's error. For a module of the user, it says which file to send.
 pub(crate) fn error_words(message: &str) -> String {
+    if message.contains(super::UNKNOWN_FIELD) {
+        // The first release accepts a task with any payload.
+        return format!("{}; restart it with this version of rc-node", super::TOO_OLD);
+    }
     with_own_module(message, Vec::new())
 }
 
