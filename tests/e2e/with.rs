@@ -232,6 +232,23 @@ fn waiting_verbs_show_the_steps_and_end_at_ctrl_c() {
 }
 
 #[test]
+fn an_installation_that_fails_is_reported() {
+    let channel = TestChannel::start();
+    let desk = SoftwareDesk::started(Some(&channel));
+    desk.write("in/a", "");
+    let waiting = [
+        ("exec --with badscript -- true", Some(125)),
+        ("exec --all --with badscript -- true", Some(1)),
+        ("map --with badscript 'cat {}' in/a", Some(125)),
+        ("watch in --existing --quiet 10ms --with badscript -- cat {}", None),
+    ];
+    for (mut command, code) in waiting.map(|(line, code)| (desk.spawn(line), code)) {
+        let printed = command.shows("no luck");
+        assert!(code.is_none() || command.code() == code, "{printed}");
+    }
+}
+
+#[test]
 fn software_is_listed_updated_and_removed() {
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));

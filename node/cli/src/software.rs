@@ -4,7 +4,7 @@ mod missing;
 mod progress;
 
 pub(super) use missing::{error_words, hint};
-pub(super) use progress::{SoftwareProgress, preparing, resolving};
+pub(super) use progress::{SoftwareProgress, preparing, resolving, unavailable};
 
 use crate::args::{CommandFlags, ExecArgs};
 use crate::client::ApiClient;

@@ -60,10 +60,14 @@ impl SoftwareProgress {
         ids.truncate(TASKS_MAX);
         while let Some(id) = ids.first() {
             // The verb reports a node that does not answer.
-            if let Ok(task) = client.call(TASK.of(id).query(&NOT_LIVE)).await
-                && self.of_task(client, &task).await
-            {
-                return true;
+            if let Ok(task) = client.call(TASK.of(id).query(&NOT_LIVE)).await {
+                if self.of_task(client, &task).await {
+                    return true;
+                }
+                if let Some(why) = unavailable(&task).filter(|why| self.said.insert((String::new(), (*why).to_owned())))
+                {
+                    self.progress.notice(&format!("rc-node: no device can get the software now: {why}"));
+                }
             }
             ids.remove(0);
         }
@@ -99,6 +103,12 @@ impl SoftwareProgress {
         }
         !all.is_empty()
     }
+}
+
+/// Why no device can get the software of a task, if that is why it waits.
+pub(crate) fn unavailable(task: &TaskDetail) -> Option<&str> {
+    let ReasonKind::SoftwareUnavailable { message, .. } = task.cause.as_ref()?.kind() else { return None };
+    Some(message)
 }
 
 fn line(SoftwareActivityView { device, with, text, .. }: &SoftwareActivityView) -> String {

@@ -47,6 +47,8 @@ enum DeviceOutcome {
     Ended(Box<ResultView>, bool),
     /// The device went offline before the command started.
     Gone,
+    /// The device cannot get the software, for this reason.
+    LacksSoftware(String),
 }
 
 /// Writes output line by line, with the device's name before each.
@@ -100,7 +102,8 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
             tokio::time::sleep(NO_FIT_AFTER).await;
             let state = poll.call(TASK.of(task).query(&NOT_LIVE)).await?;
             if state.reason() == Some(Reason::NoEligibleDevice) && state.attempts.is_empty() {
-                return Ok::<_, CliError>(());
+                let why = software::unavailable(&state).map(str::to_owned);
+                return Ok::<_, CliError>(why.map_or(DeviceOutcome::Gone, DeviceOutcome::LacksSoftware));
             }
         }
     };
@@ -134,7 +137,7 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
     };
     tokio::select! {
         ended = ended => ended,
-        gone = gone => gone.map(|()| DeviceOutcome::Gone),
+        gone = gone => gone,
     }
 }
 
@@ -192,6 +195,10 @@ pub(super) async fn run(
                 let task = share.task_id.as_deref().unwrap_or_default();
                 session.client.call(CANCEL.of(task)).await?;
                 summary.offline.push(share.device.clone());
+            }
+            DeviceOutcome::LacksSoftware(why) => {
+                session.client.call(CANCEL.of(share.task_id.as_deref().unwrap_or_default())).await?;
+                summary.failed.push(format!("{} ({why})", share.device));
             }
             DeviceOutcome::Ended(view, is_whole) => {
                 if !is_whole {
