@@ -223,7 +223,7 @@ fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
 
 #[test]
 fn the_user_is_told_what_the_cluster_lacks() {
-    let mut channel = TestChannel::start();
+    let channel = TestChannel::start();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &[]);
     set_variables(&mut node, &channel.variables());
@@ -247,10 +247,14 @@ fn the_user_is_told_what_the_cluster_lacks() {
     assert_eq!(channel.requests(), [""; 0]);
 
     restart(&mut node, &["--allow", "command,software"]);
-    fails_with(&node, "badscript", "no luck");
-    assert_eq!(node.log().matches("cannot install software").count(), 1, "it does not loop");
-    assert!(node.say(&["doctor"]).out.contains("could not install badscript"));
-    channel.stop();
+    std::thread::scope(|scope| {
+        scope.spawn(|| fails_with(&node, "badscript", "no luck"));
+        let all = node.say(&["exec", "--all", "--with", "badscript=1", "--", "true"]);
+        assert!(all.code == 1 && all.err.contains("failed: attic (cannot install"), "{all:?}");
+    });
+    assert_eq!(node.log().matches("cannot install software").count(), 2, "it tries each request once");
+    assert!(node.say(&["doctor"]).out.contains("this device lacks badscript"));
+    channel.control(&["fail /"]);
     fails_with(&node, "pip:pure", "no device can download the packages; attic: ");
 }
 

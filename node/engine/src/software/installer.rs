@@ -209,7 +209,7 @@ impl Installation<'_> {
         match outcome {
             Ok(()) => self.installer.set(self.id, with, None, false),
             Err(InstallObstacle { note, is_lasting }) => {
-                tracing::warn!(software = self.id, why = note.encode(), "cannot install software");
+                tracing::warn!(software = self.id, ?note, "cannot install software");
                 self.installer.set(self.id, with, Some(note), is_lasting);
             }
         }

@@ -25,7 +25,7 @@ pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     for activity in facts.software.activities.iter().filter(|activity| activity.device == own.device) {
         let name = if activity.with.is_empty() { "software".to_owned() } else { activity.with.join(" ") };
         found.push(if activity.failed {
-            let cause = format!("this device could not install {name}: {}", activity.text);
+            let cause = format!("this device lacks {name}: {}", activity.text);
             DoctorFinding::note(CHECK, cause, "it tries again for the next task that no other device can run")
         } else {
             DoctorFinding::note(CHECK, format!("this device is getting {name}: {}", activity.text), "")
