@@ -259,6 +259,29 @@ fn the_user_is_told_what_the_cluster_lacks() {
 }
 
 #[test]
+fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
+    let channel = TestChannel::start();
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command,software"]);
+    let own_temp = ("TMPDIR".to_owned(), dir.path().display().to_string());
+    std::fs::set_permissions(dir.path(), std::os::unix::fs::PermissionsExt::from_mode(0o711)).expect("its owner");
+    set_variables(&mut node, &[channel.variables(), vec![own_temp]].concat());
+    node.start();
+    let mut hello = task(&["hello"], "hello");
+    hello["requirements"] = json!({"max_retries": 0});
+    assert_eq!(run(&node, &hello), "hello 2.0");
+    let mut find = std::process::Command::new("find");
+    find.arg(dir.path()).args(["-name", "rc-node-software*", "-prune", "-print"]);
+    let found = String::from_utf8(find.output().expect("find runs").stdout).expect("a path");
+    rc_node_sandbox::removal::remove_path(found.trim().as_ref()).expect("one directory");
+    assert_eq!(run(&node, &hello), "hello 2.0");
+    assert_eq!((node.log().matches("installed software").count(), channel.downloads("hello")), (2, 1));
+
+    let online = node.say(&["exec", "--with", "hello", "--allow-network", "--", "hello"]);
+    assert!(online.code != 0 && online.err.contains("network_access"), "{online:?}");
+}
+
+#[test]
 fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
     let channel = TestChannel::start();
     let trio = cluster(&channel);

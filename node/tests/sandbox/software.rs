@@ -47,7 +47,7 @@ async fn commands_find_their_software_wherever_the_data_directory_is() {
         let payload = json!({"argv": ["printenv", "KIND"], "env": {"KIND": "mine"}});
         assert_eq!(device.execute(Some(&lock.id), payload).await.1.unwrap()["stdout"], "mine\n");
         let (_, without) = device.execute(None, json!({"argv": ["tool"]})).await;
-        assert_eq!(without.unwrap_err().result.unwrap()["return_code"], 127);
+        assert!(without.unwrap_err().message.starts_with("cannot start `tool`"));
         if device.sandbox.tier() == SandboxTier::Namespaces {
             device.run(&lock, "echo >/tmp/mine").await;
         }

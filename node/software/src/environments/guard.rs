@@ -80,7 +80,7 @@ impl Environments {
     fn discard(&self, stored: &Arc<StoredEnvironment>) {
         let (mut table, digest) = (self.table(), &stored.record.digest);
         if table.ready.get(digest).is_some_and(|ready| Arc::ptr_eq(&ready.stored, stored)) {
-            tracing::warn!(path = %stored.dir.path().display(), "installed software was changed or removed");
+            tracing::warn!(path = %stored.dir.path().display(), "the files of an environment were changed or removed");
             self.withdraw(&mut table, digest);
         }
     }
