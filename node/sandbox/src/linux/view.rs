@@ -27,11 +27,12 @@ pub(super) const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/
 
 /// Files below `/etc` that programs need to find their libraries, each other and their settings. `*` stands for any
 /// ending. None of them holds credentials, unlike `gitconfig`, `maven`, `npmrc`, `php` and `pip.conf`.
-const ETC: [&str; 28] = [
+const ETC: [&str; 29] = [
     "ImageMagick-*",
     "R",
     "alternatives",
     "crypto-policies",
+    "debian_version",
     "fonts",
     "ghostscript",
     "groff",
