@@ -18,8 +18,8 @@ use crate::eventually::eventually;
 /// Holds the level, the home and the pack for the process that is killed, a line each.
 const VICTIM: &str = "RC_TEST_INSTALLER";
 
-/// Installs a pack, and says when it begins and ends.
-async fn be_the_victim(order: &str) -> ! {
+/// Installs a pack, says when it begins and ends, and waits for the end of its input.
+async fn be_the_victim(order: &str) {
     let [tier, dir, pack] = order.lines().collect::<Vec<_>>()[..] else { panic!("{order}") };
     let mut home = DeviceHome::new(dir.as_ref(), "data", TIERS[tier.parse::<usize>().expect("a number")]);
     let lock = std::fs::read(Path::new(pack).join("lock")).expect("the test wrote it");
@@ -27,13 +27,13 @@ async fn be_the_victim(order: &str) -> ! {
     eprintln!("begun");
     let done = device.environments.install(&lock, &lock.sections[0].platform, pack.as_ref(), &|_| ()).await;
     eprintln!("{done:?}");
-    std::future::pending().await
+    std::io::stdin().lines().count();
 }
 
 #[tokio::test]
 async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
     if let Ok(order) = std::env::var(VICTIM) {
-        be_the_victim(&order).await;
+        return be_the_victim(&order).await;
     }
     let word = token();
     let names: Vec<_> = (0..100).map(|n| format!("share/{n}")).collect();
@@ -47,7 +47,11 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
     for round in 0..=if current_uid() == 0 { 20_u8 } else { 3 } {
         let (dir, tier) = (TestDirectory::new(), usize::from(round) % TIERS.len());
         let mut victim = Command::new(std::env::current_exe().unwrap());
-        victim.args(["--exact", &test, "--nocapture"]).stdout(Stdio::null()).stderr(Stdio::piped());
+        victim
+            .args(["--exact", &test, "--nocapture"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         victim.env(VICTIM, format!("{tier}\n{}\n{}", dir.0.display(), pack.dir.0.display()));
         let mut victim = victim.spawn().unwrap();
         let mut said = BufReader::new(victim.stderr.take().unwrap()).lines().map(Result::unwrap);
@@ -75,6 +79,32 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
         assert_eq!(device.run(&lock, "cat $CONDA_PREFIX/share/* | wc -l").await, "103", "round {round}");
     }
     assert!(interrupted > 0 || current_uid() != 0);
+}
+
+#[tokio::test]
+async fn the_files_are_on_the_disk_before_their_record() {
+    if let Ok(order) = std::env::var(VICTIM) {
+        return be_the_victim(&order).await;
+    }
+    let names: Vec<_> = (0..250).map(|n| format!("share/{n}")).collect();
+    for (count, sync) in [(1, "/env/share/0>"), (names.len(), "syncfs(")] {
+        let files: Vec<_> = names[..count].iter().map(|name| (&**name, "x")).collect();
+        let (dir, pack) = (TestDirectory::new(), TestPack::of("tool", &files));
+        std::fs::write(pack.dir.0.join("lock"), pack.lock().encode()).unwrap();
+        let mut traced = Command::new("strace");
+        traced
+            .args(["-f", "-y", "-b", "execve", "-e", "trace=fsync,syncfs,openat"])
+            .arg(std::env::current_exe().unwrap());
+        traced.args(["--exact", std::thread::current().name().unwrap()]).env("TMPDIR", &dir.0);
+        let Ok(traced) = traced.env(VICTIM, format!("2\n{}\n{}", dir.0.display(), pack.dir.0.display())).output()
+        else {
+            return eprintln!("SKIPPED: strace is missing");
+        };
+        let calls = String::from_utf8_lossy(&traced.stderr);
+        let at = |parts: [&str; 2]| calls.lines().position(|call| parts.iter().all(|part| call.contains(part)));
+        let order = [at(["sync", sync]), at([".json\"", "O_CREAT"]), at(["fsync(", ".json>"])];
+        assert!(order[0].is_some() && order.is_sorted(), "{order:?} {calls}");
+    }
 }
 
 #[tokio::test]

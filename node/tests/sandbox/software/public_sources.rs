@@ -70,7 +70,7 @@ async fn a_pack_for_aarch64_installs_there_without_network() {
     let platform: SoftwarePlatform = "linux-aarch64 2.36".parse().unwrap();
     let Some(dir) = std::env::var_os(EMULATED) else {
         let dir = TestDirectory::new();
-        let lock = pack(&dir.0, &["python=3.12", "numpy"], &["pillow"], &platform).await;
+        let lock = pack(&dir.0, &["numpy"], &["pillow"], &platform).await;
         std::fs::write(dir.0.join("lock"), lock.encode()).unwrap();
         let mut device = Command::new("unshare");
         device.args(["--map-root-user", "--mount", "--net", "sh", "-ec", EMULATE, "sh"]).env(EMULATED, &dir.0);
