@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use tokio::sync::watch;
+
 use super::activation::ActivationVariables;
 use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, StoredEnvironment};
 use super::error::{InstallError, InstallStop};
@@ -124,9 +126,10 @@ impl Environments {
         names.extend((!section.conda.is_empty()).then(|| PathBuf::from(PACK_MICROMAMBA)));
         let (from, to) = (pack.to_owned(), dirs.pack.path().to_owned());
         let has_other_user = self.sandbox.other_user().is_some();
+        let (abort, aborted) = watch::channel(false);
         let steps = async {
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
-            InstallSteps::new(self, dirs, plan).run().await
+            InstallSteps::new(self, dirs, plan, aborted).run().await
         };
         let packages_total = (section.conda.len() + section.wheels.len()) as u64;
         let (records, mut reported) = (dirs.target.path().join(PREFIX).join("conda-meta"), None);
@@ -142,11 +145,16 @@ impl Environments {
                 });
             }
         };
-        tokio::select! {
+        tokio::pin!(steps);
+        let stop = tokio::select! {
             biased;
-            Err(stop) = self.watch_room(dirs.target.path(), section.bytes(), tick) => Err(stop),
-            done = steps => done,
-        }
+            Err(stop) = self.watch_room(dirs.target.path(), section.bytes(), tick) => stop,
+            done = &mut steps => return done,
+        };
+        // The space of a deleted file is free only when its writer has ended.
+        abort.send_replace(true);
+        drop(steps.await);
+        Err(stop)
     }
 
     /// Seals the files, makes room for them, and writes them to the disk before their record.

@@ -10,6 +10,7 @@ use rc_node_base::units::show_duration;
 use rc_node_sandbox::removal::remove_path;
 use rc_node_sandbox::{AccessPolicy, LaunchError, PIPE_GRACE, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::watch;
 
 use super::activation::{self, ActivationVariables};
 use super::directory::PREFIX;
@@ -69,10 +70,17 @@ pub(super) struct InstallSteps<'a> {
     pack: PathBuf,
     home: PathBuf,
     path: OsString,
+    /// Becomes true when the running program must be killed.
+    aborted: watch::Receiver<bool>,
 }
 
 impl<'a> InstallSteps<'a> {
-    pub(super) fn new(environments: &'a Environments, dirs: &'a InstallDirectories, plan: &'a InstallPlan) -> Self {
+    pub(super) fn new(
+        environments: &'a Environments,
+        dirs: &'a InstallDirectories,
+        plan: &'a InstallPlan,
+        aborted: watch::Receiver<bool>,
+    ) -> Self {
         let (sandbox, programs) = (&*environments.sandbox, environments.programs.get());
         let mut read = vec![dirs.pack.path().to_owned()];
         if plan.uses_own_python() {
@@ -84,6 +92,7 @@ impl<'a> InstallSteps<'a> {
             sandbox,
             section: &plan.section,
             dirs,
+            aborted,
             prefix: sandbox.read_seen(dirs.target.path()).join(PREFIX),
             pack: sandbox.read_seen(dirs.pack.path()),
             home: sandbox.work_seen(&work),
@@ -230,11 +239,16 @@ impl<'a> InstallSteps<'a> {
         let mut process = launched.map_err(|error: LaunchError| InstallStop::Failed(error.to_string()))?;
         let (pipes, mut stdout, mut stderr) = ((process.stdout.take(), process.stderr.take()), Vec::new(), Vec::new());
         let ended = async {
-            let exit = tokio::time::timeout(STEP_TIME_MAX, process.wait()).await;
-            if exit.is_err() || self.sandbox.tier() == SandboxTier::Limits {
+            let mut aborted = self.aborted.clone();
+            let (has_ended, is_late) = tokio::select! {
+                _ = process.wait() => (true, false),
+                _ = aborted.wait_for(|aborted| *aborted) => (false, false),
+                () = tokio::time::sleep(STEP_TIME_MAX) => (false, true),
+            };
+            if !has_ended || self.sandbox.tier() == SandboxTier::Limits {
                 process.kill_tree(vec![format!("{MARK}={}", mark.display())]).await;
             }
-            exit
+            Some(process.wait().await).filter(|_| !is_late)
         };
         let exit = {
             let reading = async { tokio::join!(keep_end(pipes.0, &mut stdout), keep_end(pipes.1, &mut stderr)) };
@@ -248,8 +262,8 @@ impl<'a> InstallSteps<'a> {
                 }
             }
         };
-        let late = |_| InstallStop::Failed(format!("{name} did not finish within {}", show_duration(STEP_TIME_MAX)));
-        Ok(StepOutput { code: exit.map_err(late)??.code(), stdout, stderr })
+        let late = || InstallStop::Failed(format!("{name} did not finish within {}", show_duration(STEP_TIME_MAX)));
+        Ok(StepOutput { code: exit.ok_or_else(late)??.code(), stdout, stderr })
     }
 }
 

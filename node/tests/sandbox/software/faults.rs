@@ -101,9 +101,11 @@ async fn the_files_are_on_the_disk_before_their_record() {
             return eprintln!("SKIPPED: strace is missing");
         };
         let calls = String::from_utf8_lossy(&traced.stderr);
-        let at = |parts: [&str; 2]| calls.lines().position(|call| parts.iter().all(|part| call.contains(part)));
+        let calls: Vec<_> =
+            calls.lines().filter(|call| call.contains("rc-node-software") && !call.contains("conda-meta")).collect();
+        let at = |parts: [&str; 2]| calls.iter().position(|call| parts.iter().all(|part| call.contains(part)));
         let order = [at(["sync", sync]), at([".json\"", "O_CREAT"]), at(["fsync(", ".json>"])];
-        assert!(order[0].is_some() && order.is_sorted(), "{order:?} {calls}");
+        assert!(order[0].is_some() && order.is_sorted(), "{order:?} {calls:#?}");
     }
 }
 
