@@ -193,7 +193,9 @@ fn help_prints_pages_and_leaves_the_verbs_to_clap() {
     let verbs: Vec<_> = CliArgs::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
     let help = with_topics(CliArgs::command()).render_long_help().to_string();
     for page @ ManualPage { topic, .. } in PAGES {
-        assert!(!verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
+        // A page with the name of a verb hides the verb's help, so it must say how to get that.
+        let names_help = page.markdown.contains(&format!("`rc-node {topic} --help`"));
+        assert!(names_help || !verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
         assert!(help.contains(&format!("  {topic} ")) && help.contains(page.title()), "{topic} is not listed:\n{help}");
     }
     assert!(help.contains("Exit codes") && help.contains("submit"), "{help}");
