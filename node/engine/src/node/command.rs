@@ -61,7 +61,7 @@ pub(crate) async fn environments(config: &mut NodeConfig, shelter: Option<Arc<Sa
     let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
     let opened = Environments::open(settings, shelter.filter(|_| is_allowed)?).await;
     if let Err(error) = &opened {
-        tracing::warn!(%error, "cannot make a directory for software, so this device installs none until its next start");
+        tracing::warn!(%error, "cannot make a directory for software, so none is installed until the next start");
         config.allow.remove(Capacity::SOFTWARE_PERMISSION);
     }
     opened.ok()

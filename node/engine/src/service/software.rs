@@ -121,7 +121,7 @@ pub(super) async fn require_software<N: NodeApi>(
     Ok(())
 }
 
-/// The one of these locks that the task with this key has. A repeated request must be the same task after an update.
+/// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
 async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
     let (matches, _) = node.aliases().search(&AliasQuery { text: key.clone(), of_batch: false }).await;
     for task in std::collections::BTreeSet::from_iter(matches.iter().map(|found| found.task)) {

@@ -1,7 +1,7 @@
 //! The locks in the catalog, and the cache that spares most submits a look at it.
 //!
 //! An entry is named by its request, and keeps the lock as a blob. Entries never change: another platform or a removal
-//! is a further entry for the same id. Locks that were replaced or removed stay for a while, for the tasks that have them.
+//! is a further entry for the same id. Locks that were replaced or removed stay for a while, for their tasks.
 
 use super::wire::{LockRef, SoftwareFailure};
 use super::{locked, peers};
@@ -109,7 +109,7 @@ impl LockCatalog {
         Ok(Self { is_complete: silent.is_empty(), ..Self::of(stored.collect()) })
     }
 
-    /// After a split, the lock with more updates wins, and of two with as many the older one: tasks have used it longer.
+    /// After a split, the lock with more updates wins, and otherwise the older one: tasks have used it longer.
     fn of(mut entries: Vec<StoredLock>) -> Self {
         entries.sort_by_key(|StoredLock { record, stored_as, .. }| {
             (Reverse((record.generation, record.is_removed, record.platforms)), *stored_as)
@@ -177,9 +177,9 @@ pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, B
 /// The ids of a request's locks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KnownLocks {
-    /// The one for new tasks.
+    /// The lock for new tasks.
     pub(crate) current: Option<String>,
-    /// Those that earlier tasks may have.
+    /// The other locks, which earlier tasks may have.
     pub(crate) earlier: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! The questions about software that devices ask each other. Each has a stream of its own, with one [`SoftwareCall`] and
-//! one answer as JSON. Until the answer is ready, the asked device sends signs of life.
+//! The questions about software that devices ask each other. Each has a stream of its own, with one [`SoftwareCall`]
+//! and one answer as JSON. Until the answer is ready, the asked device sends signs of life.
 
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
