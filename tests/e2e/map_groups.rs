@@ -198,6 +198,23 @@ fn small_files_need_no_request_of_their_own() {
 }
 
 #[test]
+fn a_plain_command_needs_no_shell_and_does_the_same() {
+    let place = Workplace::new(1);
+    let (recorder, sent) = place.recorder();
+    place.run("mkdir sub; echo odd > \"sub/-r it's \\$x *\"");
+    let map = |line: &str| place.run(&format!("cd sub; rc-node --data-dir {recorder} map -k '{line}' ../in/* ./-r*"));
+    let names = "basename -a {} {/} {.}.x a={#} ../in/{/.}";
+    assert_eq!(map(names), map(&format!("{names};")));
+    assert_eq!(map("grep -h . {}"), "001 odd");
+    place.run(r#"echo 'FNR == 1 { sub(".*/files/", "", ENVIRON["PWD"]); print ENVIRON["PWD"] }' > sub/pwd.awk"#);
+    assert!(map("awk -f pwd.awk").starts_with("sub "));
+    assert_eq!(map("test -f"), "");
+    assert_eq!((count(&sent, r#""argv":["#), count(&sent, r#""shell":true"#)), (6, 4));
+    let said = place.say("rc-node map nowhere-to-be-found in/001");
+    assert!(said.code == 1 && said.err.contains("cannot start `nowhere-to-be-found`"), "{said:?}");
+}
+
+#[test]
 fn a_name_on_a_slow_pipe_does_not_wait_for_others_and_ctrl_c_leaves_no_task() {
     let trio = Trio::start(&["--allow", "command"]);
     let here = tempfile::tempdir().expect("a temporary directory");

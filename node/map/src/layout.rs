@@ -88,6 +88,8 @@ pub struct JobLayout {
     pub words: Vec<Vec<u8>>,
     /// The command, with these names.
     command: String,
+    /// The same as a program with arguments, if it needs no shell.
+    pub argv: Option<Vec<String>>,
     /// The patterns of `--out` from `base`, each with the index of its flag.
     pub outs: Vec<(usize, Vec<u8>)>,
 }
@@ -184,7 +186,7 @@ impl JobLayout {
         let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, indexes, listed, misleading, outs) = Default::default();
-        let (base, command) = (here.to_owned(), template.script(&words, number));
+        let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));
         let mut layout = Self {
             base,
             here: here.to_owned(),
@@ -199,6 +201,7 @@ impl JobLayout {
             misleading,
             words,
             command,
+            argv,
             outs,
         };
         for file in &files {

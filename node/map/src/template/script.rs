@@ -1,9 +1,16 @@
 //! Writes the script for a command and the names of its files.
 
 use super::CommandTemplate;
-use crate::replacement::FileNamePart;
-use rc_node_base::shell::ShellQuoting;
+use crate::replacement::{FileNamePart, ReplacementString};
+use rc_node_base::shell::{ShellQuoting, WordPiece};
 use std::collections::BTreeSet;
+
+/// Keywords and built-in commands of dash, bash, mksh and BusyBox. A program of such a name, if any, may act otherwise.
+const SHELL_WORDS: &str = ". : alias bg bind break builtin caller case cd chdir command compgen complete compopt continue \
+    coproc declare dirs disown do done echo elif else enable esac eval exec exit export false fc fg fi for function \
+    getopts hash help history if in jobs kill let local logout mapfile popd print printf pushd pwd read readarray readonly \
+    return select set shift shopt source suspend test then time times trap true type typeset ulimit umask unalias unset \
+    until wait whence while";
 
 /// A variable for a replacement string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +23,11 @@ struct NameVariable {
 }
 
 impl NameVariable {
+    fn value(self, names: &[Vec<u8>], number: u64) -> Vec<u8> {
+        let value = self.part.of(names.get(self.file).map_or(&[][..], Vec::as_slice), number);
+        if self.begins && value.starts_with(b"-") { [b"./", &value[..]].concat() } else { value }
+    }
+
     fn name(self) -> String {
         let name = match self.part {
             FileNamePart::Whole => "rc_file",
@@ -58,12 +70,36 @@ impl CommandTemplate {
             // Every process of a command ends with it.
             line.push_str("\nwait $! && wait");
         }
-        let assign = |variable: NameVariable| {
-            let value = variable.part.of(names.get(variable.file).map_or(&[][..], Vec::as_slice), number);
-            let dot: &[u8] = if variable.begins && value.starts_with(b"-") { b"./" } else { b"" };
-            assignment(&variable.name(), &[dot, &value].concat())
-        };
+        let assign = |variable: NameVariable| assignment(&variable.name(), &variable.value(names, number));
         used.into_iter().map(assign).chain([line]).collect()
+    }
+
+    /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a
+    /// shell takes half as long as a short command.
+    pub fn argv(&self, names: &[Vec<u8>], number: u64) -> Option<Vec<String>> {
+        let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c));
+        let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
+        let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
+        // Only a shell runs a script without `#!`, and the user's own scripts have a path.
+        let is_program = |name: &str| !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name);
+        if !ends.zip(starts).all(|(from, to)| is_plain(&self.command[from..to]))
+            || !is_program(self.line.words.first()?.text()?)
+        {
+            return None;
+        }
+        let piece = |(at, piece): (usize, &WordPiece<ReplacementString>)| match piece {
+            WordPiece::Text(text) => Some(text.clone()),
+            WordPiece::Placeholder(string) => {
+                let variable = NameVariable { file: string.index(0, names.len())?, part: string.part, begins: at == 0 };
+                String::from_utf8(variable.value(names, number)).ok()
+            }
+            WordPiece::Computed => None,
+        };
+        self.line
+            .words
+            .iter()
+            .map(|word| word.pieces.iter().enumerate().map(piece).collect::<Option<String>>())
+            .collect()
     }
 
     /// The most bytes that one more file with this name adds to the script.

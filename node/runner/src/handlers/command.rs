@@ -144,6 +144,8 @@ impl CommandHandler {
         env.push(("PATH".into(), self.path.clone()));
         env.push(("LANG".into(), "C.UTF-8".into()));
         env.push(("HOME".into(), seen.clone().into()));
+        // As after `cd` in a shell.
+        env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.join(cwd).into())));
         env.push(("TMPDIR".into(), seen.into()));
         // Last, so that the payload's variables override those above.
         env.extend(payload.env.iter().map(|(k, v)| (k.into(), v.into())));

@@ -62,6 +62,8 @@ pub(super) struct JobFiles {
     pub(super) data: Vec<DataEntry>,
     /// The content of small ones among `sent`.
     pub(super) inline: InlineInputs,
+    /// The task takes files inside, so it goes to no device with version 0.1.0.
+    pub(super) is_for_new_devices: bool,
     /// Files that the command names may be inside a directory of `sent`.
     pub(super) are_packed: bool,
     /// The length of `sent`.
@@ -252,14 +254,19 @@ impl FileCommand {
         let (sent, bytes) = (&files.sent[..], files.bytes);
         let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
-        let script = layout.script(renamed, &files.hidden);
-        let mut payload = match self.template.needs_bash() {
-            true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
-            false => CommandPayload::of_line(script),
+        let script = || layout.script(renamed.clone(), &files.hidden);
+        // The script prepares the directory for older devices, and removes hidden files.
+        let argv = layout.argv.clone().filter(|_| files.is_for_new_devices && files.hidden.is_empty());
+        let (mut payload, cwd) = match argv.zip(String::from_utf8(layout.there(&self.here)).ok()) {
+            Some((argv, cwd)) => (CommandPayload::of_argv(argv), cwd),
+            None if self.template.needs_bash() => {
+                (CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script()]), ROOT.to_owned())
+            }
+            None => (CommandPayload::of_line(script()), ROOT.to_owned()),
         };
         self.input.apply(&mut payload, false)?;
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
-        payload.cwd.set(ROOT.to_owned());
+        payload.cwd.set(cwd);
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
         let mut task = awaited_command(&payload);

@@ -43,11 +43,11 @@ impl MapJob<'_> {
             Err(why) => return Ok(Err(why)),
         };
         files.inline = InlineInputs::new(self.work.inline_room.get());
+        files.is_for_new_devices = self.work.inline_room.get().bytes > 0;
         files.inline.reserve(self.work.command.input.text_bytes());
         let (named, room) = (self.layout.named.clone(), SINGLE_FILES_MAX.saturating_sub(files.sent.len()));
         let goes = |named: &&NamedFile| named.access == FileAccess::Any && source_of(named).is_file();
-        // Devices that take files inside tasks also know directories.
-        files.are_packed = (self.layout.files().len() > UNPACKED_GROUP_MAX && self.work.inline_room.get().bytes > 0)
+        files.are_packed = (self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices)
             || (named.len() > room && named.iter().filter(goes).count() > room);
         for named in named {
             if let Err(why) = self.give(named, &mut files).await? {
