@@ -18,6 +18,7 @@ mod rebalance;
 mod settle;
 mod slow_devices;
 mod straggler;
+mod tail;
 
 pub(crate) use coordinated::CoordinatedTask;
 pub(crate) use faults::why_avoided;
@@ -25,7 +26,9 @@ pub(crate) use live::{handle_live, progress};
 pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use settle::alert;
+pub(crate) use tail::{is_harmless_on, may_fall_behind};
 
+use crate::device::DeviceRecord;
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::queue::{RunTimes, TaskQueue};
 use crate::time::{MonoTime, TimeSpan};
@@ -35,6 +38,7 @@ use dependencies::DependencyTracker;
 use faults::{FaultHistory, KnownNeeds};
 use locality::{BlobSightings, KnownData};
 use straggler::StragglerQueue;
+use tail::TailCopies;
 
 /// This device's state as a coordinator.
 #[derive(Clone, Debug, Default)]
@@ -64,6 +68,8 @@ pub(crate) struct Coordinator {
     sightings: BlobSightings,
     /// Stragglers that wait for a device for a copy.
     copies: StragglerQueue,
+    /// Attempts on slow devices that a faster one may copy.
+    tail: TailCopies,
     /// Dependencies of waiting tasks.
     awaits: DependencyTracker,
 }
@@ -94,6 +100,12 @@ impl Coordinator {
         self.changed_devices.insert(device);
     }
 
+    /// A device has a new record.
+    pub(crate) fn record_changed(&mut self, record: &DeviceRecord) {
+        self.runs.note_speed(record);
+        self.device_changed(record.device);
+    }
+
     /// The dependencies of waiting tasks.
     pub(crate) const fn awaits_mut(&mut self) -> &mut DependencyTracker {
         &mut self.awaits
@@ -102,6 +114,7 @@ impl Coordinator {
     /// Something changed that may allow a copy of a straggler to start.
     pub(crate) const fn recheck_copies(&mut self) {
         self.copies.look_again();
+        self.tail.look_again();
     }
 
     /// The credits of a device end, because a session with it ends or begins.

@@ -23,7 +23,7 @@ use crate::message::PeerMessage;
 use crate::replication::ReplicationState;
 use crate::session::PeerSessions;
 use crate::store::{EndChange, RecordStore};
-use crate::task::DataReader;
+use crate::task::{DataReader, TaskSpec};
 use crate::time::ClockTimes;
 use crate::timers::TimerKind;
 
@@ -77,6 +77,13 @@ impl Scheduler {
     #[doc(hidden)]
     pub const fn read_data_with(&mut self, reader: DataReader) {
         self.env.set_data_reader(reader);
+    }
+
+    /// Lets the core recognise the tasks that it may copy unasked (rule 28e): commands among many, whose output nobody
+    /// follows, and which ask neither for the network nor to write files. To be called before the first input.
+    #[doc(hidden)]
+    pub const fn recognise_bulk_commands_with(&mut self, test: fn(&TaskSpec) -> bool) {
+        self.env.set_bulk_command_test(test);
     }
 
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.

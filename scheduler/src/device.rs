@@ -50,6 +50,9 @@ pub struct Capacity {
     pub os_version: String,
     #[serde(rename = "c")]
     pub cpu_cores_milli: Option<u32>,
+    /// The speed of its fastest core, in thousandths of that of an ordinary one (rule 22e). Older versions send none.
+    #[serde(rename = "C", skip_serializing_if = "Option::is_none")]
+    pub speed_permille: Option<u32>,
     #[serde(rename = "u")]
     pub cpu_usage_ppm: Option<u32>,
     #[serde(rename = "l")]

@@ -12,6 +12,7 @@ pub(crate) use data::TaskData;
 pub use data::{BlobSizes, DataReader, LARGE_DATA_BYTES};
 pub use needs::{ReadNeeds, TaskNeeds};
 pub use retry::{Backoff, CRASH_LIMIT_MAX, RetryPolicy};
+pub(crate) use spec::type_computes;
 pub use spec::{BATCH_TASKS_MAX, BatchPlace, PAYLOAD_BYTES_MAX, Priority, Role, SPEC_BYTES_MAX, SpecError, TaskSpec};
 pub(crate) use status::words;
 pub use status::{ErrorClass, Reason, Status};

@@ -4,8 +4,10 @@ use super::Coordinator;
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
 use crate::holder::{LeaseHolder, LeaseWindow};
+use crate::placement::{FetchEstimates, ScoreAdjustments};
 use crate::session::PeerSessions;
 use crate::store::RecordStore;
+use crate::task::TaskSpec;
 
 /// Chooses devices for tasks of this coordinator.
 pub(crate) struct DeviceChooser<'a> {
@@ -17,6 +19,13 @@ pub(crate) struct DeviceChooser<'a> {
     pub(super) holder: &'a LeaseHolder,
     /// How many leases this device accepts.
     pub(super) window: LeaseWindow<'a>,
+}
+
+impl<'a> DeviceChooser<'a> {
+    /// The bonuses and costs of devices for a task.
+    pub(super) const fn adjustments(&self, spec: &'a TaskSpec, fetches: &'a FetchEstimates) -> ScoreAdjustments<'a> {
+        ScoreAdjustments { spec, speeds: self.coordinator.runs.speeds(), fetches }
+    }
 }
 
 impl Scheduler {

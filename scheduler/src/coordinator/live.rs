@@ -35,8 +35,8 @@ pub(crate) fn handle_live(
     let copy = state.copy.is_some_and(is_of)
         && state.copy_closed.is_none()
         && (state.closed.is_some() || state.lease.is_some_and(|lease| lease.to != env.me() && !is_up(lease.to)));
-    if first && live.started_wall_ms.is_some() && entry.note_running(live.epoch, env.now()) && entry.spec().speculative
-    {
+    if first && live.started_wall_ms.is_some() && entry.note_running(live.epoch, env.now()) {
+        // From now on it may get a copy.
         agenda.recheck(live.task);
     }
     if first || copy {

@@ -39,6 +39,8 @@ pub(crate) enum NextAction {
         /// When to look at the attempt itself again.
         until: MonoTime,
     },
+    /// The attempt runs on a slow device, and a faster one that is idle may copy it (rule 28e); look again at this time.
+    OfferCopy(MonoTime),
     /// Decide how the task ended.
     Settle(TaskVerdict),
     /// Commit the decision: from now on it may be reported.
@@ -192,7 +194,7 @@ impl DecisionInputs<'_> {
         }
         let duty = match (end, state.lease) {
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
-            (AttemptState::Open(at), Some(lease)) => self.straggler(lease, at),
+            (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
                 (Some((closed, outcome)), _) => self.after_failure(lease, closed, outcome),
                 (None, Some(closed)) => self.after_release(lease, closed),

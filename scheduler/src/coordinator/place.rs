@@ -10,7 +10,7 @@ use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
 use crate::message::{CreditGrant, CreditRequest, PeerMessage};
 use crate::placement::{
-    FetchEstimates, PickedDevice, PlacementCandidate, ResourceSupply, fits, net_total, pick_fetching, score,
+    PickedDevice, PlacementCandidate, ResourceSupply, ScoreAdjustments, fits, pick_adjusted, score,
 };
 use crate::queue::{AskingHead, OrderInputs, QueueHead, StuckReason, TaskClass};
 use crate::record::{LeaseEnd, RefusalGrounds, ReleaseReason};
@@ -91,7 +91,7 @@ impl Coordinator {
             self.full.remove(&from);
         }
         self.changed_devices.insert(from);
-        self.copies.look_again();
+        self.recheck_copies();
         if lower && counted <= grant.limit {
             // Unused credits are being recalled, and no lease that relies on them is in flight.
             self.full.remove(&from);
@@ -178,9 +178,13 @@ impl Scheduler {
             }
         }
         self.place_copies();
+        self.place_tail_copies();
         if self.coordinator.queue.len() > 0 {
             watch_waiting(&self.env, &mut self.agenda);
-        } else if self.coordinator.copies.is_empty() && !self.coordinator.full.is_empty() {
+        } else if self.coordinator.copies.is_empty()
+            && self.coordinator.tail.is_empty()
+            && !self.coordinator.full.is_empty()
+        {
             // Credits that they might offer now would be wasted.
             for device in core::mem::take(&mut self.coordinator.full) {
                 if self.peers.is_up(device) {
@@ -216,12 +220,13 @@ impl DeviceChooser<'_> {
         let fetches = self.fetches(entry, &offers);
         self.await_devices_with_data(class, &fetches, &mut offers);
         self.skip_slow_devices(task, class, &fetches, &mut offers);
+        let adjustments = self.adjustments(spec, &fetches);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
         let best_of = |may: fn(LeaseRoom) -> bool| {
             let fit = offers.iter().filter(|offer| may(offer.room) && !offer.avoid);
-            pick_fetching(task, spec, fit.map(|offer| offer.candidate), &fetches)
+            pick_adjusted(task, fit.map(|offer| offer.candidate), adjustments)
         };
-        let lease = |chosen| self.lease_to(class, task, chosen, &fetches);
+        let lease = |chosen| self.lease_to(class, task, chosen, adjustments);
         let here = offers.iter().find(|offer| offer.candidate.record.device == self.env.me());
         let fits_here = here.is_some_and(|offer| fits(spec, &offer.candidate) && !offer.avoid);
         let Some(best) = best_of(LeaseRoom::may_be) else {
@@ -252,7 +257,7 @@ impl DeviceChooser<'_> {
         if has_waited {
             let idle = offers.iter().filter(|offer| offer.room == LeaseRoom::Yes && !offer.avoid);
             let idle = idle.filter(|offer| self.idle_slots(offer.candidate.record.device) > 0);
-            if let Some(idle) = pick_fetching(task, spec, idle.map(|offer| offer.candidate), &fetches) {
+            if let Some(idle) = pick_adjusted(task, idle.map(|offer| offer.candidate), adjustments) {
                 return lease(idle);
             }
         }
@@ -264,7 +269,7 @@ impl DeviceChooser<'_> {
             |offer: &&DeviceOffer<'_>| offer.room == LeaseRoom::Yes && !offer.avoid && fits(spec, &offer.candidate);
         if (full > 0 || self.peers.is_large() && offers.iter().filter(usable).count() >= ASK_MAX)
             && let Some(in_hand) = best_of(|room| room == LeaseRoom::Yes)
-            && fetches.cost(in_hand.device) <= fetches.cost(best.device)
+            && adjustments.of(in_hand.device) >= adjustments.of(best.device)
         {
             return lease(in_hand);
         }
@@ -272,10 +277,11 @@ impl DeviceChooser<'_> {
         let device = |offer: &DeviceOffer<'_>| offer.candidate.record.device;
         if full > 0 && fetches.is_empty() {
             // In an order specific to the task, or all coordinators would ask the same next devices.
-            offers.sort_by_cached_key(|offer| Reverse(rendezvous(device(offer), task)));
+            offers
+                .sort_by_cached_key(|offer| Reverse((adjustments.of(device(offer)), rendezvous(device(offer), task))));
         } else {
             let total =
-                |offer: &DeviceOffer<'_>| Reverse(net_total(device(offer), score(spec, &offer.candidate), &fetches));
+                |offer: &DeviceOffer<'_>| Reverse(adjustments.net_total(device(offer), score(spec, &offer.candidate)));
             offers.sort_by_cached_key(|offer| (device(offer) != best.device, total(offer), device(offer)));
         }
         // The task does not take credits elsewhere while the best device may have room, so only that device's answer
@@ -294,13 +300,15 @@ impl DeviceChooser<'_> {
         class: TaskClass,
         head: TaskId,
         to: PickedDevice,
-        fetches: &FetchEstimates,
+        adjustments: ScoreAdjustments<'_>,
     ) -> PlacementDecision {
-        let (device, total) = (to.device, to.terms.total());
+        let (device, ScoreAdjustments { spec, speeds, fetches }) = (to.device, adjustments);
         match fetches.of(device).and_then(|_| self.task_with_data_at(class, device)) {
-            Some(task) => PlacementDecision::Lease { task, device, score_ppm: total },
+            Some(task) => {
+                PlacementDecision::Lease { task, device, score_ppm: to.terms.total() + speeds.bonus(spec, device) }
+            }
             None => {
-                PlacementDecision::Lease { task: head, device, score_ppm: total.saturating_sub(fetches.cost(device)) }
+                PlacementDecision::Lease { task: head, device, score_ppm: adjustments.shown_total(device, to.terms) }
             }
         }
     }

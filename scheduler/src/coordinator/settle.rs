@@ -57,15 +57,19 @@ impl Coordinator {
         if before == now {
             return false;
         }
+        if now.contains(&None) {
+            self.tail.parted(env.now(), &self.runs, task, entry);
+        }
         let task_type = &entry.spec().task_type;
         for (device, hash) in before.into_iter().flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
             self.sightings.closed(env, entry, device);
+            self.tail.closed(&self.runs, entry, device);
             self.changed_devices.insert(device);
         }
         for (device, hash) in now.into_iter().flatten() {
-            self.runs.begins(task_type, env.now());
+            self.runs.begins(task_type, device, env.now());
             let takes = self.runs.takes(task_type, device);
             self.leased.insert((device, task), takes);
             self.account_mut(device).open(hash, takes);
@@ -79,6 +83,7 @@ impl Coordinator {
         self.awaits.stop(store, task);
         self.queue.remove(task);
         self.copies.remove(task);
+        self.tail.remove(task);
         if let Some(entry) = store.get_mut(task) {
             self.recount(env, entry, task, [None; 2]);
         }
@@ -118,6 +123,9 @@ impl Scheduler {
         if !matches!(duty, NextAction::Copy { .. }) {
             self.coordinator.copies.remove(task);
         }
+        if !matches!(duty, NextAction::OfferCopy(_)) {
+            self.coordinator.tail.remove(task);
+        }
         if duty != NextAction::Lease {
             self.coordinator.queue.remove(task);
         }
@@ -142,6 +150,10 @@ impl Scheduler {
             NextAction::Copy { since, until } => {
                 self.agenda.set(TimerKind::Task(task), until);
                 self.coordinator.copies.insert(task, since);
+            }
+            NextAction::OfferCopy(until) => {
+                self.agenda.set(TimerKind::Task(task), until);
+                self.coordinator.tail.insert(task);
             }
             NextAction::Settle(verdict) => self.settle(task, verdict),
             NextAction::Commit(committed) => self.write(task, Fact::Committed(committed)),

@@ -6,11 +6,12 @@ use super::Coordinator;
 use super::chooser::DeviceChooser;
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::ASK_PATIENCE;
+use crate::device::{Blocked, DeviceRecord};
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{FetchEstimates, fits};
+use crate::placement::{FetchEstimates, UnmetRequirement, fits, unmet};
 use crate::queue::{DevicePace, TaskClass};
 use crate::store::RecordStore;
-use crate::task::Priority;
+use crate::task::{Priority, TaskSpec};
 use crate::time::TimeSpan;
 use alloc::vec::Vec;
 
@@ -62,10 +63,15 @@ impl DeviceChooser<'_> {
     ) {
         let Some(entry) = self.store.get(task) else { return };
         let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
-        if entry.spec().batch.is_some() {
-            self.skip_busy_devices(entry.spec().priority, offers);
-        } else if !queue.may_go_last(task, ASK_PATIENCE, now) {
+        let spec = entry.spec();
+        // A single task that has just come takes any free core: somebody may be waiting for it.
+        let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
+        if is_single && !(runs.speeds().matter_for(spec) && queue.may_go_last(task, TimeSpan::ZERO, now)) {
             return;
+        }
+        let takes_any_core = is_single && !self.env.is_bulk_command(spec);
+        if spec.batch.is_some() {
+            self.skip_busy_devices(spec.priority, offers);
         }
         let Some(usual) = runs.usual(&entry.spec().task_type, now) else { return };
         if !offers.iter().any(|offer| offer.room.may_be()) {
@@ -73,7 +79,7 @@ impl DeviceChooser<'_> {
         }
         // The work of all devices while the slowest does one task: if more tasks are left, there is enough for
         // everybody.
-        let paces: Vec<DevicePace> = offers.iter().map(|offer| runs.pace(offer.candidate.record.device)).collect();
+        let paces: Vec<DevicePace> = offers.iter().map(|offer| self.next_pace(spec, offer)).collect();
         let (Some(fastest), Some(slowest)) = (paces.iter().min(), paces.iter().max()) else { return };
         let meanwhile =
             offers.iter().zip(&paces).map(|(offer, pace)| slowest.relative_throughput(*pace, slots_of(offer)));
@@ -91,7 +97,7 @@ impl DeviceChooser<'_> {
         let (mut slots, mut ends) = (Vec::<SlotGroup>::new(), Vec::with_capacity(offers.len()));
         for (offer, pace) in offers.iter().zip(&paces) {
             let first = slots.len();
-            if !offer.avoid && fits(entry.spec(), &offer.candidate) {
+            if !offer.avoid && fits_when_free(spec, offer) {
                 self.add_slots(offer, *pace, usual, &mut slots);
             }
             if let Some(fetch) = fetches.of(offer.candidate.record.device) {
@@ -108,10 +114,24 @@ impl DeviceChooser<'_> {
         let Some(late) = in_order.get(in_order.partition_point(|end| done_before(*end) < left)) else { return };
         let held = queue.held_since(class).map_or(TimeSpan::ZERO, |since| now.since(since));
         for (offer, end) in offers.iter_mut().zip(ends) {
-            if end.is_some_and(|end| end >= *late && held.0 < HELD_MAX.0.min(end)) {
+            let is_exempt = takes_any_core && offer.candidate.active_tasks() < cores_of(offer.candidate.record);
+            if !is_exempt && end.is_some_and(|end| end >= *late && held.0 < HELD_MAX.0.min(end)) {
                 offer.room = LeaseRoom::No;
             }
         }
+    }
+
+    /// The pace of one more task on a device.
+    pub(super) fn next_pace(&self, spec: &TaskSpec, offer: &DeviceOffer<'_>) -> DevicePace {
+        self.pace_among(spec, offer.candidate.record, offer.candidate.active_tasks().saturating_add(1))
+    }
+
+    /// The pace of a task on a device that has so many tasks. More tasks than cores slow each other down.
+    pub(super) fn pace_among(&self, spec: &TaskSpec, record: &DeviceRecord, tasks: u32) -> DevicePace {
+        let runs = &self.coordinator.runs;
+        let pace = runs.pace(&spec.task_type, record.device);
+        let running = tasks.min(record.capacity.max_concurrent_tasks);
+        if runs.speeds().matter_for(spec) { pace.crowded(running, cores_of(record)) } else { pace }
     }
 
     /// Removes devices that have enough queued work of at least this priority.
@@ -157,6 +177,19 @@ impl DeviceChooser<'_> {
             Some(SlotGroup { count: 1, wait: takes_all.saturating_sub(ran).max(ran / MORE), takes })
         }));
     }
+}
+
+/// Whether a task fits a device once the tasks that overload it (rule 28b) have ended.
+fn fits_when_free(spec: &TaskSpec, offer: &DeviceOffer<'_>) -> bool {
+    let is_overload = |unmet: &_| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
+    fits(spec, &offer.candidate)
+        || offer.candidate.record.capacity.blocked.contains(&Blocked::Busy)
+            && unmet(spec, &offer.candidate).iter().all(is_overload)
+}
+
+/// The whole cores of a device; as many as it has slots if it does not say.
+fn cores_of(record: &DeviceRecord) -> u32 {
+    record.capacity.cpu_cores_milli.map_or(record.capacity.max_concurrent_tasks, |milli| milli / 1_000).max(1)
 }
 
 const fn slots_of(offer: &DeviceOffer<'_>) -> u32 {

@@ -10,7 +10,7 @@ use super::place::ASK_PATIENCE;
 use crate::core::Scheduler;
 use crate::holder::LeasePhase;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{PickedDevice, fits, pick_fetching};
+use crate::placement::{PickedDevice, fits, pick_adjusted};
 use crate::record::{ClosedFact, Fact, LeaseEnd, LeasedFact, ReleaseReason};
 use crate::store::RecordEntry;
 use crate::task::Priority;
@@ -20,7 +20,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 /// Interval of the search for an idle device, unless news trigger one earlier.
-const EVERY: TimeSpan = TimeSpan::from_ms(500);
+pub(super) const EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Interval at which an attempt is checked while too few of its type have ended to define a threshold.
 const UNKNOWN_EVERY: TimeSpan = TimeSpan::from_secs(2);
 /// Most copies of one attempt, including those that were handed back before they started.
@@ -75,7 +75,8 @@ impl DecisionInputs<'_> {
     /// The next step for an attempt that a holder has: wait, or get it a copy.
     pub(super) fn straggler(&self, lease: &LeasedFact, until: MonoTime) -> NextAction {
         let (now, config) = (self.env.now(), self.env.config());
-        let Some(running) = self.running_since(lease).filter(|_| self.may_copy(lease)) else {
+        let asks = self.entry.spec().may_be_copied();
+        let Some(running) = self.running_since(lease).filter(|_| asks && self.may_copy(lease)) else {
             return NextAction::Wait(until);
         };
         let Some(usual) = self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
@@ -90,7 +91,7 @@ impl DecisionInputs<'_> {
     /// Only the coordinator that granted the lease, in the same incarnation, makes a copy of it, and one per attempt
     /// that starts: so there is never a second one, whoever else acts meanwhile. A coordinator that took the task over
     /// makes none. A copy that was handed back before it started is replaced, but only a few times.
-    fn may_copy(&self, lease: &LeasedFact) -> bool {
+    pub(super) fn may_copy(&self, lease: &LeasedFact) -> bool {
         let (entry, state) = (self.entry, &self.state);
         let copies = || {
             entry.record().facts().filter_map(|fact| match fact {
@@ -101,8 +102,7 @@ impl DecisionInputs<'_> {
             })
         };
         let had_one = || copies().count() >= COPIES_MAX || copies().any(|copy| !was_refused(entry, copy));
-        entry.spec().may_be_copied()
-            && (lease.by, lease.by_inc) == (self.env.me(), self.env.inc())
+        (lease.by, lease.by_inc) == (self.env.me(), self.env.inc())
             && state.closed.is_none()
             && !had_one()
             // A task that may have crashed a device is not given to two at once.
@@ -110,7 +110,7 @@ impl DecisionInputs<'_> {
     }
 
     /// Since when the attempt of a lease has run, as far as this device knows.
-    fn running_since(&self, lease: &LeasedFact) -> Option<MonoTime> {
+    pub(super) fn running_since(&self, lease: &LeasedFact) -> Option<MonoTime> {
         if lease.to == self.env.me() {
             let run = self.holder.runs().get(self.task).filter(|run| run.epoch == lease.epoch)?;
             return (run.phase == LeasePhase::Running && run.started_wall_ms.is_some()).then_some(run.started);
@@ -173,7 +173,7 @@ impl DeviceChooser<'_> {
         });
         let best = |room: LeaseRoom| {
             let candidates = offers.iter().filter(|offer| offer.room == room).map(|offer| offer.candidate);
-            pick_fetching(task, entry.spec(), candidates, &fetches)
+            pick_adjusted(task, candidates, self.adjustments(entry.spec(), &fetches))
         };
         match (best(LeaseRoom::Yes), best(LeaseRoom::Unknown)) {
             (Some(chosen), _) => StragglerDecision::Lease(chosen),

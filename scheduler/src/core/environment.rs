@@ -3,7 +3,7 @@
 
 use crate::config::SchedulerConfig;
 use crate::id::{DeviceId, Incarnation};
-use crate::task::DataReader;
+use crate::task::{DataReader, TaskSpec};
 use crate::time::{ClockTimes, MonoTime};
 
 /// This device, its constants and its clocks.
@@ -12,6 +12,8 @@ pub(crate) struct LocalContext {
     me: DeviceId,
     config: SchedulerConfig,
     data_reader: DataReader,
+    /// See [`Scheduler::recognise_bulk_commands_with`](super::Scheduler::recognise_bulk_commands_with).
+    is_bulk_command: fn(&TaskSpec) -> bool,
     now: ClockTimes,
     inc: Incarnation,
     /// How long this device has run over all its starts, in microseconds.
@@ -21,7 +23,8 @@ pub(crate) struct LocalContext {
 impl LocalContext {
     /// The environment of a device that starts now, and has run for so many seconds before.
     pub(crate) fn new(me: DeviceId, config: SchedulerConfig, inc: Incarnation, now: ClockTimes, ran_s: u64) -> Self {
-        Self { me, config, data_reader: DataReader::default(), now, inc, ran_us: ran_s.saturating_mul(1_000_000) }
+        let (data_reader, ran_us) = (DataReader::default(), ran_s.saturating_mul(1_000_000));
+        Self { me, config, data_reader, is_bulk_command: |_| false, now, inc, ran_us }
     }
 
     /// The environment of a device with the usual constants, for tests of single parts.
@@ -54,6 +57,16 @@ impl LocalContext {
     /// Replaces the reader that knows only the blobs of specifications.
     pub(super) const fn set_data_reader(&mut self, reader: DataReader) {
         self.data_reader = reader;
+    }
+
+    /// Whether a task is one of many commands that a sandbox can keep from side effects (rule 28e).
+    pub(crate) fn is_bulk_command(&self, spec: &TaskSpec) -> bool {
+        (self.is_bulk_command)(spec)
+    }
+
+    /// Replaces the test that no task passes.
+    pub(super) const fn set_bulk_command_test(&mut self, test: fn(&TaskSpec) -> bool) {
+        self.is_bulk_command = test;
     }
 
     /// The time of the input being handled. Never goes back.

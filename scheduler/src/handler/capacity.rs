@@ -44,7 +44,7 @@ impl Scheduler {
             let was = self.devices.set_capacity(capacity);
             let is = &self.devices.own().capacity;
             let (blocked, unplugged) = (was.blocked != is.blocked, was.mains && !is.mains);
-            self.coordinator.device_changed(self.env.me());
+            self.coordinator.record_changed(self.devices.own());
             if blocked {
                 self.dirty_open();
             }
@@ -93,7 +93,7 @@ impl Scheduler {
             return;
         }
         // If this device no longer fits, tasks may go to devices that were avoided so far.
-        self.coordinator.device_changed(device);
+        self.devices.get(device).into_iter().for_each(|record| self.coordinator.record_changed(record));
         if self.coordinator.waiting_at(&self.devices, device) > 0 {
             watch_waiting(&self.env, &mut self.agenda);
         }

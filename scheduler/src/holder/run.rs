@@ -4,7 +4,7 @@ use super::hand_back::{scale, too_busy};
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
-use crate::coordinator::watch_waiting;
+use crate::coordinator::{is_harmless_on, may_fall_behind, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
 use crate::id::{DeviceId, TaskId};
@@ -14,6 +14,7 @@ use crate::placement::{UnmetRequirement, refusal};
 use crate::queue::{QueueHead, SubmitterShare, TaskClass};
 use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
 use crate::store::{RecordEntry, RecordStore};
+use crate::task::TaskSpec;
 use crate::time::TimeSpan;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -164,7 +165,7 @@ impl Scheduler {
             || !self.peers.may_coordinate(lease.by, entry)
         {
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Stale));
-        } else if lease.copy_of.is_some() && !entry.spec().may_be_copied() {
+        } else if lease.copy_of.is_some() && !entry.spec().may_be_copied() && !self.may_copy_unasked(entry.spec()) {
             // The task does not allow copies.
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
         } else if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
@@ -177,6 +178,11 @@ impl Scheduler {
             // harm.
             self.take(task, &lease);
         }
+    }
+
+    /// Whether a copy may run here although its task did not ask for one (rule 28e).
+    fn may_copy_unasked(&self, spec: &TaskSpec) -> bool {
+        self.env.is_bulk_command(spec) && is_harmless_on(spec, &self.devices.own().capacity)
     }
 
     /// Why this device refuses a task now, if it does: its owner's policy is checked here, whatever the coordinator
@@ -308,7 +314,8 @@ impl Scheduler {
                 // Peers may have been told of a transfer.
                 run.text.clear();
                 run.live_told.clear();
-                if self.store.get(task).is_some_and(|entry| entry.spec().speculative) {
+                let is_slow = |spec| may_fall_behind(&self.env, self.coordinator.runs(), spec, self.env.me());
+                if self.store.get(task).is_some_and(|entry| entry.spec().speculative || is_slow(entry.spec())) {
                     // From now on it may become a straggler.
                     self.agenda.recheck(task);
                 }

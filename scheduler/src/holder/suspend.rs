@@ -45,7 +45,11 @@ impl Scheduler {
     }
 
     fn suspend_where(&mut self, why: StopReason, which: impl Fn(Option<&RecordEntry>, &HeldLease) -> bool) {
-        let runs = self.holder.runs.iter().filter(|(task, run)| which(self.store.get(*task), run));
+        let runs = self.holder.runs.iter().filter(|(task, run)| {
+            // A copy that runs has no side effects (rules 28c, 28e).
+            (!run.is_copy || run.phase == LeasePhase::Waiting && why == StopReason::Woke)
+                && which(self.store.get(*task), run)
+        });
         let runs: Vec<_> = runs.map(|(task, run)| (task, run.started_as, run.phase)).collect();
         for (task, epoch, phase) in runs {
             match phase {

@@ -5,9 +5,10 @@ use super::contention::{ContentionTerms, ResourceDemand, ResourceSupply, content
 use super::fetch::{FetchEstimate, FetchEstimates};
 use super::filter::unmet;
 use super::names::namesakes;
-use super::pick::sort;
+use super::pick::{ScoreAdjustments, sort};
 use super::remedy::PlacementRemedy;
 use super::score::{ScoreTerms, score};
+use super::speed::DeviceSpeeds;
 use super::unmet::UnmetRequirement;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
@@ -33,7 +34,11 @@ pub struct ExplanationRow {
     pub terms: ScoreTerms,
     /// The task's data that it would have to fetch; `None` if it lacks nothing, or the task has no large data.
     pub fetch: Option<FetchEstimate>,
-    /// The weighted sum of the terms less the cost of `fetch`, parts per million; not below 0.
+    /// The speed that it advertises, in thousandths of that of an ordinary core.
+    pub speed_permille: Option<u32>,
+    /// Its bonus for being faster than other devices, parts per million.
+    pub speed_bonus: u32,
+    /// The weighted sum of the terms and `speed_bonus`, less the cost of `fetch`, parts per million; not below 0.
     pub total: u32,
     /// The share of its free resources that the task asks for: among waiting tasks of equal dynamic priority, the one
     /// with the highest total goes first. Leaves out the waiting time, which is equal for tasks submitted together.
@@ -76,14 +81,16 @@ pub(crate) fn explain_fetching<'a>(
     let mut names =
         namesakes(candidates.iter().map(|candidate| (candidate.record.device, &*candidate.record.capacity.name)));
     let mut name = |record: &DeviceRecord| names.remove(&record.device).unwrap_or_else(|| record.capacity.name.clone());
-    let rows = candidates.iter().map(|candidate| row(spec, candidate, name(candidate.record), failed, fetches));
+    let speeds = DeviceSpeeds::of(candidates.iter().map(|candidate| candidate.record));
+    let adjustments = ScoreAdjustments { spec, speeds: &speeds, fetches };
+    let rows = candidates.iter().map(|candidate| row(candidate, name(candidate.record), failed, adjustments));
     let mut rows: Vec<_> = rows.collect();
     rows.sort_by_key(|row| (!row.unmet.is_empty(), row.avoided, row.device));
     let fit = rows.partition_point(|row| row.unmet.is_empty());
     let unspoilt = rows[..fit].partition_point(|row| !row.avoided);
     let (first, last) = rows[..fit].split_at_mut(unspoilt);
     for group in [first, last] {
-        sort(task, group, fetches, |row| (row.device, row.terms));
+        sort(task, group, adjustments, |row| (row.device, row.terms));
     }
     // The order of devices that do not fit does not matter.
     rows[fit..].sort_by_key(|row| row.device);
@@ -115,12 +122,12 @@ pub fn nearest(rows: &[ExplanationRow]) -> Option<(Reason, String)> {
 }
 
 fn row(
-    spec: &TaskSpec,
     candidate: &PlacementCandidate<'_>,
     name: String,
     failed: &BTreeSet<DeviceId>,
-    fetches: &FetchEstimates,
+    adjustments: ScoreAdjustments<'_>,
 ) -> ExplanationRow {
+    let ScoreAdjustments { spec, speeds, fetches } = adjustments;
     let record = candidate.record;
     let terms = score(spec, candidate);
     let unmet = unmet(spec, candidate);
@@ -131,7 +138,9 @@ fn row(
         unmet,
         terms,
         fetch: fetches.of(record.device),
-        total: terms.total().saturating_sub(fetches.cost(record.device)),
+        speed_permille: record.capacity.speed_permille,
+        speed_bonus: speeds.bonus(spec, record.device),
+        total: adjustments.shown_total(record.device, terms),
         contention: contention(
             ResourceDemand::of(&spec.requirements),
             ResourceSupply::of(&record.capacity),

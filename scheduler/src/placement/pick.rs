@@ -5,6 +5,7 @@ use super::candidate::PlacementCandidate;
 use super::fetch::FetchEstimates;
 use super::filter::fits;
 use super::score::{ScoreTerms, score};
+use super::speed::DeviceSpeeds;
 use super::tie_break::{rank_of, ranks};
 use crate::id::{DeviceId, TaskId};
 use crate::task::TaskSpec;
@@ -23,9 +24,30 @@ pub struct PickedDevice {
     pub runner_up: Option<(DeviceId, ScoreTerms)>,
 }
 
-/// The total by which devices are ordered: the score less the cost of fetching the task's data. May be negative.
-pub(crate) fn net_total(device: DeviceId, terms: ScoreTerms, fetches: &FetchEstimates) -> i64 {
-    i64::from(terms.total()) - i64::from(fetches.cost(device))
+/// The parts of a task's totals that follow from comparing devices.
+#[derive(Clone, Copy)]
+pub(crate) struct ScoreAdjustments<'a> {
+    pub(crate) spec: &'a TaskSpec,
+    pub(crate) speeds: &'a DeviceSpeeds,
+    pub(crate) fetches: &'a FetchEstimates,
+}
+
+impl ScoreAdjustments<'_> {
+    /// The bonus of a device for its speed, less the cost of fetching the task's data.
+    pub(crate) fn of(&self, device: DeviceId) -> i64 {
+        let Self { spec, speeds, fetches } = self;
+        i64::from(speeds.bonus(spec, device)) - i64::from(fetches.cost(device))
+    }
+
+    /// The total by which devices are ordered. May be negative.
+    pub(crate) fn net_total(&self, device: DeviceId, terms: ScoreTerms) -> i64 {
+        i64::from(terms.total()) + self.of(device)
+    }
+
+    /// The total as it is recorded and shown.
+    pub(crate) fn shown_total(&self, device: DeviceId, terms: ScoreTerms) -> u32 {
+        u32::try_from(self.net_total(device, terms)).unwrap_or(0)
+    }
 }
 
 /// The best device that fits; `None` if none does. The order of the candidates does not matter.
@@ -35,22 +57,24 @@ pub fn pick<'a>(
     spec: &TaskSpec,
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
 ) -> Option<PickedDevice> {
-    pick_fetching(task, spec, candidates, &FetchEstimates::default())
+    let candidates = Vec::from_iter(candidates);
+    let speeds = DeviceSpeeds::of(candidates.iter().map(|candidate| candidate.record));
+    pick_adjusted(task, candidates, ScoreAdjustments { spec, speeds: &speeds, fetches: &FetchEstimates::default() })
 }
 
-/// The same for a task whose data some devices would have to fetch.
-pub(crate) fn pick_fetching<'a>(
+/// The same if the caller knows more devices than the candidates, and the data that they would have to fetch.
+pub(crate) fn pick_adjusted<'a>(
     task: TaskId,
-    spec: &TaskSpec,
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
-    fetches: &FetchEstimates,
+    adjustments: ScoreAdjustments<'_>,
 ) -> Option<PickedDevice> {
+    let spec = adjustments.spec;
     // Groups the devices with the highest and second highest total: a device is hashed only if its total leaves it a
     // chance.
     let (mut first, mut second) = (TiedDevices::default(), TiedDevices::default());
     for candidate in candidates {
         let terms = score(spec, &candidate);
-        let total = net_total(candidate.record.device, terms, fetches);
+        let total = adjustments.net_total(candidate.record.device, terms);
         let is_low = |group: &TiedDevices<'_>| !group.devices.is_empty() && total < group.total;
         let is_beaten = is_low(&second) || (is_low(&first) && first.devices.len() > 1);
         // Most devices lose by their totals, which are cheaper to compare than the texts of the filter. In a large
@@ -127,12 +151,15 @@ pub fn rank<'a>(
     spec: &TaskSpec,
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
 ) -> Vec<(DeviceId, ScoreTerms)> {
+    let candidates = Vec::from_iter(candidates);
+    let speeds = DeviceSpeeds::of(candidates.iter().map(|candidate| candidate.record));
     let mut ranked: Vec<_> = candidates
         .into_iter()
         .filter(|candidate| fits(spec, candidate))
         .map(|candidate| (candidate.record.device, score(spec, &candidate)))
         .collect();
-    sort(task, &mut ranked, &FetchEstimates::default(), |entry| *entry);
+    let adjustments = ScoreAdjustments { spec, speeds: &speeds, fetches: &FetchEstimates::default() };
+    sort(task, &mut ranked, adjustments, |entry| *entry);
     ranked
 }
 
@@ -140,12 +167,12 @@ pub fn rank<'a>(
 pub(super) fn sort<T>(
     task: TaskId,
     items: &mut [T],
-    fetches: &FetchEstimates,
+    adjustments: ScoreAdjustments<'_>,
     key: impl Fn(&T) -> (DeviceId, ScoreTerms),
 ) {
     let total = |item: &T| {
         let (device, terms) = key(item);
-        net_total(device, terms, fetches)
+        adjustments.net_total(device, terms)
     };
     items.sort_by_cached_key(|item| Reverse(total(item)));
     for equals in items.chunk_by_mut(|a, b| total(a) == total(b)) {

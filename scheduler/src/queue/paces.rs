@@ -1,7 +1,8 @@
 //! Estimates the relative speed of devices from attempts that ended, by comparing how long a type took on a device with
-//! how long it usually takes.
+//! how long it usually takes. The estimate corrects the speed that the device advertises, if that matters for the type.
 
 use crate::id::DeviceId;
+use crate::placement::SPEED_ORDINARY;
 use crate::time::TimeSpan;
 use alloc::collections::BTreeMap;
 
@@ -21,9 +22,27 @@ const COUNT_MAX: u32 = 32;
 const DEVICES_MAX: usize = 1_024;
 
 impl DevicePace {
+    /// The pace of a device about which nothing is known.
+    pub(super) const USUAL: Self = Self(USUAL);
+
     /// The duration on this device of a task with the given usual duration.
     pub(crate) const fn takes(self, usual: TimeSpan) -> TimeSpan {
         TimeSpan(usual.0.saturating_mul(self.0) / USUAL)
+    }
+
+    /// The usual duration of a task that took `run` on this device.
+    pub(crate) const fn usual(self, run: TimeSpan) -> TimeSpan {
+        TimeSpan(run.0.saturating_mul(USUAL) / self.0)
+    }
+
+    /// The pace of a device with this advertised speed, if this is the correction for it.
+    pub(super) fn at_speed(self, speed_permille: u32) -> Self {
+        Self(self.0 * u64::from(SPEED_ORDINARY) / u64::from(speed_permille))
+    }
+
+    /// The pace while so many tasks share the cores.
+    pub(crate) fn crowded(self, tasks: u32, cores: u32) -> Self {
+        Self(self.0 * u64::from(tasks.clamp(cores, cores.saturating_mul(MOST as u32))) / u64::from(cores))
     }
 
     /// Whether it is slower by more than an eighth, the accuracy of the estimate.
@@ -46,17 +65,13 @@ impl DevicePaces {
         self.0.get(&device).map_or(DevicePace(USUAL), |(pace, _)| *pace)
     }
 
-    /// The usual duration of a task that took `run` on this device.
-    pub(super) fn usual(&self, device: DeviceId, run: TimeSpan) -> TimeSpan {
-        TimeSpan(run.0.saturating_mul(USUAL) / self.of(device).0)
-    }
-
-    /// Updates a device's speed with an attempt that took `run`, when others of its type usually take `usual`.
-    pub(super) fn compare(&mut self, device: DeviceId, run: TimeSpan, usual: TimeSpan) {
+    /// Updates a device's speed with an attempt that took `run`, when others of its type usually take `usual`. The
+    /// first estimate weighs as much as `trust` attempts.
+    pub(super) fn compare(&mut self, device: DeviceId, run: TimeSpan, usual: TimeSpan, trust: u32) {
         if self.0.len() >= DEVICES_MAX && !self.0.contains_key(&device) {
             self.0.pop_first();
         }
-        let (pace, count) = self.0.entry(device).or_insert((DevicePace(USUAL), 0));
+        let (pace, count) = self.0.entry(device).or_insert((DevicePace(USUAL), trust));
         *count = (*count + 1).min(COUNT_MAX);
         let here = run.0.saturating_mul(USUAL) / usual.0.max(1);
         let here = here.clamp(pace.0 / ODD, pace.0 * ODD);
@@ -69,6 +84,7 @@ impl DevicePaces {
 
 #[cfg(test)]
 mod tests {
+    use crate::device::{Capacity, DeviceRecord};
     use crate::id::DeviceId;
     use crate::queue::RunTimes;
     use crate::time::{MonoTime, TimeSpan};
@@ -94,6 +110,25 @@ mod tests {
     }
 
     #[test]
+    fn an_advertised_speed_counts_at_once_and_run_times_correct_it() {
+        let mut runs = RunTimes::default();
+        for (device, speed) in [(FAST, 4_000), (SLOW, 500)] {
+            let capacity = Capacity { speed_permille: Some(speed), ..Capacity::default() };
+            runs.note_speed(&DeviceRecord { device, capacity, ..DeviceRecord::default() });
+        }
+        let mut percent_after = |kind: &str, samples: usize| {
+            for device in [FAST, SLOW].repeat(samples) {
+                runs.sample(kind, device, TimeSpan::from_secs(1), true);
+            }
+            let takes = |device| runs.pace("command", device).takes(TimeSpan::from_secs(1)).0;
+            100 * takes(SLOW) / takes(FAST)
+        };
+        assert_eq!(percent_after("sleep", 100), 800, "waiting says nothing about the cores");
+        let corrected = percent_after("command", 100);
+        assert!((90..125).contains(&corrected), "{corrected}");
+    }
+
+    #[test]
     fn an_absurd_run_time_does_no_lasting_harm() {
         let mut runs = RunTimes::default();
         runs.sample("echo", SLOW, TimeSpan(u64::MAX), true);
@@ -112,8 +147,8 @@ mod tests {
     fn before_the_first_end_a_task_counts_as_twice_its_time_so_far() {
         let mut runs = RunTimes::default();
         assert_eq!(runs.usual("new", MonoTime(9)), None);
-        runs.begins("new", MonoTime(1_000));
-        runs.begins("new", MonoTime(3_000));
+        runs.begins("new", FAST, MonoTime(1_000));
+        runs.begins("new", FAST, MonoTime(3_000));
         assert_eq!(runs.usual("new", MonoTime(4_000)), Some(TimeSpan(6_000)));
         runs.sample("new", FAST, TimeSpan(500), true);
         assert_eq!(runs.usual("new", MonoTime(4_000)), Some(TimeSpan(500)));

@@ -1,7 +1,10 @@
 //! Statistics of run times by task type, and of the relative speed of devices.
 
 use super::paces::{DevicePace, DevicePaces};
+use crate::device::DeviceRecord;
 use crate::id::DeviceId;
+use crate::placement::DeviceSpeeds;
+use crate::task::type_computes;
 use crate::time::{MonoTime, TimeSpan};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -11,14 +14,22 @@ use alloc::string::String;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunTimes {
     types: BTreeMap<String, RunTimeStats>,
-    /// For types of which no attempt has ended, when the first one started.
-    tries: BTreeMap<String, MonoTime>,
-    paces: DevicePaces,
+    /// For types of which no attempt has ended, when the first one started, and the advertised pace of its device.
+    tries: BTreeMap<String, (MonoTime, DevicePace)>,
+    speeds: DeviceSpeeds,
+    /// The paces with types that wait, and the corrections of `speeds` for those that compute.
+    paces: [DevicePaces; 2],
+    /// The number of the type and the run time of the last attempt on each device, while speeds differ.
+    last: BTreeMap<DeviceId, (u32, TimeSpan)>,
+    types_seen: u32,
 }
 
 /// Run times of one type.
 #[derive(Clone, Debug)]
 struct RunTimeStats {
+    number: u32,
+    /// For so many more runs, the type counts as one whose tasks differ too much to show the speed of a device.
+    irregular_for: u8,
     /// An exponentially weighted mean with weight 1/8.
     mean: TimeSpan,
     /// The mean normalised to a device of usual speed, and the number of runs in it, up to a limit.
@@ -31,8 +42,24 @@ struct RunTimeStats {
 const LONGEST: TimeSpan = TimeSpan::from_secs(24 * 3_600);
 /// Most types remembered; beyond that, the alphabetically first one is forgotten.
 const TYPES_MAX: usize = 1_024;
+/// An advertised speed weighs as much as this many attempts.
+const SPEED_TRUST: u32 = 16;
+/// A type is irregular for this many runs after two that followed each other on one device differed by this factor.
+const IRREGULAR: (u8, u64) = (16, 3);
+/// An attempt that has just started counts as having run for this long.
+const TRIED_MIN: TimeSpan = TimeSpan::from_ms(1);
 
 impl RunTimes {
+    /// Notes the speed in the latest record of a device.
+    pub(crate) fn note_speed(&mut self, record: &DeviceRecord) {
+        self.speeds.note(record);
+    }
+
+    /// The speeds that devices advertise.
+    pub(crate) const fn speeds(&self) -> &DeviceSpeeds {
+        &self.speeds
+    }
+
     /// Adds a run, with its device and whether it succeeded.
     pub(crate) fn sample(&mut self, task_type: &str, by: DeviceId, run: TimeSpan, ok: bool) {
         let run = run.min(LONGEST);
@@ -41,17 +68,32 @@ impl RunTimes {
                 self.types.pop_first();
             }
             self.tries.remove(task_type);
-            self.types.insert(task_type.into(), RunTimeStats { mean: run, usual: (TimeSpan::ZERO, 0), spread: None });
+            self.types_seen = self.types_seen.wrapping_add(1);
+            let (number, usual) = (self.types_seen, (TimeSpan::ZERO, 0));
+            self.types
+                .insert(task_type.into(), RunTimeStats { number, irregular_for: 0, mean: run, usual, spread: None });
         }
+        let (computes, advertised) = (type_computes(task_type), self.advertised(task_type, DevicePace::USUAL, by));
+        let trust = if computes && self.speeds.differ() { SPEED_TRUST } else { 0 };
+        let paces = &mut self.paces[usize::from(computes)];
         let Some(runs) = self.types.get_mut(task_type) else { return };
         runs.mean = TimeSpan((7 * runs.mean.0 + run.0) / 8);
-        let (usual, count) = &mut runs.usual;
-        if *count > 0 {
-            self.paces.compare(by, run, *usual);
+        runs.irregular_for = runs.irregular_for.saturating_sub(1);
+        if trust > 0
+            && let Some((number, last)) = self.last.insert(by, (runs.number, run))
+            && number == runs.number
+            && run.max(last).0 > IRREGULAR.1 * run.min(last).0
+        {
+            runs.irregular_for = IRREGULAR.0;
         }
-        *count = (*count + 1).min(8);
+        let (usual, count) = &mut runs.usual;
+        // Where lengths differ much, a slow device looks fast: at first only its short tasks end.
+        if *count > 0 && runs.irregular_for == 0 {
+            paces.compare(by, run, advertised.takes(*usual), trust);
+        }
+        *count = (*count + 1).min(if runs.irregular_for > 0 { 32 } else { 8 });
         let n = u64::from(*count);
-        *usual = TimeSpan(((n - 1) * usual.0 + self.paces.usual(by, run).0) / n);
+        *usual = TimeSpan(((n - 1) * usual.0 + paces.of(by).usual(advertised.usual(run)).0) / n);
         if ok {
             runs.spread.get_or_insert_default().add(run);
         }
@@ -62,13 +104,13 @@ impl RunTimes {
         self.types.get(task_type).map_or(TimeSpan::ZERO, |runs| runs.mean)
     }
 
-    /// Notes that an attempt of a type starts.
-    pub(crate) fn begins(&mut self, task_type: &str, now: MonoTime) {
+    /// Notes that an attempt of a type starts on a device.
+    pub(crate) fn begins(&mut self, task_type: &str, on: DeviceId, now: MonoTime) {
         if !self.types.contains_key(task_type) && !self.tries.contains_key(task_type) {
             if self.tries.len() >= TYPES_MAX {
                 self.tries.pop_first();
             }
-            self.tries.insert(task_type.into(), now);
+            self.tries.insert(task_type.into(), (now, self.advertised(task_type, DevicePace::USUAL, on)));
         }
     }
 
@@ -76,17 +118,24 @@ impl RunTimes {
     /// the first one has run so far; `None` if none has started.
     pub(crate) fn usual(&self, task_type: &str, now: MonoTime) -> Option<TimeSpan> {
         let known = self.types.get(task_type).map(|runs| runs.usual.0);
-        known.or_else(|| self.tries.get(task_type).map(|since| TimeSpan(2 * now.since(*since).0)))
+        let so_far =
+            |(since, pace): &(MonoTime, DevicePace)| pace.usual(TimeSpan(2 * now.since(*since).max(TRIED_MIN).0));
+        known.or_else(|| self.tries.get(task_type).map(so_far))
     }
 
     /// The duration of an attempt on a device; one second if none has ended.
     pub(crate) fn takes(&self, task_type: &str, on: DeviceId) -> TimeSpan {
-        self.types.get(task_type).map_or(TimeSpan::from_secs(1), |runs| self.pace(on).takes(runs.usual.0))
+        self.types.get(task_type).map_or(TimeSpan::from_secs(1), |runs| self.pace(task_type, on).takes(runs.usual.0))
     }
 
-    /// The relative speed of a device.
-    pub(crate) fn pace(&self, device: DeviceId) -> DevicePace {
-        self.paces.of(device)
+    /// The relative speed of a device with tasks of this type.
+    pub(crate) fn pace(&self, task_type: &str, device: DeviceId) -> DevicePace {
+        self.advertised(task_type, self.paces[usize::from(type_computes(task_type))].of(device), device)
+    }
+
+    /// Applies the advertised speed of a device to a pace, if it matters for the type.
+    fn advertised(&self, task_type: &str, pace: DevicePace, device: DeviceId) -> DevicePace {
+        if type_computes(task_type) { pace.at_speed(self.speeds.class_of(device)) } else { pace }
     }
 
     /// The 95th percentile of successful runs of a type, if at least `samples` are known.

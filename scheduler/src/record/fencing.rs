@@ -46,9 +46,12 @@ impl FactRecord {
     }
 
     /// The token of the attempt under a lease. An attempt that goes on under later leases (rule 27) keeps the epoch with
-    /// which it started.
+    /// which it started. A copy is a part of the attempt that it copies (rule 28e).
     fn token(&self, epoch: Epoch) -> Epoch {
         let Some(lease) = self.leases().find(|lease| lease.epoch == epoch) else { return epoch };
+        if let Some(first) = lease.copy_of.filter(|first| *first < epoch) {
+            return self.token(first);
+        }
         let earlier = self.leases().filter(|earlier| lease.continues(earlier) && self.close_of(earlier).is_none());
         earlier.map(|earlier| earlier.epoch).min().unwrap_or(epoch)
     }

@@ -156,6 +156,20 @@ impl TaskSpec {
     pub const fn may_be_copied(&self) -> bool {
         self.speculative && !self.side_effects && !self.requirements.exclusive
     }
+
+    /// The built-in task types that wait rather than compute, so that a faster core does not help (rule 22e).
+    #[doc(hidden)]
+    pub const WAITING_TYPES: [&'static str; 5] = ["echo", "sleep", "system_info", "http_request", "file_operation"];
+
+    /// Whether the task is expected to end sooner on a faster core.
+    pub(crate) fn computes(&self) -> bool {
+        type_computes(&self.task_type)
+    }
+}
+
+/// Whether tasks of this type are expected to end sooner on a faster core.
+pub(crate) fn type_computes(task_type: &str) -> bool {
+    !TaskSpec::WAITING_TYPES.contains(&task_type)
 }
 
 impl Default for TaskSpec {

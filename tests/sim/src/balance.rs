@@ -7,6 +7,7 @@
 pub mod best;
 pub mod order;
 pub mod stragglers;
+pub mod tail;
 pub mod warm;
 
 pub use best::bound;
@@ -98,7 +99,7 @@ pub fn unlike(devices: usize, fastest: u64, rng: &mut SimRng) -> Vec<GridMachine
     (0..devices).map(any).collect()
 }
 
-/// Tasks of 10 ms to 10 s, distributed evenly on a logarithmic scale.
+/// Tasks of 10 ms to 10 s, of which half are close to the shortest.
 #[must_use]
 pub fn mixed(tasks: usize, rng: &mut SimRng) -> Vec<GridJob> {
     (0..tasks).map(|_| GridJob::new("sleep", rng.skewed(10 * MS, 10 * SECOND))).collect()
@@ -131,6 +132,7 @@ pub fn in_a_batch(mut jobs: Vec<GridJob>) -> Vec<GridJob> {
 /// # Errors
 /// A bag of tasks did not end.
 pub fn print() -> Result<(), String> {
+    tail::print()?;
     println!("three equal devices, tasks submitted together at one of them: tasks completed by each device\n");
     println!("| tasks, each | completed by each | makespan / lower bound |\n|---|---|---|");
     for (tasks, length) in

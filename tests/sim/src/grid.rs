@@ -180,6 +180,7 @@ impl GridCluster {
                 grid.clock(),
             );
             grid.cores.push(core.expect("a life with a number"));
+            grid.cores[device].recognise_bulk_commands_with(crate::workload::is_bulk_command);
             grid.drain(device);
             grid.tell_capacity(device);
         }

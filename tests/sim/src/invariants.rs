@@ -3,6 +3,7 @@
 
 pub mod a_copy_is_only_made_of_a_straggler_that_asked;
 pub mod a_copy_never_runs_on_battery;
+pub mod a_copy_that_nobody_asked_for_is_harmless;
 pub mod a_device_is_not_leased_more_than_it_takes;
 pub mod a_device_never_exceeds_its_slots;
 pub mod a_device_that_failed_a_task_gets_it_last;
@@ -19,6 +20,7 @@ pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_goes_to_its_data;
+pub mod a_task_goes_to_the_fastest_idle_device;
 pub mod a_task_is_placed_by_current_readings;
 pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;
@@ -93,6 +95,8 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
     require!(world, a_task_goes_to_its_data, start, started);
+    require!(world, a_task_goes_to_the_fastest_idle_device, start, started);
+    require!(world, a_copy_that_nobody_asked_for_is_harmless, start, started);
     if let Err(text) = a_copy_never_runs_on_battery::starts(world, start, started) {
         world.fail("a_copy_never_runs_on_battery", text);
     }

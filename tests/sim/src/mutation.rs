@@ -37,6 +37,7 @@ mod order;
 mod owners;
 mod rights;
 mod schedules;
+mod speed;
 mod stragglers;
 mod switch;
 pub mod weave;
@@ -106,6 +107,7 @@ pub fn all() -> Vec<SourceMutation> {
         schedules::ALL,
         neighbours::ALL,
         data::ALL,
+        speed::ALL,
     ]
     .concat()
 }

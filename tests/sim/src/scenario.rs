@@ -58,6 +58,12 @@ pub struct MachineSetup {
     /// It runs a version that stores schedules and submits nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older: bool,
+    /// The speed that it advertises, and at which it runs commands. Without one, it runs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed_permille: Option<u32>,
+    /// Its sandbox keeps commands from side effects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confines: bool,
     /// The makers of its GPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,

@@ -5,12 +5,14 @@ mod data;
 mod faults;
 mod flows;
 mod large;
+mod long;
 mod losses;
 mod order;
 mod owners;
 mod room;
 mod schedules;
 mod slow;
+mod speed;
 mod stragglers;
 
 use crate::class::FaultClass;
@@ -20,6 +22,7 @@ use crate::plan::RunPlan;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{AttemptPattern, TaskScript};
+use long::lengthen;
 use rc_scheduler::TimeSpan;
 
 /// A named situation and the function that draws its runs.
@@ -203,32 +206,32 @@ pub const ALL: &[Scene] = &[
     Scene {
         name: "long-work-kill",
         about: "as crash-one, with long attempts",
-        draw: |seed| long(seed, FaultClass::CrashOne),
+        draw: |seed| long::in_class(seed, FaultClass::CrashOne),
     },
     Scene {
         name: "long-work-power",
         about: "as power-one, with long attempts",
-        draw: |seed| long(seed, FaultClass::PowerOne),
+        draw: |seed| long::in_class(seed, FaultClass::PowerOne),
     },
     Scene {
         name: "long-work-suspend",
         about: "as suspend, with long attempts",
-        draw: |seed| long(seed, FaultClass::Suspend),
+        draw: |seed| long::in_class(seed, FaultClass::Suspend),
     },
     Scene {
         name: "long-work-cut",
         about: "as pair-cut, with long attempts",
-        draw: |seed| long(seed, FaultClass::PairCut),
+        draw: |seed| long::in_class(seed, FaultClass::PairCut),
     },
     Scene {
         name: "long-work-slow-disk",
         about: "as slow-disk, with long attempts",
-        draw: |seed| long(seed, FaultClass::SlowDisk),
+        draw: |seed| long::in_class(seed, FaultClass::SlowDisk),
     },
     Scene {
         name: "cut-off",
         about: "one device is cut off for about as long as the others take to declare it offline",
-        draw: cut_off,
+        draw: long::cut_off,
     },
     Scene {
         name: "both-sides-run-it",
@@ -344,6 +347,22 @@ pub const ALL: &[Scene] = &[
         draw: stragglers::clocks,
     },
     Scene {
+        name: "the-fastest-is-busier",
+        about: "single commands, and idle slow devices",
+        draw: speed::single_commands,
+    },
+    Scene { name: "five-encodes", about: "a few long commands, and idle slow devices", draw: speed::five_encodes },
+    Scene {
+        name: "end-of-a-batch",
+        about: "slow devices run the longest commands of many",
+        draw: speed::end_of_a_batch,
+    },
+    Scene {
+        name: "end-of-a-batch-of-all-kinds",
+        about: "as end-of-a-batch, with tasks and devices that allow no copy, failures, and one fault",
+        draw: speed::of_all_kinds,
+    },
+    Scene {
         name: "batch-queries",
         about: "two batches, whose acceptor dies or is cut off, while every device is asked for their reports",
         draw: flows::batch_queries,
@@ -406,39 +425,4 @@ fn brief(script: &mut TaskScript, device: usize, rng: &mut SimRng) {
     script.spec.requirements.only_devices.clear();
     script.plot = AttemptPattern::Ok;
     (script.twice, script.after, script.batch) = (None, None, 0);
-}
-
-fn cut_off(seed: u64) -> Scenario {
-    let devices = 3 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, FaultClass::Partition, devices, 60);
-    let alone = rng.index(devices);
-    crowd(&mut scenario, 5 * SECOND, &mut rng);
-    for script in scenario.scripts.values_mut() {
-        lengthen(script, &mut rng);
-        script.device = (alone + 1) % devices;
-        (script.spec.idempotency_key, script.twice) = (None, None);
-    }
-    let at = CALM_BEFORE + rng.between(3 * SECOND, 8 * SECOND);
-    let mend = at + rng.between(5 * SECOND, 9 * SECOND);
-    losses::cut_off(&mut scenario, alone, at, mend - at);
-    scenario
-}
-
-/// Makes the task long and gives it side effects, so that it must not run twice at the same time.
-fn lengthen(script: &mut TaskScript, rng: &mut SimRng) {
-    script.length = rng.between(6 * SECOND, 15 * SECOND);
-    script.spec.timeout = TimeSpan(script.length + 20 * SECOND);
-    script.spec.side_effects = true;
-    if script.plot == AttemptPattern::Overrun {
-        script.plot = AttemptPattern::Ok;
-    }
-}
-
-/// A run of the class with attempts long enough to overlap the faults.
-fn long(seed: u64, class: FaultClass) -> Scenario {
-    let plan = RunPlan { devices: Some(2 + seed as usize % 4), ..RunPlan::of_seed(seed).with_class(class) };
-    let mut scenario = Scenario::of(&plan);
-    let mut rng = SimRng::new(seed ^ 0x10f6);
-    scenario.scripts.values_mut().for_each(|script| lengthen(script, &mut rng));
-    scenario
 }

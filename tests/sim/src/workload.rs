@@ -105,6 +105,16 @@ pub const fn large_blob(number: u8) -> BlobRef {
 /// The interval at which an attempt reports the transfer of its data.
 pub const TRANSFER_REPORT: TrueMicros = 5 * SECOND;
 
+/// The type of the tasks that a sandbox can keep from side effects.
+pub const COMMAND: &str = "command";
+
+/// Whether the cores may copy a task unasked (rule 28e). A named submitter stands for all that rules this out for a
+/// real command.
+#[must_use]
+pub fn is_bulk_command(spec: &TaskSpec) -> bool {
+    spec.task_type == COMMAND && spec.submitter.is_none()
+}
+
 /// See [`TaskScript::slow_on`].
 pub const SLOWER: TrueMicros = 100;
 

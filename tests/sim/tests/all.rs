@@ -17,6 +17,7 @@ mod regressions;
 #[path = "../../rig/sample.rs"]
 mod sample;
 mod seeds;
+mod speed;
 mod stragglers;
 mod traces;
 mod urgent;

@@ -54,7 +54,7 @@ impl GridCluster {
             ended: TrueMicros::MAX,
             stopped: false,
         });
-        if start.spec.speculative {
+        if start.spec.speculative || start.spec.task_type == crate::workload::COMMAND {
             // Its run time matters before it ends.
             self.put(0, device, GridEvent::Started(task, start.epoch));
         }

@@ -2,6 +2,7 @@
 
 use super::{MS, TrueMicros};
 use crate::rng::SimRng;
+use crate::workload::COMMAND;
 use rc_scheduler::{Capacity, NewTask, Priority, TaskSpec, TimeSpan};
 
 /// A device.
@@ -50,6 +51,17 @@ impl GridMachine {
         self
     }
 
+    /// The same device with a core for each slot, which advertises its speed and confines commands.
+    #[must_use]
+    pub fn measured(mut self) -> Self {
+        let has = &mut self.capacity;
+        has.speed_permille = u32::try_from(self.speed_permille).ok();
+        has.cpu_cores_milli = Some(1_000 * has.max_concurrent_tasks);
+        has.enforces = ["network", "filesystem"].map(str::to_owned).into();
+        has.task_types.insert(COMMAND.to_owned());
+        self
+    }
+
     /// The duration of a task of this length on this device.
     pub(crate) const fn takes(&self, length: TrueMicros) -> TrueMicros {
         length * 1_000 / self.speed_permille
@@ -72,6 +84,14 @@ impl GridJob {
         let spec =
             TaskSpec { task_type: task_type.to_owned(), timeout: TimeSpan::from_secs(3_600), ..TaskSpec::default() };
         Self { spec, length }
+    }
+
+    /// A command that has side effects unless a sandbox keeps it from them.
+    #[must_use]
+    pub fn command(length: TrueMicros) -> Self {
+        let mut job = Self::new(COMMAND, length);
+        job.spec.side_effects = true;
+        job
     }
 
     /// The same task with another priority.

@@ -1,8 +1,9 @@
 //! A task is copied only if it asks for copies and may run twice at once, only after its attempt has run for long, and
-//! only by the coordinator that leased it.
+//! only by the coordinator that leased it. A command among many need not ask, and is copied sooner (rule 28e).
 
 use super::CheckResult;
 use crate::clock::SECOND;
+use crate::workload::is_bulk_command;
 use crate::world::SimWorld;
 use rc_scheduler::{Epoch, TaskId};
 
@@ -10,7 +11,8 @@ use rc_scheduler::{Epoch, TaskId};
 pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     let name = || format!("d{granter} leases a copy of {} as {epoch}", world.names.t(task));
     let Some(script) = world.names.script(task).map(|script| &world.scripts[script]) else { return Ok(()) };
-    if !script.spec.speculative || script.spec.side_effects || script.spec.requirements.exclusive {
+    let is_bulk = is_bulk_command(&script.spec);
+    if (!script.spec.speculative || script.spec.side_effects) && !is_bulk || script.spec.requirements.exclusive {
         return Err(format!("{}, whose specification does not allow copies", name()));
     }
     let first = world.oracle.first_of(task, epoch);
@@ -23,7 +25,7 @@ pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> Ch
     };
     // Clocks run up to 1 % apart.
     let ran = world.now - start.at;
-    if ran < SECOND * 97 / 100 {
+    if ran < if is_bulk { SECOND / 2 } else { SECOND } * 97 / 100 {
         return Err(format!("{}, but {first} has run for only {ran} µs", name()));
     }
     Ok(())

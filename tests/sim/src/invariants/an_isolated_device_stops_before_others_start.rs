@@ -11,7 +11,8 @@ use rc_scheduler::StartAttempt;
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     // With slow links or hanging attempts, the network says little about which devices hear each other in time.
     let unclear = matches!(world.plan.class, FaultClass::Hang | FaultClass::Latency | FaultClass::Mixed);
-    if unclear || !start.spec.side_effects {
+    let is_copy = |epoch| world.oracle.copies.contains_key(&(start.task, epoch));
+    if unclear || !start.spec.side_effects || is_copy(start.epoch) {
         return Ok(());
     }
     for (index, device) in world.devices.iter().enumerate() {
@@ -21,8 +22,10 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
             continue;
         }
         let granted = |epoch| world.oracle.leases.get(&(start.task, epoch)).is_some_and(|lease| lease.device != index);
-        let on =
-            device.executor.of(start.task).find(|(epoch, run)| granted(*epoch) && run.stage != AttemptStage::Stopping);
+        let on = device
+            .executor
+            .of(start.task)
+            .find(|(epoch, run)| granted(*epoch) && !is_copy(*epoch) && run.stage != AttemptStage::Stopping);
         if let Some((epoch, _)) = on {
             return Err(format!(
                 "d{} starts {} under lease {}, while d{index}, which is cut off, still runs it under lease {epoch}",

@@ -25,7 +25,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         let spec = &world.scripts[accepted.script].spec;
         let attempts = spec.retry.max_retries + 1;
         // One copy per attempt and incarnation of its coordinator, and two more if devices hand it back.
-        let copies = if spec.speculative { 3 * attempts } else { 0 };
+        let copies = if spec.speculative || crate::workload::is_bulk_command(spec) { 3 * attempts } else { 0 };
         let most = attempts + copies + LOSSES_MAX + 2 + world.pauses;
         if leases > most {
             return Err(format!("{} was leased {leases} times, at most {most} expected", world.names.t(*task)));

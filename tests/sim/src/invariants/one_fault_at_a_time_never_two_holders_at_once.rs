@@ -1,4 +1,5 @@
-//! With one failure at a time and no split, a task with side effects never runs on two devices at once.
+//! With one failure at a time and no split, a task with side effects never runs on two devices at once. Copies do
+//! not count: a sandbox keeps them from side effects.
 
 use super::CheckResult;
 use crate::clock::{SECOND, TrueMicros};
@@ -15,12 +16,16 @@ const REUNITED_WITHIN: TrueMicros = 3 * SECOND;
 
 /// Checks a start.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
-    if world.plan.class.may_overlap() || !start.spec.side_effects {
+    let is_copy = |epoch| world.oracle.copies.contains_key(&(start.task, epoch));
+    if world.plan.class.may_overlap() || !start.spec.side_effects || is_copy(start.epoch) {
         return Ok(());
     }
     for (index, device) in world.devices.iter().enumerate() {
         let other = device.executor.of(start.task).find(|(epoch, run)| {
-            *epoch != start.epoch && run.stage != AttemptStage::Stopping && device.executor.asleep_since.is_none()
+            *epoch != start.epoch
+                && !is_copy(*epoch)
+                && run.stage != AttemptStage::Stopping
+                && device.executor.asleep_since.is_none()
         });
         if let Some((epoch, run)) = other
             && !is_split(world)
@@ -54,6 +59,7 @@ pub fn overlaps(world: &SimWorld) -> BTreeSet<(TaskId, Epoch, Epoch)> {
     for device in world.devices.iter().filter(|device| device.is_awake()) {
         for ((task, epoch), run) in &device.executor.runs {
             if run.side_effects
+                && !world.oracle.copies.contains_key(&(*task, *epoch))
                 && run.stage != AttemptStage::Stopping
                 && let Some(other) = running.insert(*task, *epoch)
             {

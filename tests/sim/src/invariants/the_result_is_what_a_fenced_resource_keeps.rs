@@ -10,8 +10,9 @@ use rc_scheduler::{Epoch, Fact, FactRecord, LeaseEnd, StopReason, TaskId, TaskVe
 /// Successful outcomes in the normal form of a record.
 const SUCCESSES_MAX: usize = 4;
 
-/// The token that the attempt under a lease was started with.
+/// The token that the attempt under a lease was started with. A copy is a part of the attempt that it copies.
 fn token(world: &SimWorld, task: TaskId, epoch: Epoch) -> Epoch {
+    let epoch = world.oracle.first_of(task, epoch);
     world.oracle.began.get(&(task, epoch)).copied().unwrap_or(epoch)
 }
 

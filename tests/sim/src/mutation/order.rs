@@ -29,7 +29,7 @@ mutations! {
     }
 
     "the speed of devices is not learned" breaks "22c" in Scene("a-batch-beside-a-slow-device") => {
-        "queue/runs.rs": "if *count > 0 {" => "if *count > 0 && !MUTANT {";
+        "queue/runs.rs": "if *count > 0 &&" => "if *count > 0 && !MUTANT &&";
     }
 
     "less urgent tasks take the credits while urgent ones wait for an answer" breaks "22a" in Scene("urgent-among-others") => {

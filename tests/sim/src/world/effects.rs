@@ -260,6 +260,9 @@ impl SimWorld {
         if self.scripts[script].slow_on == Some(device) {
             length *= SLOWER;
         }
+        if let Some(speed) = self.devices[device].capacity.speed_permille {
+            length = length * 1_000 / u64::from(speed);
+        }
         if is_unable || away.is_some() {
             length = MS;
         }

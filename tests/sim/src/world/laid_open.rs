@@ -34,6 +34,11 @@ impl SimWorld {
             device.capacity.cpu_usage_ppm = Some(machine.cpu_usage_ppm);
             device.capacity.mains = !machine.battery;
             device.capacity.gpu = (!machine.gpus.is_empty()).then_some(true);
+            device.capacity.speed_permille = machine.speed_permille;
+            device.capacity.task_types.extend(machine.speed_permille.map(|_| crate::workload::COMMAND.to_owned()));
+            if machine.confines {
+                device.capacity.enforces = ["network", "filesystem"].map(str::to_owned).into();
+            }
             device.capacity.gpus.clone_from(&machine.gpus);
             device.capacity.tags.extend(machine.gpus.iter().map(|maker| format!("gpu:{maker}")));
         }
@@ -67,6 +72,8 @@ impl SimWorld {
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),
                 battery: !device.capacity.mains,
                 older: *older,
+                speed_permille: device.capacity.speed_permille,
+                confines: !device.capacity.enforces.is_empty(),
                 gpus: device.capacity.gpus.clone(),
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),
             })

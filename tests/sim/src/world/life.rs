@@ -31,7 +31,9 @@ impl SimWorld {
         self.trace
             .line(self.now, || format!("d{device} BOOT {} with {} facts", durable.incarnation, durable.facts.len()));
         match Scheduler::restore(it.id, it.config.clone(), seed, durable, now) {
-            Ok(core) => self.devices[device].core = Some(core),
+            Ok(core) => {
+                self.devices[device].core.insert(core).recognise_bulk_commands_with(crate::workload::is_bulk_command)
+            }
             Err(error) => {
                 self.fail("a_device_starts_from_what_its_disk_kept", format!("d{device}: {error}"));
                 return;
