@@ -4,6 +4,7 @@
 //! benchmark and options; `--quick` shortens all of them. Figures are printed as JSON lines. The nodes run the
 //! `rc-node` binary built beside this program.
 
+mod balance;
 mod blobs;
 mod cluster;
 mod commands;
@@ -39,6 +40,7 @@ fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_default();
     let mut args = std::env::args().skip(2);
     let ended = match what.as_str() {
+        "balance" => balance::run(args),
         "cluster" => cluster::run(args),
         "commands" => commands::run(args),
         "load" => load::run(args),
@@ -57,7 +59,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };

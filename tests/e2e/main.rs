@@ -68,6 +68,7 @@ mod small_files;
 #[path = "../rig/snapshot.rs"]
 mod snapshot;
 mod software;
+mod speed;
 mod stats;
 mod storage;
 mod stragglers;

@@ -38,6 +38,12 @@ fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
+    crate::speed::overtakes(Some(&release().0));
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
     let (old, version) = release();
     let today = Device::new("".as_ref(), "", &[]).program.clone();

@@ -90,6 +90,10 @@ impl Device {
         }
         // The battery of the machine that runs the tests must not matter.
         command.env("RC_NODE_POLICY", "battery.min=off; charge_only=off; temp.max=off");
+        // Neither must its cores.
+        if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 5) {
+            command.env("RC_NODE_MAX_CONCURRENT_TASKS", "5");
+        }
         command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &self.dir).args(args).stdin(Stdio::null());
         command
     }

@@ -1,11 +1,10 @@
 //! Shows the defaults of settings in `--help`, as a user would type them. The values are those of a new configuration.
 
 use super::daemon::DaemonConfig;
-use super::node::{NodeConfig, tasks_default};
+use super::node::{MOBILE_TASKS, NodeConfig, TASKS_MIN};
 use clap::Arg;
 use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::units::show_limit;
-use rc_scheduler::Role;
 use std::fmt::Display;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -44,7 +43,7 @@ pub(super) fn internet_probe() -> String {
 }
 
 pub(super) fn max_concurrent_tasks() -> String {
-    format!("{}; mobile {}", tasks_default(Role::Worker), tasks_default(Role::Mobile))
+    format!("one per core and 512MiB of memory, at least {TASKS_MIN}; mobile {MOBILE_TASKS}")
 }
 
 pub(super) fn max_task_disk() -> String {

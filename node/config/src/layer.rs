@@ -93,6 +93,11 @@ settings! {
     bandwidth: u32 = "RC_NODE_BANDWIDTH"
         => |to, mbps| to.node.bandwidth_mbps = Some(values::bandwidth(*mbps)?),
 
+    /// The speed of the device's cores, where 100 is ordinary; faster devices get work first [default: measured]
+    #[arg(long, value_name = "N")]
+    speed: u32 = "RC_NODE_SPEED"
+        => |to, percent| to.node.speed_percent = Some(values::count("speed", *percent, 10_000)?),
+
     /// Where to listen for other devices: a port, ADDR:PORT or a multiaddr; may be repeated [default: a free port,
     /// which later starts keep]
     #[arg(long, value_name = "ADDR", value_delimiter = ',')]

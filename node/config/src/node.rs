@@ -2,6 +2,7 @@
 
 use super::hooks::TaskHooks;
 use super::telemetry::CollectorAddress;
+use rc_node_device::capabilities::memory_total_bytes;
 use rc_node_device::policy::LimitStrings;
 use rc_node_model::handler::TaskHandler;
 use rc_node_model::task_types::offered;
@@ -24,9 +25,29 @@ pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
 /// The role of a device whose owner names none.
 const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
 
-/// The number of tasks at once that a device with this role runs.
+/// Tasks at once on a mobile device, which would overheat with more.
+pub(super) const MOBILE_TASKS: u32 = 2;
+/// The fewest tasks at once on any other device: many tasks wait rather than compute.
+pub(super) const TASKS_MIN: u32 = 5;
+/// The memory that a device needs for each further task.
+const TASK_MEMORY_BYTES: u64 = 512 << 20;
+
+/// The number of tasks at once that this device runs with this role.
 pub(super) fn tasks_default(role: Role) -> u32 {
-    if role == Role::Mobile { 2 } else { 5 }
+    let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
+    tasks_for(role, cores, memory_total_bytes)
+}
+
+/// One task for each core, as far as the memory allows.
+pub(super) fn tasks_for(role: Role, cores: u32, memory_bytes: impl FnOnce() -> Option<u64>) -> u32 {
+    match role {
+        Role::Mobile => MOBILE_TASKS,
+        _ if cores <= TASKS_MIN => TASKS_MIN,
+        // The system reports somewhat less memory than is installed.
+        _ => u32::try_from(memory_bytes().unwrap_or(0).div_ceil(TASK_MEMORY_BYTES))
+            .map_or(cores, |room| room.min(cores))
+            .clamp(TASKS_MIN, 1_024),
+    }
 }
 
 /// Everything `Node::start` needs. [`NodeConfig::new`] has the defaults, which `rc-node --help` shows.
@@ -46,6 +67,8 @@ pub struct NodeConfig {
     pub sensors: BTreeSet<String>,
     /// The speed of the network link in Mbit/s; `None` for what the link reports.
     pub bandwidth_mbps: Option<u32>,
+    /// The speed of a core in percent of that of an ordinary one; `None` to measure it.
+    pub speed_percent: Option<u32>,
     /// TCP addresses to listen on; empty for all interfaces. Port 0 chooses a free port, which is then kept.
     pub listen: Vec<Multiaddr>,
     /// Addresses at which to look for the cluster, in addition to the saved ones.
@@ -142,6 +165,7 @@ impl NodeConfig {
             tags: BTreeSet::new(),
             sensors: BTreeSet::new(),
             bandwidth_mbps: None,
+            speed_percent: None,
             listen: Vec::new(),
             peers: Vec::new(),
             mdns: true,

@@ -172,3 +172,12 @@ fn variables_that_have_no_effect_are_named() {
     assert!(unknown[0].ends_with("did you mean RC_NODE_ALLOW?"), "{unknown:?}");
     assert_eq!(unknown[1], "the variable RC_NODE_FOO is unknown and has no effect");
 }
+
+#[test]
+fn a_device_runs_a_task_for_each_core_that_its_memory_allows() {
+    use rc_scheduler::Role::{Mobile, Worker};
+    let tasks = |role, cores, mib: u64| crate::node::tasks_for(role, cores, || (mib > 0).then_some(mib << 20));
+    assert_eq!([tasks(Worker, 16, 32_000), tasks(Worker, 16, 7_800), tasks(Worker, 16, 3_900)], [16, 16, 8]);
+    assert_eq!([tasks(Worker, 2, 8_000), tasks(Worker, 8, 900), tasks(Worker, 8, 0)], [5, 5, 5]);
+    assert_eq!([tasks(Mobile, 8, 8_000), tasks(Worker, 4_096, 1 << 30)], [2, 1_024]);
+}

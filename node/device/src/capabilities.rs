@@ -20,13 +20,15 @@ mod power;
 #[cfg(any(target_os = "linux", target_os = "android", test))]
 mod proc;
 mod sampler;
+mod speed;
 #[cfg(any(target_os = "linux", target_os = "android", test))]
 mod termux;
 #[cfg(any(windows, test))]
 mod windows;
 
 pub use access::{GpuFiles, HardwareFiles, SENSOR_KINDS, gpu_files, sensor_files};
-pub use sampler::DeviceSampler;
+pub use sampler::{DeviceSampler, memory_total_bytes};
+pub use speed::SpeedMeter;
 
 use std::path::PathBuf;
 
@@ -157,7 +159,6 @@ fn read_text(path: impl AsRef<std::path::Path>) -> Option<String> {
 }
 
 /// Reads a file that contains one integer.
-#[cfg(any(target_os = "linux", target_os = "android", test))]
 fn read_number<T: std::str::FromStr>(path: impl AsRef<std::path::Path>) -> Option<T> {
     read_text(path)?.parse().ok()
 }

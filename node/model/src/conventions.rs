@@ -156,6 +156,17 @@ pub fn is_followed(spec: &TaskSpec) -> bool {
     TaskMetadata::mentioning(spec, b"\"followed\"").followed.read().unwrap_or(false)
 }
 
+/// Whether a task is a command of a batch or of `map` that a sandbox can keep from side effects, so that a faster device
+/// may copy it unasked. A single command is never copied: whoever follows its output would see it twice.
+#[must_use]
+#[doc(hidden)]
+pub fn is_bulk_command(spec: &TaskSpec) -> bool {
+    let reaches_out = ["network_access", "write_files"].iter().any(|name| spec.required_permissions.contains(*name));
+    // A task with a key does not say whether it is followed.
+    let is_of_map = || spec.idempotency_key.is_none() && !keeps_files(spec);
+    spec.task_type == "command" && !reaches_out && (spec.batch.is_some() || is_of_map()) && !is_followed(spec)
+}
+
 /// The time after which the task must not start any more, in milliseconds since 1970.
 #[must_use]
 pub fn start_before(spec: &TaskSpec) -> Option<u64> {
@@ -172,6 +183,32 @@ pub fn may_have_start_before(encoded: &[u8]) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_confined_commands_among_many_may_be_copied_unasked() {
+        let of_map = TaskSpec {
+            task_type: "command".to_owned(),
+            extra: br#"{"keep_files":false}"#.to_vec().into(),
+            ..TaskSpec::default()
+        };
+        let with = |change: fn(&mut TaskSpec)| {
+            let mut spec = of_map.clone();
+            change(&mut spec);
+            is_bulk_command(&spec)
+        };
+        assert!(with(|_| ()) && with(|spec| spec.required_permissions = ["read_files".to_owned()].into()));
+        assert!(with(|spec| {
+            spec.batch = Some(rc_scheduler::BatchPlace { batch: rc_scheduler::BatchId::default(), index: 0, of: 2 });
+            (spec.extra, spec.idempotency_key) = (Vec::new().into(), Some("key".to_owned()));
+        }));
+        assert!(!with(|spec| spec.extra = Vec::new().into()), "a single one");
+        assert!(!with(|spec| spec.extra = br#"{"keep_files":false,"followed":true}"#.to_vec().into()), "exec");
+        assert!(!with(|spec| spec.idempotency_key = Some("key".to_owned())));
+        assert!(!with(|spec| spec.task_type = "render".to_owned()));
+        assert!(!with(|spec| spec.required_permissions = ["network_access".to_owned()].into()));
+        assert!(!with(|spec| spec.required_permissions = ["write_files".to_owned()].into()));
+        assert!(TaskSpec::WAITING_TYPES.iter().all(|name| BUILT_IN_TYPES.contains(name)));
+    }
 
     #[test]
     fn the_blobs_of_a_payload_are_found() {

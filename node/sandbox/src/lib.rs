@@ -10,6 +10,7 @@
 
 #![cfg_attr(unix, expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound"))]
 
+mod affinity;
 #[cfg(unix)]
 mod groups;
 #[cfg(unix)]
@@ -94,6 +95,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use affinity::pin_thread;
 #[cfg(unix)]
 pub use groups::{CgroupFactory, GroupLimits, MemoryKills, TaskCgroup};
 #[cfg(unix)]

@@ -4,8 +4,8 @@ use super::extra::DisplayedExtra;
 use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, address, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{
-    AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, ExplainRowView, HistoryView, PeerView,
-    QueueView, ResultView, SECONDS_MAX, TaskDetail, TaskView, UsageView,
+    AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
+    SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
 use rc_node_model::reasons::{CodedReason, ReasonKind, listed_words, optional_words, words_or};
 use rc_node_model::states::StateWord;
@@ -13,7 +13,7 @@ use rc_scheduler::Priority;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-type TableHead = (&'static [&'static str], &'static [&'static str]);
+pub(super) type TableHead = (&'static [&'static str], &'static [&'static str]);
 
 /// The most useful detail about a task besides its status.
 fn note(cause: Option<&CodedReason>, text: Option<&String>, error: Option<String>) -> String {
@@ -86,7 +86,21 @@ impl TableRow for TaskView {
 
 impl TableRow for PeerView {
     const HEAD: TableHead = (
-        &["NAME", "STATE", "ROLE", "CLUSTER ROLE", "PLATFORM", "ARCH", "CORES", "CPU", "RAM", "TASKS", "BATTERY", "ID"],
+        &[
+            "NAME",
+            "STATE",
+            "ROLE",
+            "CLUSTER ROLE",
+            "PLATFORM",
+            "ARCH",
+            "CORES",
+            "SPEED",
+            "CPU",
+            "RAM",
+            "TASKS",
+            "BATTERY",
+            "ID",
+        ],
         &[
             "FREE STORAGE",
             "TAGS",
@@ -125,6 +139,7 @@ impl TableRow for PeerView {
             StyledCell::some(self.platform.as_ref()),
             StyledCell::some(self.arch.as_ref()),
             StyledCell::some(self.cpu_cores),
+            StyledCell::some(self.speed),
             StyledCell::new(percent(self.cpu_usage.filter(|_| !is_offline))),
             StyledCell::new(gib(self.memory_total_gb)),
             StyledCell::some(tasks),
@@ -162,50 +177,6 @@ impl TableRow for HistoryView {
             StyledCell::new(format!("{details}{lost}")),
             StyledCell::some(self.epoch),
             StyledCell::some(self.device_id.as_ref()),
-        ]
-    }
-}
-
-impl TableRow for ExplainRowView {
-    const HEAD: TableHead = (
-        &["DEVICE", "SCORE", "TASKS", "VERDICT"],
-        &["QUEUED", "CPU SCORE", "MEMORY SCORE", "LOAD SCORE", "NETWORK SCORE", "AFFINITY SCORE", "TIE-BREAK", "ID"],
-    );
-    fn id(&self) -> String {
-        self.device_id.clone()
-    }
-    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
-        let fits = self.unmet.is_empty();
-        let number = |value: f64| {
-            let text = if fits { format!("{value:.3}") } else { "-".to_owned() };
-            StyledCell::new(text)
-        };
-        let mut verdict = match (self.chosen, fits) {
-            (true, _) => StyledCell { text: "chosen".into(), paint: ColourRole::Good },
-            (_, true) if self.is_full() => StyledCell::new("suitable, but busy"),
-            (_, true) if self.avoided => {
-                let why = self.avoided_because.as_ref().map_or_else(String::new, |why| format!(": {why}"));
-                StyledCell::new(format!("only if no other device is suitable{why}"))
-            }
-            (_, true) => StyledCell::new("suitable"),
-            _ => StyledCell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: ColourRole::Bad },
-        };
-        if let Some(fetch) = self.fetch.as_ref().filter(|_| fits) {
-            verdict.text = format!("{}; {}", verdict.text, fetch.text);
-        }
-        vec![
-            StyledCell::new(&self.device),
-            number(self.score),
-            StyledCell::new(format!("{}/{}", self.active_tasks, self.max_concurrent_tasks)),
-            verdict,
-            StyledCell::new(self.queued_tasks.to_string()),
-            number(self.terms.cpu),
-            number(self.terms.memory),
-            number(self.terms.load),
-            number(self.terms.network),
-            number(self.terms.affinity),
-            number(self.contention.total),
-            StyledCell::new(&self.device_id),
         ]
     }
 }

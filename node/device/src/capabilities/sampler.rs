@@ -85,6 +85,23 @@ impl DeviceSampler {
     }
 }
 
+/// The memory of this device in bytes, limited by the control group. Cheaper than a whole sample.
+#[must_use]
+pub fn memory_total_bytes() -> Option<u64> {
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    {
+        let roots = SystemDirs::below(Path::new("/"));
+        let (total, _) = proc::memory(&read_text(roots.proc.join("meminfo"))?);
+        total.into_iter().chain(cgroup::memory_limit(&roots).map(|limit| limit.limit)).min()
+    }
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    {
+        let mut now = DeviceCapabilities::default();
+        super::foreign::SysinfoSampler::new().sample_fast(&mut now);
+        now.memory_total_bytes
+    }
+}
+
 #[cfg(any(target_os = "linux", target_os = "android"))]
 impl DeviceSampler {
     fn identify(&mut self) {
@@ -222,6 +239,7 @@ mod tests {
         let now = sampler.capabilities();
         assert!(now.cpu_cores >= 1 && ["linux", "android"].contains(&now.platform.as_str()));
         assert!(now.memory_available_bytes.unwrap() <= now.memory_total_bytes.unwrap());
+        assert_eq!(now.memory_total_bytes, memory_total_bytes());
         assert!(now.storage_available_bytes.unwrap() <= now.storage_total_bytes.unwrap());
         assert!(now.load_1m_milli.is_some() && now.os_version.is_some());
         let json = serde_json::to_value(now).unwrap();

@@ -19,6 +19,8 @@ pub(crate) struct OwnerSettings {
     pub(crate) gpus: Vec<String>,
     /// The speed of the network link, if the owner states it: most radios do not report theirs.
     pub(crate) bandwidth_kbps: Option<u64>,
+    /// The speed that the owner states, or else the measured one.
+    pub(crate) speed_permille: u32,
     pub(crate) max_concurrent_tasks: u32,
     pub(crate) task_types: BTreeSet<String>,
     /// Task types that this device does not offer, and why.
@@ -72,6 +74,7 @@ impl OwnerSettings {
             arch: now.arch.clone(),
             os_version: now.os_version.clone().unwrap_or_default(),
             cpu_cores_milli: Some(now.cpu_cores.saturating_mul(1000)),
+            speed_permille: Some(self.speed_permille),
             cpu_usage_ppm: now.cpu_usage_permille.map(ppm),
             load_milli: now.load_1m_milli,
             memory_total_bytes: now.memory_total_bytes,
@@ -169,6 +172,7 @@ mod tests {
             sensors: sensors.iter().map(|name| (*name).to_owned()).collect(),
             gpus: Vec::new(),
             bandwidth_kbps: None,
+            speed_permille: 1_000,
             max_concurrent_tasks: 1,
             task_types: BTreeSet::new(),
             lacks: BTreeMap::new(),

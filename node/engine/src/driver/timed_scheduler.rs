@@ -17,6 +17,7 @@ impl TimedScheduler {
     /// Takes over a restored scheduler, which may have effects already.
     pub(crate) fn new(mut core: Scheduler) -> Self {
         core.read_data_with(DATA_READER);
+        core.recognise_bulk_commands_with(rc_node_model::conventions::is_bulk_command);
         Self { core, fed_at: clock::now(), wake: None }
     }
 

@@ -5,7 +5,7 @@ use super::capacity::{LatestSample, OwnerSettings, is_news, smooth};
 use super::internet::InternetProbe;
 use super::listed_blobs::ListedBlobs;
 use rc_node_base::clock;
-use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler};
+use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler, SpeedMeter};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
@@ -48,6 +48,8 @@ pub(crate) struct SampleSignal {
 /// Everything the sampling task needs.
 pub(crate) struct SamplingTask {
     pub(crate) sampler: DeviceSampler,
+    /// `None` if the owner states the speed.
+    pub(crate) speed: Option<SpeedMeter>,
     pub(crate) controller: PolicyController,
     pub(crate) owner: OwnerSettings,
     pub(crate) names: watch::Receiver<String>,
@@ -74,7 +76,18 @@ pub(crate) fn first_capacity(
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
 pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobService) {
-    let SamplingTask { sampler, mut controller, owner, mut names, latest, signal, mut internet, mut asks, out } = watch;
+    let SamplingTask {
+        sampler,
+        mut speed,
+        mut controller,
+        owner,
+        mut names,
+        latest,
+        signal,
+        mut internet,
+        mut asks,
+        out,
+    } = watch;
     let mut known = sampler.capabilities().clone();
     blobs.limit_uploads(published.upload_rate_max);
     let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
@@ -90,6 +103,9 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                 let Some(mut sampler) = idle_sampler.take() else { return };
                 round = round.wrapping_add(1);
                 let busy = signal.busy.load(Ordering::Relaxed);
+                if busy {
+                    measure_speed(&mut speed, &mut publisher.owner).await;
+                }
                 let (slow, power) = (round.is_multiple_of(SLOW_EVERY), busy || round.is_multiple_of(POWER_EVERY));
                 // The node's own share only matters when the CPU use is high.
                 let own = busy && publisher.usage.is_some_and(is_high);
@@ -164,6 +180,16 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
         if !publisher.publish(&mut controller, &known, news).await {
             return;
         }
+    }
+}
+
+/// Measures the speed again if that is due.
+async fn measure_speed(speed: &mut Option<SpeedMeter>, owner: &mut OwnerSettings) {
+    let now = clock::now().mono;
+    if let Some(meter) = speed.filter(|meter| meter.is_due(now))
+        && let Ok(meter) = tokio::task::spawn_blocking(move || meter.repeat(now)).await
+    {
+        (*speed, owner.speed_permille) = (Some(meter), meter.permille());
     }
 }
 

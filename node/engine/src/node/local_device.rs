@@ -12,12 +12,12 @@ use crate::driver::{
 use crate::software::{LocalEnvironments, SoftwareOffer};
 use rc_node_base::{boxed, clock};
 use rc_node_config::NodeConfig;
-use rc_node_device::capabilities::DeviceSampler;
+use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_model::handler::TaskPermission;
 use rc_node_runner::handlers::HandlerRegistry;
-use rc_node_sandbox::{SandboxReport, SandboxTier};
+use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
@@ -55,6 +55,8 @@ impl LocalDevice {
             alone = config.allow_alone.difference(&config.allow).cloned().collect();
             config.allow.append(&mut config.allow_alone);
         }
+        let is_measured = config.speed_percent.is_none();
+        let speed = tokio::task::spawn_blocking(move || is_measured.then(|| SpeedMeter::measure(pin_thread)));
         let data_dir = config.data_dir.clone();
         let mut sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir)).await?;
         #[cfg(unix)]
@@ -85,7 +87,8 @@ impl LocalDevice {
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
-        let owner = owner(config, &types, enforces, gpus);
+        let speed = speed.await?;
+        let owner = owner(config, &types, speed, enforces, gpus);
         let download_permit = download_permit(&types, &sandbox, &alone);
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
@@ -95,8 +98,18 @@ impl LocalDevice {
         let (out, updates) = mpsc::channel(1);
         let signal: Arc<SampleSignal> = Arc::default();
         let internet = InternetProbe::new(config.internet_probe.clone());
-        let watch =
-            SamplingTask { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
+        let watch = SamplingTask {
+            sampler,
+            speed,
+            controller,
+            owner,
+            names: name.changes(),
+            latest,
+            signal,
+            internet,
+            asks,
+            out,
+        };
         let monitor = DeviceMonitor { watch, updates, first, published, alone };
         Ok(Self {
             name,
@@ -137,7 +150,13 @@ fn download_permit(types: &OfferedTypes, sandbox: &SandboxReport, alone: &BTreeS
     types.url_opener.clone().filter(|_| is_permitted).map(|opener| DownloadPermit { opener, for_others })
 }
 
-fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>, gpus: Vec<String>) -> OwnerSettings {
+fn owner(
+    config: &NodeConfig,
+    types: &OfferedTypes,
+    speed: Option<SpeedMeter>,
+    enforces: BTreeSet<String>,
+    gpus: Vec<String>,
+) -> OwnerSettings {
     OwnerSettings {
         name: config.name.clone(),
         role: config.role,
@@ -145,6 +164,7 @@ fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>, 
         sensors: config.sensors.clone(),
         gpus,
         bandwidth_kbps: config.bandwidth_mbps.map(|mbps| u64::from(mbps) * 1_000),
+        speed_permille: speed.map_or(config.speed_percent.unwrap_or(0).saturating_mul(10), |meter| meter.permille()),
         max_concurrent_tasks: config.max_concurrent_tasks,
         task_types: types.registry.task_types().map(str::to_owned).collect(),
         lacks: types::lacks(&types.registry),

@@ -37,6 +37,9 @@ pub struct PeerView {
     pub os_version: Option<String>,
     pub tags: Vec<String>,
     pub cpu_cores: Option<f64>,
+    /// The speed of its fastest core, where 100 is ordinary. Older versions have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed: Option<u32>,
     /// Percent.
     pub cpu_usage: Option<f64>,
     pub memory_total_gb: Option<f64>,
@@ -258,6 +261,7 @@ impl PeerView {
             os_version: given(&capacity.os_version),
             tags: list(&capacity.tags),
             cpu_cores: capacity.cpu_cores_milli.map(|milli| f64::from(milli) / 1_000.0),
+            speed: capacity.speed_permille.map(|permille| permille / 10),
             cpu_usage: capacity.cpu_usage_ppm.map(percent),
             memory_total_gb: capacity.memory_total_bytes.map(gb),
             memory_available_gb: capacity.memory_available_bytes.map(gb),

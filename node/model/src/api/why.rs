@@ -70,7 +70,7 @@ pub struct DecidedView {
     pub guardian_id: String,
     pub epoch: u64,
     pub attempt: u32,
-    /// From 0 to 1.05.
+    /// From 0 to 1.65.
     pub score: f64,
     pub outcome: String,
     /// How the attempt ended, if it has neither a result nor an error.
@@ -98,7 +98,13 @@ pub struct ExplainRowView {
     /// The task's data that it would have to fetch first; missing if it has all, or if the task has little.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fetch: Option<FetchView>,
-    /// Weighted sum of the terms less the `cost` of `fetch`, from 0 to 1.05.
+    /// The speed of its fastest core, where 100 is ordinary. Older versions have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed: Option<u32>,
+    /// Its bonus for being faster than other devices, up to 0.6; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speed_bonus: Option<f64>,
+    /// Weighted sum of the terms and `speed_bonus`, less the `cost` of `fetch`; from 0 to 1.65.
     pub score: f64,
     /// The tie-breaker among equally urgent tasks that wait for the same device.
     pub contention: ContentionView,
@@ -232,6 +238,8 @@ impl ExplainRowView {
             would_run,
             terms: TermsView::new([t.cpu, t.memory, t.load, t.network, t.affinity]),
             fetch: row.fetch.map(FetchView::new),
+            speed: row.speed_permille.map(|permille| permille / 10),
+            speed_bonus: (row.speed_bonus > 0).then(|| unit(row.speed_bonus)),
             score: unit(row.total),
             contention: ContentionView::new(row.contention),
             avoided: row.avoided,

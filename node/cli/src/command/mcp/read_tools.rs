@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use std::io;
 
 /// The fields shown for each device, as far as they are known.
-const OF_DEVICES: [&str; 21] = [
+const OF_DEVICES: [&str; 22] = [
     "name",
     "state",
     "role",
@@ -22,6 +22,7 @@ const OF_DEVICES: [&str; 21] = [
     "arch",
     "version",
     "cpu_cores",
+    "speed",
     "cpu_usage",
     "memory_available_gb",
     "memory_total_gb",

@@ -14,6 +14,7 @@ function facts(peer) {
       : `${percent(peer.battery_level)}${peer.charging ? ` ${t("charging")}` : ""}`
   const rows = {
     tasks: peer.max_concurrent_tasks && `${peer.active_tasks} / ${peer.max_concurrent_tasks}`,
+    speed: peer.speed,
     cpu: percent(peer.cpu_usage),
     memory: percent(memory),
     battery: battery,

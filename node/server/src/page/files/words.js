@@ -99,6 +99,7 @@ const ZH = {
   "Sign out": "退出登录",
   "Signed-in browsers": "已登录的浏览器",
   Slots: "任务位",
+  speed: "速度",
   starting: "启动中",
   State: "状态",
   Storage: "存储",

@@ -1,0 +1,81 @@
+//! Measures how soon 300 commands of unknown length end on eight devices that differ up to 16-fold, beside an ideal
+//! scheduler that gives each task to the first free slot. Fails if rc-node misses its bounds.
+//!
+//! `balance [--quick] [--seed N]`: ten sets of devices and tasks for each of two distributions in the simulator. Without
+//! `--quick`, a logarithmic one also runs as a `map` on real nodes, whose commands sleep for as long as their device
+//! would compute.
+
+use super::nodes::{BenchCluster, rc_node};
+use super::{BenchArgs, BenchResult, figure};
+use rc_sim::balance::best::{bound, in_line};
+use rc_sim::balance::tail::{BagShape, SubmitMethod, commands, median, over_seeds};
+use std::fmt::Write;
+use std::time::Instant;
+
+const DIFFER: u64 = 16;
+const TASKS: usize = 300;
+/// The distributions, each with the highest median of the makespan divided by its lower bound.
+const SHAPES: [(&str, BagShape, f64); 2] =
+    [("skewed", BagShape::Skewed, 2.2), ("logarithmic", BagShape::Logarithmic, 1.6)];
+/// The highest median of the extra work, in percent.
+const EXTRA_MAX: f64 = 15.0;
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let (mut is_quick, mut seed) = (false, 0);
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--quick" => is_quick = true,
+            "--seed" => seed = args.next().ok_or("--seed N")?.parse()?,
+            other => return Err(format!("{other}: unknown; --quick, --seed N").into()),
+        }
+    }
+    for (name, shape, ratio_max) in SHAPES {
+        let results = over_seeds(shape, DIFFER, TASKS, SubmitMethod::Batch, 10)?;
+        let (ratio, extra) = (median(&results, |it| it.ratio), median(&results, |it| it.extra_percent));
+        figure(&format!("{name}_makespan_over_bound"), ratio);
+        figure(&format!("{name}_first_come_makespan_over_bound"), median(&results, |it| it.first_come));
+        figure(&format!("{name}_extra_work_percent"), extra);
+        if ratio > ratio_max || extra > EXTRA_MAX {
+            return Err(format!("{name}: the ratio must be at most {ratio_max}, the extra work {EXTRA_MAX} %").into());
+        }
+    }
+    if is_quick {
+        return Ok(());
+    }
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(on_real_nodes(seed))
+}
+
+async fn on_real_nodes(seed: u64) -> BenchResult<()> {
+    let (machines, jobs) = commands(BagShape::Logarithmic, DIFFER, TASKS, seed);
+    let mut cluster = BenchCluster::new(&std::env::temp_dir(), "balance")?;
+    let mut first = None;
+    for has in machines.iter().map(|machine| &machine.capacity) {
+        let (speed, slots) = (has.speed_permille.unwrap_or(0) / 10, has.max_concurrent_tasks);
+        cluster.flags =
+            vec!["--allow=command".into(), format!("--speed={speed}"), format!("--max-concurrent-tasks={slots}")];
+        match &first {
+            None => first = Some(cluster.start_first().await?),
+            Some((_, ticket)) => cluster.start_next(ticket)?,
+        }
+    }
+    cluster.wait_for_all(&mut first.ok_or("no devices")?.0).await?;
+    let mut map = rc_node(&cluster.data_dir(0))?;
+    map.args(["map", "sh {}", "--"]).current_dir(&cluster.dir);
+    for (number, job) in jobs.iter().enumerate() {
+        let mut script = "case $RC_DEVICE in\n".to_owned();
+        for (device, machine) in machines.iter().enumerate() {
+            writeln!(script, "bench-{device}) sleep {:.3};;", job.length as f64 / machine.speed_permille as f64 / 1e3)?;
+        }
+        std::fs::write(cluster.dir.join(format!("{number}.sh")), script + "esac\n")?;
+        map.arg(format!("{number}.sh"));
+    }
+    let begun = Instant::now();
+    let output = map.output()?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into());
+    }
+    let bound = bound(&machines, &jobs) as f64;
+    figure("real_makespan_over_bound", begun.elapsed().as_secs_f64() * 1e6 / bound);
+    figure("real_first_come_makespan_over_bound", in_line(&machines, &jobs) as f64 / bound);
+    Ok(())
+}

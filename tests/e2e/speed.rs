@@ -1,0 +1,104 @@
+//! Devices of different speed: the fast one gets the work, and overtakes a slow one at the end of `map`.
+
+use crate::device::{Device, finish};
+use crate::trio::{PATIENCE, Trio};
+use crate::wait::until;
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+
+fn row<'a>(rows: &'a Value, key: &str, name: &str) -> &'a Value {
+    rows.as_array().and_then(|rows| rows.iter().find(|row| row[key] == name)).unwrap_or_else(|| panic!("{rows:#}"))
+}
+
+/// Waits until a device knows the records of all three.
+fn records(node: &Device) -> Value {
+    until("all records are known", PATIENCE, || {
+        let peers = node.json(&["peers"]);
+        let are_known = peers.as_array().is_some_and(|rows| rows.iter().all(|row| row["cpu_cores"].is_number()));
+        if are_known { Ok(peers) } else { Err(format!("{peers:#}")) }
+    })
+    .0
+}
+
+/// `cellar` is eight times as fast as `attic`, and `barn` runs no commands.
+fn fast_and_slow(release: Option<&Path>) -> Trio {
+    let trio = Trio::start_with(&[], |node| {
+        let flags: &[&str] = match (node.name.as_str(), release) {
+            ("attic", _) => &["--allow=command", "--speed=50", "--max-concurrent-tasks=1"],
+            ("cellar", _) => &["--allow=command", "--speed=400", "--max-concurrent-tasks=1"],
+            (_, Some(release)) => {
+                node.program = release.to_owned();
+                &[]
+            }
+            _ => &["--speed=50"],
+        };
+        node.flags.extend(flags.iter().map(ToString::to_string));
+    });
+    records(&trio.nodes[0]);
+    trio
+}
+
+#[test]
+fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
+    let trio = Trio::start(&[]);
+    let peers = records(&trio.nodes[0]);
+    assert!(peers.as_array().is_some_and(|rows| rows.iter().all(|row| row["speed"].as_u64() > Some(0))), "{peers:#}");
+    assert!(trio.nodes[0].say(&["peers"]).out.contains("CORES  SPEED"));
+    let plan = trio.nodes[0].json(&["plan", "python_eval", "-p", "expression=1"]).to_string();
+    assert!(plan.contains("\"speed\":") && !plan.contains("speed_bonus"), "{plan}");
+}
+
+#[test]
+fn the_fast_device_gets_the_first_command_and_overtakes_the_slow_one() {
+    overtakes(None);
+}
+
+/// `barn` stores the tasks, and may be an earlier release.
+pub fn overtakes(release: Option<&Path>) {
+    let trio = fast_and_slow(release);
+    let attic = &trio.nodes[0];
+    let peers = attic.json(&["peers"]);
+    let cellar = row(&peers, "name", "cellar");
+    assert_eq!((&cellar["speed"], &row(&peers, "name", "attic")["speed"]), (&400.into(), &50.into()));
+    let plan = attic.say(&["plan", "command", "--payload", r#"{"argv":["true"]}"#]);
+    assert!(plan.out.contains("chosen; 0.60 for its speed"), "{plan:?}");
+    assert_eq!(attic.say(&["exec", "--", "sh", "-c", "echo $RC_DEVICE"]).out, "cellar\n");
+    if cellar["mains"] != true || cellar["sandbox_level"] == 0 {
+        eprintln!("this machine may run on battery, or has no sandbox: no copy is made here");
+        return;
+    }
+
+    // The first command starts on the slow device, where none ever ends.
+    assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
+    until("the pause is known", PATIENCE, || match row(&attic.json(&["peers"]), "name", "cellar") {
+        row if row["state"] == "paused" => Ok(()),
+        row => Err(format!("{row:#}")),
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let names: Vec<_> = (0..8).map(|number| format!("{number}.txt")).collect();
+    names.iter().for_each(|name| fs::write(here.path().join(name), format!("{name}\n")).expect("room"));
+    let line = "cat {}; test $RC_DEVICE = cellar || sleep 600; sleep 0.3; echo $RC_DEVICE > {}.by";
+    let mut map = attic.command(&["map", line, "--"]);
+    map.args(&names).current_dir(here.path());
+    let map = std::thread::spawn(move || finish(map, b""));
+    until("a command runs on the slow device", PATIENCE, || match row(&attic.json(&["peers"]), "name", "attic") {
+        row if row["active_tasks"] == 1 => Ok(()),
+        row => Err(format!("{row:#}")),
+    });
+    assert_eq!(trio.nodes[2].say(&["policy", "resume"]).code, 0);
+    until("map ends", PATIENCE, || if map.is_finished() { Ok(()) } else { Err(attic.say(&["ps"]).out) });
+    let said = map.join().expect("it has ended");
+    let mut printed: Vec<_> = said.out.lines().collect();
+    printed.sort_unstable();
+    assert!(said.code == 0 && printed == names, "each output once: {said:?}");
+    for name in &names {
+        assert_eq!(fs::read_to_string(here.path().join(format!("{name}.by"))).expect("a result"), "cellar\n");
+    }
+    until("the slow attempt is stopped", PATIENCE, || match row(&attic.json(&["peers"]), "name", "attic") {
+        row if row["active_tasks"] == 0 => Ok(()),
+        row => Err(format!("{row:#}")),
+    });
+    let listed = trio.nodes[1].say(&["ps", "--all"]);
+    assert!(listed.code == 0 && listed.out.contains("completed"), "{listed:?}");
+}
