@@ -91,7 +91,8 @@ impl RunTimes {
         if *count > 0 && runs.irregular_for == 0 {
             paces.compare(by, run, advertised.takes(*usual), trust);
         }
-        *count = (*count + 1).min(if runs.irregular_for > 0 { 32 } else { 8 });
+        // Copies depend on the mean, and one of a few runs would miss the rare long tasks.
+        *count = (*count + 1).min(if trust > 0 { 32 } else { 8 });
         let n = u64::from(*count);
         *usual = TimeSpan(((n - 1) * usual.0 + paces.of(by).usual(advertised.usual(run)).0) / n);
         if ok {
