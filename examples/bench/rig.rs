@@ -14,7 +14,5 @@ pub(crate) mod movement;
 pub(crate) mod net;
 #[path = "../../tests/rig/pace.rs"]
 pub(crate) mod pace;
-#[path = "../../tests/lan/round_trips/cases.rs"]
-pub(crate) mod round_trip_cases;
 #[path = "../../tests/rig/wait.rs"]
 pub(crate) mod wait;

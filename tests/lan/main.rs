@@ -29,7 +29,6 @@ mod pace;
 mod public_sources;
 mod readme;
 mod relay;
-mod round_trips;
 mod silence;
 mod soak;
 mod software;

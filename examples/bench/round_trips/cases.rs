@@ -1,5 +1,5 @@
 //! Counts the round trips of `exec` on another device: the time that a delay of the first host's link adds to it,
-//! divided by the round-trip time. The tests set limits to these figures, and `rc-bench round-trips` prints them.
+//! divided by the round-trip time.
 
 use crate::lan::Lan;
 use crate::net::Link;
