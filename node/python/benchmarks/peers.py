@@ -4,8 +4,8 @@
     python peers.py BATCH SEQUENTIAL [PROGRAM]
 
 Each gets three workers, a batch of tasks, and then one task after the other. A task runs the program, if there is one,
-and returns its argument. Prints a line of JSON for each system: its name, the tasks a second of the batch, and the median
-of a single task in milliseconds.
+and returns its argument. Prints a line of JSON for each system: its name, the tasks a second of the batch, and the
+median of a single task in milliseconds.
 """
 
 import json

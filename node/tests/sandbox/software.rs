@@ -38,7 +38,7 @@ async fn commands_find_their_software_wherever_the_data_directory_is() {
         let mut home = DeviceHome::new(&dir.0, name, tier);
         let device = home.start().await;
         let lock = device.install(&pack).await.unwrap();
-        assert_eq!(device.environments.ready(), [lock.id.clone()]);
+        assert_eq!(device.environments.ready(), std::slice::from_ref(&lock.id));
         let line = r#"tool; env true; echo "$DECLARED"; [ "$CACHE" = "$HOME/c" ]; ls "$CONDA_PREFIX/..""#;
         assert_eq!(device.run(&lock, line).await, "tool 1.0 7 active\nfirst\na b\nenv", "{tier:?}");
         assert_eq!(device.entries(), 3, "the environment, its record and the lock's link");

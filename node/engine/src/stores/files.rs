@@ -23,7 +23,7 @@ pub(crate) struct TaskFiles {
     pub(super) ended_round: Option<u32>,
     /// Its inputs and results, whether its facts name them or not, each with its name if it has one.
     pub(super) blobs: BTreeMap<BlobHash, Option<String>>,
-    /// Those that are inside the record. A device that has shown the task has them as blobs, which no task claims.
+    /// The files that are inside the record. A device that has shown the task has them as blobs, which no task claims.
     pub(super) inline: Vec<BlobHash>,
 }
 

@@ -22,9 +22,9 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Low estimates of the room that an environment needs, bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RoomNeeded {
-    /// Of the owner's limit, when it is installed.
+    /// The part of the owner's limit, once it is installed.
     pub(super) kept: u64,
-    /// Of the disk, during its installation.
+    /// The part of the disk, during its installation.
     pub(super) peak: u64,
 }
 
