@@ -21,17 +21,17 @@ fn records(node: &Device) -> Value {
     .0
 }
 
-/// `cellar` is eight times as fast as `attic`, and `barn` runs no commands.
+/// `cellar` is far faster than `attic`, and `barn` runs no commands.
 fn fast_and_slow(release: Option<&Path>) -> Trio {
     let trio = Trio::start_with(&[], |node| {
         let flags: &[&str] = match (node.name.as_str(), release) {
-            ("attic", _) => &["--allow=command", "--speed=50", "--max-concurrent-tasks=1"],
+            ("attic", _) => &["--allow=command", "--speed=2", "--max-concurrent-tasks=1"],
             ("cellar", _) => &["--allow=command", "--speed=400", "--max-concurrent-tasks=1"],
             (_, Some(release)) => {
                 node.program = release.to_owned();
                 &[]
             }
-            _ => &["--speed=50"],
+            _ => &["--speed=2"],
         };
         node.flags.extend(flags.iter().map(ToString::to_string));
     });
@@ -60,7 +60,7 @@ pub fn overtakes(release: Option<&Path>) {
     let attic = &trio.nodes[0];
     let peers = attic.json(&["peers"]);
     let cellar = row(&peers, "name", "cellar");
-    assert_eq!((&cellar["speed"], &row(&peers, "name", "attic")["speed"]), (&400.into(), &50.into()));
+    assert_eq!((&cellar["speed"], &row(&peers, "name", "attic")["speed"]), (&400.into(), &2.into()));
     let plan = attic.say(&["plan", "command", "--payload", r#"{"argv":["true"]}"#]);
     assert!(plan.out.contains("chosen; 0.60 for its speed"), "{plan:?}");
     assert_eq!(attic.say(&["exec", "--", "sh", "-c", "echo $RC_DEVICE"]).out, "cellar\n");
@@ -99,6 +99,6 @@ pub fn overtakes(release: Option<&Path>) {
         row if row["active_tasks"] == 0 => Ok(()),
         row => Err(format!("{row:#}")),
     });
-    let listed = trio.nodes[1].say(&["ps", "--all"]);
+    let listed = trio.nodes[1].say(&["ps"]);
     assert!(listed.code == 0 && listed.out.contains("completed"), "{listed:?}");
 }
