@@ -22,6 +22,7 @@ fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
         path.to_str().expect("UTF-8").to_owned()
     };
     let tool = write("bin/own-tool", "#!/bin/sh\necho \"ran $1\"\n", 0o755);
+    write("bin/plain-script", "echo \"ran $1\"\n", 0o755);
     write("helper.py", "def answer(): return 42\n", 0o644);
     let main = write("main.py", "import json, helper\nprint(json.dumps(helper.answer()))\n", 0o644);
     let config = dir.path().join("config.toml");
@@ -57,7 +58,7 @@ fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
     node.kill();
     node.flags.extend(["--software".to_owned(), home.to_str().expect("UTF-8").to_owned()]);
     node.start();
-    for program in [tool.as_str(), "own-tool"] {
+    for program in [tool.as_str(), "own-tool", "plain-script"] {
         let said = node.say(&["exec", "--", program, "x"]);
         assert_eq!((said.code, said.out.as_str()), (0, "ran x\n"), "{said:?}");
     }

@@ -273,7 +273,12 @@ impl CommandHandler {
         let at = program.env.len() - payload.env.len();
         program.env.splice(at..at, environment.variables(&self.path, &self.shelter.work_seen(dir)));
         self.grant_hardware(ctx, &mut hold, &mut program);
-        let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
+        let mut process = self.shelter.launch_with_umask(program.clone(), &hold, inputs.umask).await;
+        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.raw_os_error() == Some(libc::ENOEXEC))
+            && let Some(program) = software::through_shell(program)
+        {
+            process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
+        }
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
         {
             ctx.set_device_fault(None);

@@ -2,7 +2,7 @@
 //! them, and then every command may read them.
 
 use rc_node_base::shell::{ShellLine, line_of};
-use rc_node_sandbox::TaskUser;
+use rc_node_sandbox::{ProgramSpec, TaskUser};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,15 @@ pub(super) fn choose_shell(argv: &mut [String], path: &OsStr) {
     {
         "bash".clone_into(&mut argv[0]);
     }
+}
+
+/// The same command through the shell, which alone runs a script without `#!`. Only for a name from the `PATH`: `map`
+/// starts those directly, and they must work as in a line for the shell.
+pub(super) fn through_shell(mut command: ProgramSpec) -> Option<ProgramSpec> {
+    let name = std::mem::replace(&mut command.program, "sh".into());
+    let is_from_path = !name.as_encoded_bytes().contains(&b'/');
+    command.args.splice(..0, ["-c".into(), r#"exec "$0" "$@""#.into(), name]);
+    is_from_path.then_some(command)
 }
 
 /// Files and directories that all commands may read.
