@@ -1,6 +1,7 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::conventions::{GPU_VARIABLE, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
+use rc_node_model::conventions::{GPU_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
+use rc_node_model::software_notes::software_of;
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
@@ -10,18 +11,21 @@ pub(super) fn variables(
     has: &Capacity,
     view: SchedulerView<'_>,
 ) -> Vec<(String, String)> {
+    // These start no program, and their results must not depend on the device.
+    if PURE_TASK_TYPES.contains(&start.spec.task_type.as_str()) {
+        return Vec::new();
+    }
     // The first task of a batch starts before the others have arrived.
     let slots = has.max_concurrent_tasks;
     let attempts = if start.spec.batch.is_some() { slots } else { view.running().take(slots as usize).count() as u32 };
     let sensors: Vec<_> = start.spec.requirements.requires_sensors.iter().map(String::as_str).collect();
     let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
-    let lock = start.spec.required_permissions.iter().find_map(|name| name.strip_prefix(Capacity::SOFTWARE_PREFIX));
     let all = [
         ("RC_DEVICE", Some(has.name.clone())),
         ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
-        (SOFTWARE_VARIABLE, lock.map(str::to_owned)),
+        (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
