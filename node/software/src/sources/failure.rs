@@ -50,18 +50,20 @@ pub(super) fn is_wrong_sum(said: &str) -> bool {
     said.contains("DO NOT MATCH THE HASHES")
 }
 
+/// A line of a tool for other devices to see. Of a URL only the file or the host stays: the rest may hold a password.
+pub(super) fn detail(line: &str) -> String {
+    let words = line.split_whitespace().map(|word| {
+        let path = word.split(['?', '#']).next().unwrap_or(word);
+        let last = path.trim_end_matches(['/', ']', ')', '`']).rsplit(['/', '@']).next();
+        last.filter(|_| word.contains("://")).unwrap_or(word)
+    });
+    let words: Vec<_> = words.filter(|word| !["cause:", "error:", "ERROR:", "WARNING:"].contains(word)).collect();
+    shortened(&words.join(" "))
+}
+
 /// A failure that is not the request's fault. `source` names the source and its host.
 pub(super) fn of_tool(tool: &str, said: &str, source: &str, cache_dir: &Path) -> SoftwareError {
     let line_with = |words: &[&str]| words.iter().find_map(|word| said.lines().find(|line| line.contains(word)));
-    // A URL may hold a token.
-    let detail = |line: &str| {
-        let words = line.split_whitespace().map(|word| {
-            let last = word.trim_end_matches(['/', ']', ')', '`']).rsplit('/').next();
-            last.filter(|_| word.contains("://")).unwrap_or(word)
-        });
-        let words: Vec<_> = words.filter(|word| !["cause:", "error:", "ERROR:", "WARNING:"].contains(word)).collect();
-        shortened(&words.join(" "))
-    };
     if line_with(&FULL_DISK).is_some() {
         SoftwareError::disk_full(cache_dir)
     } else if is_wrong_sum(said) {
@@ -170,4 +172,15 @@ pub(super) fn of_uv(said: &str) -> Option<WheelProblem> {
     let specs = shortened(&required.iter().map(|spec| format!("pip:{spec}")).collect::<Vec<_>>().join(" and "));
     let verdict = if required.len() > 1 { "conflict" } else { "cannot be satisfied" };
     Some(WheelProblem::Conflict(format!("{specs} {verdict}: {}", shortened(first))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_password_of_a_url_is_passed_on() {
+        let line = "error: http://ann:pw@proxy:3128 refuses https://host/t/pw/a.conda?token=pw/pw";
+        assert_eq!(detail(line), "proxy:3128 refuses a.conda");
+    }
 }

@@ -57,7 +57,7 @@ impl<'a> ToolSession<'a> {
         if output.succeeded {
             return Ok(output.stdout);
         }
-        let why = output.stderr.trim().lines().last().unwrap_or("it printed no reason");
+        let why = super::failure::detail(output.stderr.trim().lines().last().unwrap_or("it printed no reason"));
         Err(SoftwareError::Failed(format!("{} cannot read its settings: {why}", self.micromamba.display())))
     }
 
