@@ -114,6 +114,8 @@ pub struct Environments {
     loading: Arc<tokio::sync::Mutex<()>>,
     /// Held during an installation.
     queue: tokio::sync::Mutex<()>,
+    /// Held while an environment is compared with its record.
+    comparing: tokio::sync::Mutex<()>,
     changes: watch::Sender<()>,
 }
 
@@ -133,6 +135,7 @@ impl Environments {
             root,
             sandbox,
             bytes_max: settings.bytes_max,
+            comparing: tokio::sync::Mutex::default(),
             own: OwnSoftware::new(&settings.provides),
             programs: OnceLock::new(),
             table: Mutex::default(),

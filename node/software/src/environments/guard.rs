@@ -57,6 +57,8 @@ impl Environments {
     /// longer ready.
     pub async fn is_damaged(&self, guard: &EnvironmentGuard) -> bool {
         let Some(stored) = &guard.0 else { return false };
+        // Commands that fail together all wait for the one comparison.
+        let _turn = self.comparing.lock().await;
         let is_due = {
             let mut table = self.table();
             let ready = table.ready.get_mut(&stored.record.digest).filter(|ready| Arc::ptr_eq(&ready.stored, stored));
