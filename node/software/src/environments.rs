@@ -120,9 +120,6 @@ pub struct Environments {
 }
 
 impl Environments {
-    /// The default of [`EnvironmentSettings::bytes_max`].
-    pub const BYTES_MAX_DEFAULT: u64 = 5 << 30;
-
     /// Opens the directory of the environments. In the background, it then checks those of earlier runs, and removes the
     /// damaged and unfinished ones.
     ///
@@ -254,11 +251,6 @@ impl Environments {
         stored.dir.set_kept(false);
         self.changes.send_replace(());
         Some(stored)
-    }
-
-    /// The reason why this device cannot have a lock's software, with the remedy.
-    pub fn lacks(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Option<String> {
-        self.own.need(lock, device).err()
     }
 
     /// Makes a lock ready if that takes no pack. Returns `false` if it takes one, or if the lock has no section for this

@@ -2,8 +2,8 @@
 //! record.
 
 use super::handle::NodeHandle;
+use crate::software::PLATFORM_NOTE;
 use crate::software::planner::{FittingDevice, SoftwareDemand};
-use crate::software::{PLATFORM_NOTE, SoftwareOffer};
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_scheduler::{
@@ -42,7 +42,7 @@ impl NodeHandle {
 
     /// Changes the words about software in this device's record.
     #[cfg(unix)]
-    pub(crate) async fn offer_software(&self, offer: SoftwareOffer) -> Result<(), DriverError> {
+    pub(crate) async fn offer_software(&self, offer: crate::software::SoftwareOffer) -> Result<(), DriverError> {
         self.query(|driver| {
             if driver.capacity.offer_software(offer) {
                 driver.update_capacity(driver.capacity.current().clone());

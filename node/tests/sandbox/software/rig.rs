@@ -159,8 +159,7 @@ impl DeviceHome {
         let data_dir = dir.join(name);
         fs::create_dir_all(&data_dir).expect(SET_UP);
         open(&data_dir, 0o700);
-        let settings =
-            EnvironmentSettings { data_dir, bytes_max: Environments::BYTES_MAX_DEFAULT, provides: Vec::new() };
+        let settings = EnvironmentSettings { data_dir, bytes_max: u64::MAX / 2, provides: Vec::new() };
         Self { dir: dir.to_owned(), settings, tier, software: None }
     }
 
