@@ -136,6 +136,13 @@ fn parts(node: &NodeHandle) -> Option<(&LocalSoftware, &SoftwareInstaller)> {
 pub(super) async fn publish_changes(node: &NodeHandle) {
     let Some((_, installer)) = parts(node) else { return std::future::pending().await };
     let mut changes = installer.environments.changes();
+    // The owner may have lowered the limit.
+    let own = node.clone();
+    rc_node_base::boxed::spawn(async move {
+        let Some((_, installer)) = parts(&own) else { return };
+        installer.environments.loaded().await;
+        installer.protect(&own).await;
+    });
     while node.offer_software(node.software().offer()).await.is_ok() {
         let has_failures = locked(&installer.asked).iter().any(InstallState::has_failed);
         tokio::select! {
@@ -198,6 +205,8 @@ impl Installation<'_> {
         let paused = async {
             while may_work(self.node).await {
                 sleep(LOOK_EVERY).await;
+                // Tasks arrive while it installs.
+                self.installer.protect(self.node).await;
             }
         };
         let outcome = tokio::select! {
