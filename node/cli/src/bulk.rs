@@ -179,8 +179,8 @@ impl<'a> BatchInput<'a> {
         let (begin, count) = (body.len(), self.count());
         self.write_task(0, files, &mut body)?;
         let bytes = (body.len() - begin).saturating_mul(count);
-        // Commands are alike, and the node would say the same much later.
-        if bytes > BATCH_BYTES_MAX && !matches!(self.source, TaskSource::Json(..)) {
+        // Commands are alike, except that only some carry their files. The node would say the same much later.
+        if bytes > BATCH_BYTES_MAX && !files.has_inline() && !matches!(self.source, TaskSource::Json(..)) {
             let (bytes, limit) = (show_size(bytes as u64), show_size(BATCH_BYTES_MAX as u64));
             let why = format!("the {count} commands of the batch have {bytes}; the limit is {limit}");
             return Err(CliError::usage(why, "put a long script into a file, and send that with --in"));

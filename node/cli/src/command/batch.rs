@@ -132,7 +132,8 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let mut session = NodeSession::daemon(place).await?;
     if !files.is_empty() {
         if key.is_none() {
-            files.read_small(inline_room(&mut session.client).await)?;
+            let own = args.files.ins.iter().filter(|flag| crate::replacement::is_in(&flag.to_string_lossy()));
+            files.read_small(inline_room(&mut session.client).await, own.count())?;
         }
         files.upload(place).await?;
         body = input.json(&mut files)?;

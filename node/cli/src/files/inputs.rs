@@ -106,8 +106,10 @@ impl LocalInputs {
     }
 
     /// Reads the small files that only one command copies, so that they need no blobs. Call it before [`Self::upload`].
-    pub(crate) fn read_small(&mut self, room: InlineRoom) -> Result<(), CliError> {
+    /// A command has up to `files` of them, which share its room.
+    pub(crate) fn read_small(&mut self, mut room: InlineRoom, files: usize) -> Result<(), CliError> {
         let mut all = 0;
+        room.bytes /= files.max(1) as u64;
         for (key, stored) in self.stored.iter_mut().filter(|(key, _)| !self.shared.contains(key)) {
             if room.bytes > 0
                 && all < ALL_INLINE_BYTES_MAX
@@ -125,6 +127,11 @@ impl LocalInputs {
             }
         }
         Ok(())
+    }
+
+    /// Whether some files travel inside their tasks.
+    pub(crate) fn has_inline(&self) -> bool {
+        !self.inline.is_empty()
     }
 
     /// Adds those of a command's files to its payload that have no blobs.
