@@ -80,7 +80,7 @@ impl CommandTemplate {
         let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c));
         let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
         let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
-        // Only a shell runs a script without `#!`, and the user's own scripts have a path.
+        // A script with a path may lack `#!`; a device falls back to the shell only for a name from its `PATH`.
         let is_program = |name: &str| !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name);
         if !ends.zip(starts).all(|(from, to)| is_plain(&self.command[from..to]))
             || !is_program(self.line.words.first()?.text()?)

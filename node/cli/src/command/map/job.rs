@@ -258,7 +258,10 @@ impl MapJob<'_> {
         };
         let mut failure = (view.status() != Some(Status::Completed)).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
-            JobFailure { why: why(view), lines }
+            // A program that could not start has written nothing itself.
+            let repeats = |line: &str| view.error.as_ref().is_some_and(|error| error.message == line);
+            let is_repeated = lines.trim().strip_prefix("rc-node: ").is_some_and(repeats);
+            JobFailure { why: why(view), lines: if is_repeated { String::new() } else { lines } }
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
