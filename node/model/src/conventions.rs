@@ -157,7 +157,7 @@ pub fn is_followed(spec: &TaskSpec) -> bool {
 }
 
 /// Whether a task is a command of a batch or of `map` that a sandbox can keep from side effects, so that a faster device
-/// may copy it unasked. A single command is never copied: whoever follows its output would see it twice.
+/// may copy it unasked. Like `map` counts any client that keeps no files and follows no output, which it would see twice.
 #[must_use]
 #[doc(hidden)]
 pub fn is_bulk_command(spec: &TaskSpec) -> bool {
