@@ -66,7 +66,8 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
     lan.hosts[BARN].limit_home(200);
     start(&mut lan, 1);
     let attic = &lan.hosts[ATTIC];
-    attic.run("echo short > film");
+    // A smaller file would be inside its task.
+    attic.run("head -c 40000 /dev/urandom > film");
     let blob = json(&lan, ATTIC, "blob put film")["blob"].clone();
     let payload = json!({ "argv": ["true"], "stdin_blob": blob });
     attic.write(

@@ -15,7 +15,7 @@ fn desktop_and_pi(desktop_slots: u32) -> Vec<GridMachine> {
 
 fn met(machines: Vec<GridMachine>) -> GridCluster {
     let mut grid = GridCluster::of(machines);
-    grid.meet().unwrap();
+    grid.meet().expect("the devices meet");
     grid
 }
 
@@ -30,7 +30,7 @@ fn single(length: u64) -> GridJob {
 fn attempts(grid: &mut GridCluster, jobs: &[GridJob]) -> [usize; 2] {
     let before = grid.told.len();
     grid.submit_all(1, jobs);
-    grid.until_ended(before + jobs.len(), grid.now + 3_600 * SECOND).unwrap();
+    grid.until_ended(before + jobs.len(), grid.now + 3_600 * SECOND).expect("the tasks end");
     [0, 1].map(|device| grid.ran.iter().filter(|ran| ran.device == device).count())
 }
 
