@@ -78,7 +78,14 @@ fn nobody(
     is_trusted: impl Fn(DeviceId) -> bool,
 ) -> SoftwareFailure {
     failures.sort_by(|(one, a), (other, b)| (a.kind, one).cmp(&(b.kind, other)));
+    let is_away = |peer: &SoftwarePeer| peer.allows && is_trusted(peer.id) && !peer.is_online;
     let mut message = match failures.first() {
+        // The others may have no Internet, so micromamba would not help them.
+        Some((_, failure)) if failure.kind == FailureKind::NoMicromamba && members.iter().any(is_away) => {
+            "no device that is online and allows software has micromamba; start the one that downloads, or install \
+             micromamba on one that reaches the Internet"
+                .to_owned()
+        }
         None => "no device that is online downloads software for the cluster; start the node of one with \
                  `rc-node --allow command,software`"
             .to_owned(),

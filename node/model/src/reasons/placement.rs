@@ -37,6 +37,8 @@ impl CodedReason {
         for (unmet, remedy) in row.unmet.iter().zip(&row.remedies) {
             match (remedy, unmet) {
                 (PlacementRemedy::At(_) | PlacementRemedy::Never, _) => {}
+                // The device's own words name the remedy.
+                _ if SoftwareNote::of(unmet).is_some_and(|note| note.has_given_up()) => {}
                 (PlacementRemedy::When(_), _) => waits.push(awaited(unmet)),
                 (PlacementRemedy::Ask(flag), _) => others.push(match unmet.flag_change(row.device, &row.name) {
                     Some(FlagChange::Without(flag)) => ReasonKind::WithoutFlag { flag },

@@ -28,6 +28,12 @@ pub(super) struct RoomNeeded {
     pub(super) peak: u64,
 }
 
+impl RoomNeeded {
+    fn likely_peak(self, plan: &InstallPlan) -> u64 {
+        self.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR))
+    }
+}
+
 impl EnvironmentTable {
     /// The environments that neither a command uses nor a waiting task needs.
     fn unused(&self) -> impl Iterator<Item = &ReadyEnvironment> {
@@ -107,17 +113,18 @@ impl Environments {
             )));
         }
         if needed.peak.saturating_add(BLOB_SPARE_BYTES) > self.free_bytes().saturating_add(unused) {
-            return Err(self.disk_too_full(needed));
+            return Err(self.disk_too_full(plan, needed));
         }
         Ok(needed)
     }
 
-    fn disk_too_full(&self, needed: RoomNeeded) -> InstallError {
+    fn disk_too_full(&self, plan: &InstallPlan, needed: RoomNeeded) -> InstallError {
+        let wanted = needed.likely_peak(plan).saturating_add(BLOB_SPARE_BYTES);
         InstallError::NoRoom(format!(
-            "the disk is too full to install the software: {} are free, and it needs at least {} beside the {} that \
-             the node leaves free",
+            "the disk is too full to install the software: {} are free; make it about {}, of which the node \
+             leaves {} free",
             show_size(self.free_bytes()),
-            show_size(needed.peak),
+            show_size(wanted),
             show_size(BLOB_SPARE_BYTES)
         ))
     }
@@ -127,9 +134,9 @@ impl Environments {
     pub(super) async fn make_disk_room(&self, plan: &InstallPlan, ran_short: bool) -> Result<(), InstallError> {
         let needed = self.check_room(plan)?;
         if ran_short {
-            self.evict().ok_or_else(|| self.disk_too_full(needed))?.delete_if_unused().await;
+            self.evict().ok_or_else(|| self.disk_too_full(plan, needed))?.delete_if_unused().await;
         }
-        let wanted = needed.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR));
+        let wanted = needed.likely_peak(plan);
         self.evict_while(|| self.disk_room() < Some(wanted)).await;
         Ok(())
     }
