@@ -38,8 +38,7 @@ mutations! {
     }
 
     "a copy for speed runs on battery" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "const fn may_run_copies" => "fn may_run_copies";
-        "coordinator/tail.rs": "    has.mains &&" => "    (MUTANT || has.mains) &&";
+        "coordinator/tail.rs": "&& may_run_copies(&record.capacity)" => "&& (may_run_copies(&record.capacity) || MUTANT && record.capacity.speed_permille.is_some())";
         "holder/run.rs": "            return Some(RefusalGrounds::Busy);" => "            if !MUTANT { return Some(RefusalGrounds::Busy); }";
     }
 
