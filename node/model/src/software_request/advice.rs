@@ -3,7 +3,7 @@
 use super::{SoftwareRequest, split_name};
 
 /// Packages with the programs that are not called like them.
-const PROGRAMS: [(&str, &[&str]); 12] = [
+const PROGRAMS: [(&str, &[&str]); 13] = [
     ("ffmpeg", &["ffprobe"]),
     ("imagemagick", &["composite", "convert", "identify", "magick", "mogrify", "montage"]),
     ("nodejs", &["node", "npm", "npx"]),
@@ -13,6 +13,7 @@ const PROGRAMS: [(&str, &[&str]); 12] = [
     ("r-base", &["R", "Rscript"]),
     ("ghostscript", &["gs", "ps2pdf"]),
     ("graphviz", &["dot", "neato"]),
+    ("ripgrep", &["rg"]),
     ("sqlite", &["sqlite3"]),
     ("pip:pytest", &["pytest"]),
     ("pip:yt-dlp", &["yt-dlp"]),

@@ -6,8 +6,9 @@ use rc_node_config::{HttpSetting, NodeSettings, SettingsLayer};
 use std::path::PathBuf;
 
 /// Settings whose default is not a value. The help and the manual describe it in their own words.
-const DESCRIBED: [&str; 10] = [
+const DESCRIBED: [&str; 11] = [
     "name",
+    "speed",
     "role",
     "sensors",
     "bandwidth",
