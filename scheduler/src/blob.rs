@@ -95,20 +95,3 @@ impl<'de> Deserialize<'de> for BlobHash {
         bytes.try_into().map(Self).map_err(|_| D::Error::custom("a hash has 32 bytes"))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use alloc::string::ToString;
-
-    #[test]
-    fn a_hash_is_read_as_it_is_written() {
-        let hash = BlobHash(core::array::from_fn(|n| n as u8 * 7));
-        let text = hash.to_string();
-        assert_eq!(text.len(), 64);
-        assert_eq!(text.parse(), Ok(hash));
-        for bad in ["", "00", &text[1..], &text.to_uppercase(), &text.replace('0', "g")] {
-            assert_eq!(bad.parse::<BlobHash>(), Err(ParseHashError), "{bad:?}");
-        }
-    }
-}

@@ -8,8 +8,6 @@ mod fencing;
 mod identity;
 mod kind;
 mod resolve;
-#[cfg(test)]
-mod tests;
 
 pub(crate) use fact::FactKind;
 pub use fact::{

@@ -2,6 +2,10 @@
 
 mod golden;
 mod handlers;
+mod ids;
 mod laws;
+mod members;
 mod placement;
+mod records;
+mod schedules;
 mod shell;

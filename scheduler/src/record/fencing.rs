@@ -8,7 +8,9 @@ use crate::task::TaskSpec;
 impl FactRecord {
     /// The lease whose successful outcome should become the result. With side effects, that is the newest attempt that
     /// may have started: a resource has kept its writes, and refused those of the others.
-    pub(crate) fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
         let (lowest, _) = self.resolve().good?;
         if !spec.side_effects {
             return Some(lowest);

@@ -1,11 +1,6 @@
 //! Tables of facts and the states that follow from them.
 
-use super::*;
-use crate::id::{DeviceId, Epoch, Incarnation};
-use crate::task::{ErrorClass, Status};
-use crate::time::TimeSpan;
-use alloc::string::ToString;
-use alloc::vec;
+use rc_scheduler::*;
 
 const INC: Incarnation = Incarnation { boots: 1, wakes: 0 };
 
@@ -320,7 +315,7 @@ fn with_side_effects_the_result_is_that_of_the_newest_attempt_that_may_have_star
         (vec![continued.clone(), ok(2), elsewhere.clone()], None),
         (vec![continued, ok(2), elsewhere, ok(1)], Some(1)),
     ];
-    let spec = crate::task::TaskSpec { side_effects: true, ..Default::default() };
+    let spec = TaskSpec { side_effects: true, ..Default::default() };
     for (facts, result) in table {
         let record = FactRecord::from_facts([submitted(1), leased(0)].into_iter().chain(facts.clone()));
         assert_eq!(record.result(&spec), result.map(epoch), "{facts:?}");
