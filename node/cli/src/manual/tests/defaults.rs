@@ -6,9 +6,10 @@ use rc_node_config::{HttpSetting, NodeSettings, SettingsLayer};
 use std::path::PathBuf;
 
 /// Settings whose default is not a value. The help and the manual describe it in their own words.
-const DESCRIBED: [&str; 11] = [
+const DESCRIBED: [&str; 12] = [
     "name",
     "speed",
+    "micromamba",
     "role",
     "sensors",
     "bandwidth",
