@@ -188,7 +188,7 @@ fn films_pass_through_a_small_store_to_and_from_an_older_device() {
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn groups_of_files_work_with_an_older_node() {
-    let (old, _) = release();
+    let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
         if node.name == "barn" {
             node.program.clone_from(&old);
@@ -197,8 +197,8 @@ fn groups_of_files_work_with_an_older_node() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let script = "rm -rf in; mkdir in; for n in $(seq 10 69); do echo $n > in/$n; done
         rc-node map 'cp {} {}.copy' in/1?; rc-node map -N 12 --only-device barn 'gzip -k {}' in/[23]?; ls in | wc -l";
-    // Today's command line runs on both.
-    for node in &trio.nodes[..2] {
+    // Today's command line runs on both, except that the first release has no `keep_files`, which `map` needs.
+    for node in &trio.nodes[..if version == FIRST { 1 } else { 2 }] {
         let said = crate::device::finish(crate::map::shell(node, here.path(), script), b"");
         assert_eq!((said.code, said.out.trim()), (0, "90"), "{said:?}");
     }

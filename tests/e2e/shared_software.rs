@@ -365,7 +365,7 @@ pub fn beside_release(old: &std::path::Path) {
     trio.nodes[0].kill();
     trio.nodes[2].kill();
     // Once it has run a later task alone, it has had its chance with this one.
-    let later = trio.nodes[1].submit(&["command", "-p", "command=echo alone"]);
+    let later = trio.nodes[1].submit(&["command", "-p", "command=echo alone", "-p", "shell=true"]);
     assert_eq!(output(&trio.nodes[1], &later), "alone");
     until("it waits", PATIENCE, || {
         trio.nodes[1]
