@@ -168,7 +168,7 @@ fn excuse(told_end: &ReportedEnd, view: &View, past: &ConnectivityHistory) -> Re
     let rows = || view.history.as_array().into_iter().flatten();
     let settled = |epoch: &Value| {
         let of = |fact: &str| rows().find(|row| row["fact"] == fact && row["epoch"] == *epoch);
-        // Of three settlements, a record may keep two. The holder of a successful attempt has settled it.
+        // A record may keep two of three settlements. The holder of a successful attempt has settled it.
         let row = of("settled")
             .or_else(|| of("closed").filter(|_| rows().filter(|row| row["fact"] == "settled").count() > 1));
         let name = row.and_then(|row| row["device"].as_str()).ok_or("history does not say who settled so")?;
