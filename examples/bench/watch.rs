@@ -1,5 +1,5 @@
 //! Measures `rc-node watch`: a backlog beside `map` with the same files, and its cost when nothing happens. Fails if the
-//! backlog takes twice as long as `map`, or if waiting takes 1 % of a core.
+//! backlog takes four times as long as `map`, or if waiting takes 1 % of a core.
 //!
 //! `watch [--quick] [--dir DIR]`: a backlog of 3,000 files and 100,000 idle ones; with `--quick`, 300 and 20,000.
 
@@ -12,7 +12,8 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-const SLOWDOWN_MAX: f64 = 2.0;
+/// The tasks of `watch` have keys, so their files are blobs; that alone doubles the time.
+const SLOWDOWN_MAX: f64 = 4.0;
 const IDLE_PERCENT_MAX: f64 = 1.0;
 const IDLE_TIME: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(600);
