@@ -167,10 +167,7 @@ pub fn check(ledger: &Ledger, agreed: &AgreedAnswers, past: &ConnectivityHistory
 fn excuse(told_end: &ReportedEnd, view: &View, past: &ConnectivityHistory) -> Result<(), String> {
     let rows = || view.history.as_array().into_iter().flatten();
     let settled = |epoch: &Value| {
-        let of = |fact: &str| rows().find(|row| row["fact"] == fact && row["epoch"] == *epoch);
-        // A record may keep two of three settlements. The holder of a successful attempt has settled it.
-        let row = of("settled")
-            .or_else(|| of("closed").filter(|_| rows().filter(|row| row["fact"] == "settled").count() > 1));
+        let row = rows().find(|row| row["fact"] == "settled" && row["epoch"] == *epoch);
         let name = row.and_then(|row| row["device"].as_str()).ok_or("history does not say who settled so")?;
         (0..HOSTS).find(|host| NAMES[*host] == name).ok_or("by a stranger")
     };
