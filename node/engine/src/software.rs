@@ -45,7 +45,7 @@ const CACHE_DIR: &str = "software-cache";
 
 /// The installed software of a device that runs commands.
 #[cfg(unix)]
-pub(crate) type LocalEnvironments = Arc<rc_node_software::Environments>;
+pub(crate) type LocalEnvironments = Arc<rc_node_software::EnvironmentStore>;
 /// This system runs no commands.
 #[cfg(not(unix))]
 pub(crate) type LocalEnvironments = std::convert::Infallible;

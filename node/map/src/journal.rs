@@ -26,9 +26,9 @@ const OLD_ANEW: &[u8] = b"-";
 /// The journal's verdict on a file that is as it was left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalVerdict {
-    /// With a result that something else has changed since.
+    /// The file needs no further run.
     Done {
-        /// That result.
+        /// A result that something else has changed since.
         altered: Option<BytePath>,
     },
     /// It has only output, which was not printed.
@@ -37,11 +37,11 @@ pub enum JournalVerdict {
     Failed,
     /// `watch` found it at its first start.
     Found,
-    /// It was done, but no longer counts. Doing it again adds to a result once more.
+    /// It was done, but no longer counts.
     Outdated {
         /// The change, in words.
         why: String,
-        /// That result.
+        /// A result to which another run would append once more.
         added_to: Option<BytePath>,
     },
     /// It was changed in place before the last run began anew.

@@ -103,7 +103,7 @@ struct DevicePrograms {
 }
 
 /// The environments of this device.
-pub struct Environments {
+pub struct EnvironmentStore {
     root: SoftwareRoot,
     sandbox: Arc<Sandbox>,
     bytes_max: u64,
@@ -119,7 +119,7 @@ pub struct Environments {
     changes: watch::Sender<()>,
 }
 
-impl Environments {
+impl EnvironmentStore {
     /// Opens the directory of the environments. In the background, it then checks those of earlier runs, and removes the
     /// damaged and unfinished ones.
     ///
@@ -295,9 +295,9 @@ impl Environments {
     }
 }
 
-impl std::fmt::Debug for Environments {
+impl std::fmt::Debug for EnvironmentStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Environments").field("root", &self.root.path()).finish_non_exhaustive()
+        f.debug_struct("EnvironmentStore").field("root", &self.root.path()).finish_non_exhaustive()
     }
 }
 

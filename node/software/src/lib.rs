@@ -13,7 +13,7 @@ mod sources;
 
 #[cfg(unix)]
 pub use environments::{
-    EnvironmentGuard, EnvironmentSettings, Environments, InstallError, InstalledEnvironment, fuzz_activation,
+    EnvironmentGuard, EnvironmentSettings, EnvironmentStore, InstallError, InstalledEnvironment, fuzz_activation,
 };
 pub use error::SoftwareError;
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock};

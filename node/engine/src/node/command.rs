@@ -10,7 +10,7 @@ use rc_node_model::task_limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, HardwareGrants, is_closed, sweep_work_root};
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
-use rc_node_software::{EnvironmentSettings, Environments};
+use rc_node_software::{EnvironmentSettings, EnvironmentStore};
 use rc_scheduler::Capacity;
 use serde_json::Value;
 use std::io;
@@ -55,11 +55,14 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
 }
 
 /// Opens the installed software, if commands may have any. A node that cannot still does its other work.
-pub(crate) async fn environments(config: &mut NodeConfig, shelter: Option<Arc<Sandbox>>) -> Option<Arc<Environments>> {
+pub(crate) async fn environments(
+    config: &mut NodeConfig,
+    shelter: Option<Arc<Sandbox>>,
+) -> Option<Arc<EnvironmentStore>> {
     let is_allowed = ["command", Capacity::SOFTWARE_PERMISSION].iter().all(|word| config.allow.contains(*word));
     let (bytes_max, provides) = (config.packages.bytes_max, config.packages.provides.clone());
     let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
-    let opened = Environments::open(settings, shelter.filter(|_| is_allowed)?).await;
+    let opened = EnvironmentStore::open(settings, shelter.filter(|_| is_allowed)?).await;
     if let Err(error) = &opened {
         tracing::warn!(%error, "cannot make a directory for software, so none is installed until the next start");
         config.allow.remove(Capacity::SOFTWARE_PERMISSION);
@@ -71,7 +74,7 @@ pub(crate) async fn environments(config: &mut NodeConfig, shelter: Option<Arc<Sa
 pub(crate) fn handler(
     config: &NodeConfig,
     shelter: Arc<Sandbox>,
-    environments: Option<Arc<Environments>>,
+    environments: Option<Arc<EnvironmentStore>>,
 ) -> CommandHandler {
     let granted = |permission: TaskPermission| config.allow.contains(permission.as_str());
     let write = granted(TaskPermission::WriteFiles);

@@ -10,7 +10,7 @@ use crate::driver::NodeHandle;
 use rc_node_base::units::show_size;
 use rc_node_model::api::SoftwareActivityView;
 use rc_node_model::software_notes::{SoftwareNote, software_permission};
-use rc_node_software::{Environments, InstallError, SoftwarePlatform};
+use rc_node_software::{EnvironmentStore, InstallError, SoftwarePlatform};
 use rc_scheduler::BlobHash;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -31,7 +31,7 @@ const FETCHES_MAX: usize = 3;
 
 /// The installations of this device.
 pub(super) struct SoftwareInstaller {
-    environments: Arc<Environments>,
+    environments: Arc<EnvironmentStore>,
     /// The locks that it was asked for, the latest first.
     asked: Mutex<Vec<InstallState>>,
     changed: Notify,
@@ -76,7 +76,7 @@ impl From<InstallError> for InstallObstacle {
 }
 
 impl SoftwareInstaller {
-    pub(super) fn new(environments: Arc<Environments>) -> Self {
+    pub(super) fn new(environments: Arc<EnvironmentStore>) -> Self {
         Self { environments, asked: Mutex::default(), changed: Notify::new(), turn: tokio::sync::Mutex::default() }
     }
 

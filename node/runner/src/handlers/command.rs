@@ -55,7 +55,7 @@ use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
-use rc_node_software::{EnvironmentGuard, Environments};
+use rc_node_software::{EnvironmentGuard, EnvironmentStore};
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
 pub use software::is_closed;
@@ -88,7 +88,7 @@ pub struct CommandHandler {
     grants: CommandGrants,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
-    environments: Option<Arc<Environments>>,
+    environments: Option<Arc<EnvironmentStore>>,
     path: OsString,
 }
 

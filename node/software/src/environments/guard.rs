@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::directory::StoredEnvironment;
-use super::{Environments, blocking};
+use super::{EnvironmentStore, blocking};
 
 /// The time of use is saved at most this often, to spare the flash memory.
 const SAVE_INTERVAL: Duration = Duration::from_secs(3600);
@@ -29,7 +29,7 @@ impl EnvironmentGuard {
     }
 }
 
-impl Environments {
+impl EnvironmentStore {
     /// Returns a lock's software for a command, or `None` if it is not ready or has vanished.
     pub fn acquire(&self, lock: &str) -> Option<EnvironmentGuard> {
         let mut table = self.table();

@@ -15,7 +15,7 @@ use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, StoredEnvironm
 use super::error::{InstallError, InstallStop};
 use super::plan::{DeviceNeed, InstallPlan};
 use super::steps::InstallSteps;
-use super::{Environments, blocking, files};
+use super::{EnvironmentStore, blocking, files};
 use crate::{PACK_MICROMAMBA, ProgressSink, SoftwareLock, SoftwarePlatform, SoftwareProgress, SoftwareStep};
 
 /// The directories of an installation. Scripts can replace none of them: each is granted by itself.
@@ -28,7 +28,7 @@ pub(super) struct InstallDirectories {
     pub(super) work: OwnedDirectory,
 }
 
-impl Environments {
+impl EnvironmentStore {
     /// Installs a lock's pack, unless its software is ready. Calls wait for each other. Dropping the future stops the
     /// installation and removes its files.
     ///

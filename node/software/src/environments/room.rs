@@ -11,7 +11,7 @@ use rc_node_base::units::{show_limit, show_size};
 use super::directory::StoredEnvironment;
 use super::error::{InstallError, InstallStop};
 use super::plan::InstallPlan;
-use super::{EnvironmentTable, Environments, ReadyEnvironment, blocking, files};
+use super::{EnvironmentStore, EnvironmentTable, ReadyEnvironment, blocking, files};
 
 /// The space that an installation usually takes at its peak, in sizes of its pack: conda packages unpack to four times
 /// their size, and micromamba copies them first.
@@ -47,7 +47,7 @@ fn bytes_of<'a>(environments: impl Iterator<Item = &'a ReadyEnvironment>) -> u64
     environments.map(|environment| environment.stored.record.files.bytes).sum()
 }
 
-impl Environments {
+impl EnvironmentStore {
     pub(super) fn bytes(&self) -> u64 {
         bytes_of(self.table().ready.values())
     }

@@ -17,7 +17,7 @@ use super::directory::PREFIX;
 use super::error::InstallStop;
 use super::installer::InstallDirectories;
 use super::plan::InstallPlan;
-use super::{Environments, blocking};
+use super::{EnvironmentStore, blocking};
 use crate::{LockSection, LockedPackage, PACK_MICROMAMBA};
 
 /// The longest run of a tool or script. One that hangs would hold up all other installations.
@@ -76,7 +76,7 @@ pub(super) struct InstallSteps<'a> {
 
 impl<'a> InstallSteps<'a> {
     pub(super) fn new(
-        environments: &'a Environments,
+        environments: &'a EnvironmentStore,
         dirs: &'a InstallDirectories,
         plan: &'a InstallPlan,
         aborted: watch::Receiver<bool>,

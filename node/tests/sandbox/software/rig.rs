@@ -10,7 +10,7 @@ use rc_node::handlers::{TaskContext, TaskError, TaskHandler, TaskInfo};
 use rc_node::sandbox::{Sandbox, SandboxConfig, SandboxTier};
 use rc_node_sandbox::removal::remove_path;
 use rc_node_software::{
-    EnvironmentSettings, Environments, InstallError, LockSection, LockedPackage, SoftwareLock, SoftwarePlatform,
+    EnvironmentSettings, EnvironmentStore, InstallError, LockSection, LockedPackage, SoftwareLock, SoftwarePlatform,
 };
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -140,7 +140,7 @@ impl TestPack {
 
 /// The parts of a node that install software and run commands.
 pub(super) struct TestDevice {
-    pub(super) environments: Arc<Environments>,
+    pub(super) environments: Arc<EnvironmentStore>,
     handler: CommandHandler,
     pub(super) sandbox: Arc<Sandbox>,
 }
@@ -173,7 +173,7 @@ impl DeviceHome {
         if sandbox.tier() != self.tier {
             eprintln!("SKIPPED for {}: {:?}", self.tier.text(), sandbox.shortfalls());
         }
-        let environments = Environments::open(self.settings.clone(), Arc::clone(&sandbox)).await.expect(SET_UP);
+        let environments = EnvironmentStore::open(self.settings.clone(), Arc::clone(&sandbox)).await.expect(SET_UP);
         environments.loaded().await;
         self.software.get_or_insert_with(|| TestDirectory(environments.directory().to_owned()));
         let handler = CommandHandler::new(Arc::clone(&sandbox), work_root, CommandGrants::default());

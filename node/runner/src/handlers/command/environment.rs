@@ -6,7 +6,7 @@ use rc_node_model::conventions::SOFTWARE_VARIABLE;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_software::{EnvironmentGuard, Environments};
+use rc_node_software::{EnvironmentGuard, EnvironmentStore};
 use rc_scheduler::DeviceFault;
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ impl CommandHandler {
     /// Lets commands use installed software. Call it after [`with_software`](Self::with_software).
     #[must_use]
     #[doc(hidden)]
-    pub fn with_environments(mut self, environments: Arc<Environments>) -> Self {
+    pub fn with_environments(mut self, environments: Arc<EnvironmentStore>) -> Self {
         environments.set_device_programs(self.path.clone(), self.software.present().collect());
         self.environments = Some(environments);
         self
