@@ -16,7 +16,7 @@ pub use environments::{
     EnvironmentGuard, EnvironmentSettings, EnvironmentStore, InstallError, InstalledEnvironment, fuzz_activation,
 };
 pub use error::SoftwareError;
-pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock};
+pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock, provided_name};
 pub use platform::{MinorVersion, SoftwarePlatform};
 pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};
 pub use sources::{PackageSources, fuzz_sources};

@@ -205,3 +205,9 @@ fn json(value: &impl Serialize) -> Vec<u8> {
 fn short_digest(value: &impl Serialize) -> String {
     HEXLOWER.encode(&Sha256::digest(json(value))[..8])
 }
+
+/// An entry of the owner's `provides`, spelled as in a request.
+pub fn provided_name(entry: &str) -> String {
+    let name = entry.trim().to_ascii_lowercase();
+    if name.starts_with("pip:") { name.replace(['_', '.'], "-") } else { name }
+}

@@ -181,9 +181,10 @@ async fn solve(
         Ok(lock) => return Ok(lock),
         Err(error) => error,
     };
-    let normal = |name: &String| name.trim().to_ascii_lowercase().replace(['_', '.'], "-");
     let provides = |status: &DeviceSoftware| {
-        with.entries().iter().all(|entry| status.provides.iter().any(|own| normal(own) == normal(entry)))
+        with.entries()
+            .iter()
+            .all(|entry| status.provides.iter().any(|own| rc_node_software::provided_name(own) == *entry))
     };
     let is_provided =
         peers::survey(node, &members).await.iter().any(|(_, status)| status.as_ref().is_some_and(provides));

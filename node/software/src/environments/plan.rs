@@ -45,11 +45,7 @@ pub(super) struct OwnSoftware(BTreeSet<String>);
 
 impl OwnSoftware {
     pub(super) fn new(provides: &[String]) -> Self {
-        let normal = |name: &String| {
-            let name = name.trim().to_ascii_lowercase();
-            if name.starts_with("pip:") { name.replace(['_', '.'], "-") } else { name }
-        };
-        Self(provides.iter().map(normal).collect())
+        Self(provides.iter().map(|entry| crate::provided_name(entry)).collect())
     }
 
     /// Whether the device meets a requirement by itself. Nobody knows the versions of the owner's packages.
