@@ -42,10 +42,18 @@ pub enum StreamKind {
     Arrival = 15,
     /// Asks for software to be resolved, packed or installed.
     Software = 16,
+    /// Stores or finds the checkpoints of a task.
+    Checkpoints = 17,
+    /// Lists or fetches the work directory of a failed attempt.
+    WorkDirs = 18,
+    /// Connects a terminal to a running command.
+    Terminal = 19,
+    /// Hands over a notification, or asks which ones were sent.
+    Notifications = 20,
 }
 
 impl StreamKind {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 16] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -58,6 +66,10 @@ impl StreamKind {
         Self::Downloads,
         Self::Arrival,
         Self::Software,
+        Self::Checkpoints,
+        Self::WorkDirs,
+        Self::Terminal,
+        Self::Notifications,
     ];
 
     /// The byte on the wire.
@@ -242,7 +254,8 @@ mod tests {
         assert_eq!(
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
-             13 Stores, 14 Downloads, 15 Arrival, 16 Software"
+             13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
+             19 Terminal, 20 Notifications"
         );
     }
 
