@@ -259,7 +259,7 @@ settings! {
     /// Task types that run a program of the owner; only in the file.
     #[arg(skip)]
     handlers: BTreeMap<String, HandlerLayer>
-        => |to, table| to.node.scripts = values::scripts(table)?,
+        => |to, table| (to.node.scripts, to.node.warm_scripts) = (values::scripts(table)?, values::warm_scripts(table)?),
 }
 
 impl SettingsLayer {

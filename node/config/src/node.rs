@@ -117,6 +117,8 @@ pub struct NodeConfig {
     pub handlers: Vec<Arc<dyn TaskHandler>>,
     /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
     pub scripts: BTreeMap<String, Vec<String>>,
+    /// The types among `scripts` whose processes stay for further tasks, each with the time for which an idle one does.
+    pub warm_scripts: BTreeMap<String, Duration>,
     /// Notified of events of tasks. A node with hooks runs until it is stopped; dropping it is not enough.
     pub hooks: Option<Arc<dyn TaskHooks>>,
     /// Receives the trace spans of tasks accepted here. Default: none.
@@ -187,6 +189,7 @@ impl NodeConfig {
             alert_webhook: None,
             handlers: Vec::new(),
             scripts: BTreeMap::new(),
+            warm_scripts: BTreeMap::new(),
             hooks: None,
             otlp: None,
             worker_program: None,

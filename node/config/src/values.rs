@@ -49,8 +49,10 @@ impl SettingsError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "[handlers.NAME] with command = [\"PROGRAM\", \"ARGUMENT\"]")]
 pub struct HandlerLayer {
-    /// The program and its arguments; each task runs one process.
+    /// The program and its arguments; each task runs one process, unless `warm` is set.
     pub command: Vec<String>,
+    /// The time for which an idle process stays, e.g. `5m`. It then reads one task from each line.
+    pub warm: Option<String>,
 }
 
 /// A number from 1 to `max`.
@@ -237,7 +239,7 @@ pub(super) fn scripts(
     handlers: &BTreeMap<String, HandlerLayer>,
 ) -> Result<BTreeMap<String, Vec<String>>, SettingsError> {
     at_most("handlers", handlers.len(), LIST_MAX)?;
-    let script = |(name, HandlerLayer { command }): (&String, &HandlerLayer)| {
+    let script = |(name, HandlerLayer { command, .. }): (&String, &HandlerLayer)| {
         if command.len() > LIST_MAX {
             let allowed = format!("`command` has {} words; the limit is {LIST_MAX}", command.len());
             return Err(SettingsError::new("handlers", name, allowed));
@@ -248,4 +250,14 @@ pub(super) fn scripts(
         if usable { Ok((name.clone(), command.clone())) } else { Err(wrong()) }
     };
     handlers.iter().map(script).collect()
+}
+
+pub(super) fn warm_scripts(
+    handlers: &BTreeMap<String, HandlerLayer>,
+) -> Result<BTreeMap<String, Duration>, SettingsError> {
+    let time = |(name, text): (&String, &String)| match rc_node_model::warm::parse_idle_time(text) {
+        Ok(time) => Ok((name.clone(), time)),
+        Err(why) => Err(SettingsError::new("handlers", name, format!("`warm` {why}"))),
+    };
+    handlers.iter().filter_map(|(name, handler)| Some((name, handler.warm.as_ref()?))).map(time).collect()
 }

@@ -44,3 +44,4 @@ pub mod task_limits;
 pub mod task_metadata;
 pub mod task_types;
 pub mod trace;
+pub mod warm;

@@ -11,3 +11,4 @@ pub mod executor;
 pub mod handlers;
 pub mod live;
 pub mod passed_files;
+pub mod warm_state;

@@ -107,7 +107,7 @@ impl SandboxedProcess {
     /// Returns a function that measures what all processes of the task use at the moment. It returns `None` if they
     /// have ended or cannot be seen, and takes a millisecond or more below [`SandboxTier::Namespaces`]. Do not call it
     /// after [`wait`](Self::wait) has returned.
-    pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
+    pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + Sync + 'static + use<> {
         let (pid, tier) = (self.id(), self.tier);
         let earlier = self.spawned().map_or(0, SpawnedProgram::earlier_cpu_micros);
         move || {
@@ -124,13 +124,21 @@ impl SandboxedProcess {
 
     /// Returns a function that suspends all processes of the task (`true`) or lets them go on, and returns whether that
     /// worked. Takes a millisecond or more. Do not call it after [`wait`](Self::wait) has returned.
-    pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static {
+    pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static + use<> {
         let (pid, tier) = (self.id(), self.tier);
         let claim = self.spawned().map(SpawnedProgram::claimer);
         move |suspend| {
             let has_ended = claim.as_ref().is_some_and(|claim| !claim());
             has_ended || tree::signal(Path::new("/proc"), pid, tier, if suspend { Signal::STOP } else { Signal::CONT })
         }
+    }
+
+    /// Returns a function that tells whether all processes of the task only wait for input from pipes, or for each
+    /// other. It returns `false` where the system does not tell, and takes a millisecond or more.
+    #[doc(hidden)]
+    pub fn input_probe(&self) -> impl Fn() -> bool + Clone + Send + 'static + use<> {
+        let (pid, tier) = (self.id(), self.tier);
+        move || tree::awaits_input(Path::new("/proc"), pid, tier)
     }
 
     fn spawned(&self) -> Option<&SpawnedProgram> {

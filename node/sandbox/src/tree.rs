@@ -66,6 +66,26 @@ pub(super) fn signal(proc: &Path, leader: i32, tier: SandboxTier, signal: Signal
     true
 }
 
+/// Whether some process of a task is blocked in reading a pipe, and all others wait for that, too, or for a child.
+pub(super) fn awaits_input(proc: &Path, leader: i32, tier: SandboxTier) -> bool {
+    let mut reads = false;
+    // The first process of a namespace is the sandbox's own.
+    for pid in members(proc, leader, tier).into_iter().filter(|pid| tier != SandboxTier::Namespaces || *pid != leader) {
+        for thread in fs::read_dir(proc.join(format!("{pid}/task"))).into_iter().flatten().flatten() {
+            // The kernel function in which the thread sleeps. Before Linux 5.6, readers of pipes are in `pipe_wait`.
+            let place = fs::read_to_string(thread.path().join("wchan")).unwrap_or_default();
+            let is_reading = place.contains("pipe_read") || place == "pipe_wait";
+            // Numeric libraries keep threads that wait for work.
+            let is_spare = place.contains("futex") && thread.file_name() != *pid.to_string();
+            if !(is_reading || is_spare || place == "do_wait") {
+                return false;
+            }
+            reads |= is_reading;
+        }
+    }
+    reads
+}
+
 fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     match tier {
         SandboxTier::Namespaces => below(proc, leader),

@@ -2,11 +2,12 @@
 
 use rc_node_model::conventions::{GPU_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
 use rc_node_model::software_notes::software_of;
+use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
 pub(super) fn variables(
-    start: &StartAttempt,
+    (start, payload): (&StartAttempt, &[u8]),
     cpu_percent: Option<f64>,
     has: &Capacity,
     view: SchedulerView<'_>,
@@ -21,6 +22,7 @@ pub(super) fn variables(
     let sensors: Vec<_> = start.spec.requirements.requires_sensors.iter().map(String::as_str).collect();
     let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
     let all = [
+        (SCOPE_VARIABLE, affinity_key(&start.spec, payload).and_then(|key| warm_scope(key, start, view))),
         ("RC_DEVICE", Some(has.name.clone())),
         ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
@@ -28,6 +30,14 @@ pub(super) fn variables(
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+/// Names the tasks with which an attempt may share a warm process: those of the same submitter.
+fn warm_scope(key: u32, start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
+    Some(match &start.spec.submitter {
+        Some(submitter) => format!("{key}:{submitter:?}"),
+        None => format!("{key}:{}", view.record(start.task)?.resolve().submitted?.by),
+    })
 }
 
 /// The number of cores that one of so many attempts should use.

@@ -1,5 +1,6 @@
 //! Chooses the blobs that this device lists in its record, so that tasks come to their data (rule 22d).
 
+use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, LISTED_BLOBS_MAX};
 use std::cmp::Reverse;
@@ -19,14 +20,15 @@ pub(super) struct ListedBlobs {
 }
 
 impl ListedBlobs {
-    /// Adds the list and the measured rate to a capacity.
-    pub(super) fn apply(&mut self, blobs: &BlobService, capacity: &mut Capacity) {
+    /// Adds the list and the measured rate to a capacity. Warm processes get up to half of the list.
+    pub(super) fn apply(&mut self, blobs: &BlobService, warm: &WarmState, capacity: &mut Capacity) {
         let usage = blobs.usage();
         if std::mem::replace(&mut self.usage, (usage.blobs, usage.used)) != self.usage {
             let whole = blobs.holdings().into_iter().filter(|it| it.is_whole);
             self.hashes = choose(whole.map(|it| (it.blob.hash.short(), it.total_bytes)));
         }
-        capacity.blobs.clone_from(&self.hashes);
+        capacity.blobs = warm.keys().borrow().keys().copied().take(LISTED_BLOBS_MAX / 2).collect();
+        capacity.blobs.extend(self.hashes.iter().take(LISTED_BLOBS_MAX - capacity.blobs.len()));
         capacity.receive_rate = blobs.receive_rate();
     }
 }

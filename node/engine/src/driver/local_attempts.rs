@@ -108,7 +108,12 @@ impl LocalAttempts {
             return;
         }
         let mut assignment = attempts::assignment(&start, payload);
-        assignment.env = super::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
+        assignment.env = super::attempt_variables::variables(
+            (&start, &assignment.payload),
+            assignment.sandbox.cpu_percent,
+            capacity,
+            view,
+        );
         // A follower that never comes must not use up the attempt's time.
         let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
         assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));

@@ -7,6 +7,7 @@ use super::listed_blobs::ListedBlobs;
 use rc_node_base::clock;
 use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler, SpeedMeter};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
+use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -57,6 +58,7 @@ pub(crate) struct SamplingTask {
     pub(crate) signal: Arc<SampleSignal>,
     pub(crate) internet: InternetProbe,
     pub(crate) asks: mpsc::Receiver<PendingPolicyCommand>,
+    pub(crate) warm: WarmState,
     pub(crate) out: mpsc::Sender<CapacityUpdate>,
 }
 
@@ -86,12 +88,14 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
         signal,
         mut internet,
         mut asks,
+        warm,
         out,
     } = watch;
     let mut known = sampler.capabilities().clone();
     blobs.limit_uploads(published.upload_rate_max);
     let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
-    let mut publisher = CapacityPublisher { owner, usage, own: None, blobs, listed, published, out: out.clone() };
+    let mut warm_keys = warm.keys();
+    let mut publisher = CapacityPublisher { owner, usage, own: None, blobs, listed, warm, published, out: out.clone() };
     let mut idle_sampler = Some(sampler);
     let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
@@ -151,6 +155,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                 publisher.owner.name.clone_from(&names.borrow_and_update());
                 false
             }
+            Ok(()) = warm_keys.changed() => false,
             reached = internet.finished() => {
                 internet.record(reached, clock::now().mono);
                 known.internet = internet.state(known.internet, clock::now().mono);
@@ -232,6 +237,7 @@ struct CapacityPublisher {
     own: Option<u32>,
     blobs: BlobService,
     listed: ListedBlobs,
+    warm: WarmState,
     published: Capacity,
     out: mpsc::Sender<CapacityUpdate>,
 }
@@ -254,7 +260,8 @@ impl CapacityPublisher {
         let own_cpu_ppm = counts.then(|| self.own.unwrap_or(0));
         let gives_up = controller.apply(&mut capacity);
         self.blobs.limit_uploads(capacity.upload_rate_max);
-        self.listed.apply(&self.blobs, &mut capacity);
+        self.listed.apply(&self.blobs, &self.warm, &mut capacity);
+        self.warm.follow(&capacity);
         if !gives_up && !counts && !is_news(&self.published, &capacity) {
             return true;
         }

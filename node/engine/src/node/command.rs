@@ -7,7 +7,9 @@ use rc_node_config::NodeConfig;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::FILESYSTEM;
-use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, HardwareGrants, is_closed, sweep_work_root};
+use rc_node_runner::handlers::command::{
+    CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
+};
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
@@ -17,6 +19,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The temporary directory that systems keep on a disk.
 const LARGE_TEMP_DIR: &str = "/var/tmp";
@@ -118,11 +121,14 @@ pub(crate) fn scripts(
     config: &NodeConfig,
     shelter: &Arc<Sandbox>,
     hardware: &Arc<HardwareGrants>,
+    pool: &Arc<WarmPool>,
 ) -> Vec<Arc<dyn TaskHandler>> {
     let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
     let program = |(name, argv): (&String, &Vec<String>)| -> Arc<dyn TaskHandler> {
         let (name, argv, shelter) = (name.clone(), argv.clone(), Arc::clone(shelter));
         Arc::new(OwnProgram {
+            warm: config.warm_scripts.get(&name).copied(),
+            pool: Arc::clone(pool),
             name,
             argv,
             network,
@@ -143,6 +149,9 @@ struct OwnProgram {
     software: Vec<PathBuf>,
     shelter: Arc<Sandbox>,
     hardware: Arc<HardwareGrants>,
+    /// The time for which an idle process stays.
+    warm: Option<Duration>,
+    pool: Arc<WarmPool>,
 }
 
 impl OwnProgram {
@@ -155,9 +164,20 @@ impl OwnProgram {
         let grants = CommandGrants { network: self.network, read: true, write: false, paths: files.clone() };
         let command = CommandHandler::new(Arc::clone(&self.shelter), self.shelter.work_root().to_owned(), grants);
         let command = command.with_software(&self.software).with_hardware(Arc::clone(&self.hardware));
+        let command = match self.warm {
+            Some(time) => command.with_warm_program(Arc::clone(&self.pool), time, self.version(&files)),
+            None => command.with_warm_pool(Arc::clone(&self.pool)),
+        };
         // Without a file sandbox, a request for certain files would be refused.
         let held = command.enforces().contains(&FILESYSTEM);
         ScriptHandler::new(&self.name, &argv, if held { files } else { Vec::new() }, Arc::new(command))
+    }
+
+    /// A text that changes when one of the program's files does.
+    fn version(&self, files: &[PathBuf]) -> String {
+        let abouts = files.iter().filter_map(|file| file.metadata().ok());
+        let marks: Vec<_> = abouts.map(|about| (about.ino(), about.len(), about.ctime(), about.ctime_nsec())).collect();
+        format!("{} {marks:?}", self.name)
     }
 }
 

@@ -17,6 +17,7 @@ use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_model::handler::TaskPermission;
 use rc_node_runner::handlers::HandlerRegistry;
+use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, Role};
@@ -73,13 +74,18 @@ impl LocalDevice {
             Arc::new(shelter.as_ref().map(|shelter| super::hardware::grants(config, shelter)).unwrap_or_default());
         #[cfg(unix)]
         let gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
+        let warm = WarmState::default();
         #[cfg(unix)]
-        let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware));
+        let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
+        #[cfg(unix)]
+        let scripts =
+            shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware, &pool));
         #[cfg(unix)]
         let environments = command::environments(config, shelter.clone()).await;
         #[cfg(unix)]
-        let command =
-            shelter.map(|shelter| command::handler(config, shelter, environments.clone()).with_hardware(hardware));
+        let command = shelter.map(|shelter| {
+            command::handler(config, shelter, environments.clone()).with_hardware(hardware).with_warm_pool(pool)
+        });
         #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
         #[cfg(not(unix))]
@@ -93,6 +99,7 @@ impl LocalDevice {
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
         published.set(&first);
+        warm.follow(&first);
 
         let (policy, asks) = PolicyHandle::new();
         let (out, updates) = mpsc::channel(1);
@@ -108,6 +115,7 @@ impl LocalDevice {
             signal,
             internet,
             asks,
+            warm,
             out,
         };
         let monitor = DeviceMonitor { watch, updates, first, published, alone };

@@ -93,6 +93,8 @@ pub struct CheckedCommand {
     pub umask: Option<u32>,
     /// The packages that it needs; empty for most commands.
     pub software: SoftwareRequest,
+    /// The time for which its process may stay for further tasks.
+    pub warm: Option<Duration>,
 }
 
 /// Data for the standard input.
@@ -180,11 +182,13 @@ impl CheckedCommand {
             return Err(TaskError::invalid("an argument contains a NUL character"));
         }
         env.iter().try_for_each(|(name, value)| check_variable(name, value))?;
+        let stdin = input(&fields, &inline)?;
         Ok(Self {
+            warm: crate::warm::asked_for(&env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
-            stdin: input(&fields, &inline)?,
+            stdin,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
             data,
             input_files,
@@ -387,6 +391,7 @@ mod tests {
             directories: Vec::new(),
             umask: None,
             software: SoftwareRequest::default(),
+            warm: None,
             output_globs: vec!["*.png".into()],
         };
         assert_eq!(CheckedCommand::read(&full).unwrap(), expected);

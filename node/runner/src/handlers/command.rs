@@ -13,6 +13,7 @@
 //! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
+mod conclusion;
 mod data;
 mod environment;
 mod files;
@@ -25,6 +26,7 @@ mod search;
 mod software;
 mod supervise;
 mod trees;
+mod warm;
 mod watch;
 mod workdir;
 
@@ -37,7 +39,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rustix::process::Signal;
 use serde_json::Value;
 
 use data::{DataCache, TaskData};
@@ -45,22 +46,25 @@ use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
 use output::StdinFeed;
 use rc_node_base::text::strip_os_error_code;
-use rc_node_base::units::show_duration;
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
+use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
-    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier,
+    SandboxedProcess, TaskCgroup,
 };
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
 pub use software::is_closed;
-use supervise::{CommandEndCause, supervise};
-use watch::{ExceededLimit, UsageLimits};
+use supervise::supervise;
+#[doc(hidden)]
+pub use warm::WarmPool;
+use watch::UsageLimits;
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
 
@@ -90,6 +94,14 @@ pub struct CommandHandler {
     software: SoftwarePaths,
     environments: Option<Arc<EnvironmentStore>>,
     path: OsString,
+    warm: Option<warm::WarmSettings>,
+}
+
+/// A command whose process has started.
+struct LaunchedCommand {
+    process: SandboxedProcess,
+    bounds: UsageLimits,
+    group: Option<TaskCgroup>,
 }
 
 impl CommandHandler {
@@ -100,7 +112,7 @@ impl CommandHandler {
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
         let (hardware, software) = (Arc::default(), SoftwarePaths::default());
-        Self { shelter, work_root, data, grants, hardware, software, environments: None, path }
+        Self { shelter, work_root, data, grants, hardware, software, environments: None, path, warm: None }
     }
 
     /// Keeps the read-only data of commands below this directory, in place of the work root.
@@ -140,7 +152,8 @@ impl CommandHandler {
         let limits = ctx.limits();
         let seen = self.shelter.work_seen(dir);
         let mut argv = payload.argv.iter().map(OsString::from);
-        let mut env: Vec<(OsString, OsString)> = ctx.env().iter().map(|(k, v)| (k.into(), v.into())).collect();
+        let mut env: Vec<(OsString, OsString)> =
+            ctx.env().iter().filter(|(k, _)| k != SCOPE_VARIABLE).map(|(k, v)| (k.into(), v.into())).collect();
         env.push(("PATH".into(), self.path.clone()));
         env.push(("LANG".into(), "C.UTF-8".into()));
         env.push(("HOME".into(), seen.clone().into()));
@@ -230,8 +243,8 @@ impl TaskHandler for CommandHandler {
         true
     }
 
-    async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
-        let mut payload = CheckedCommand::read(&payload)?;
+    async fn execute(&self, ctx: TaskContext, json: Value) -> Result<Value, TaskError> {
+        let mut payload = CheckedCommand::read(&json)?;
         software::choose_shell(&mut payload.argv, &self.path);
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
         let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;
@@ -241,6 +254,10 @@ impl TaskHandler for CommandHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
+        if let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment) {
+            let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
+            return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
+        }
         let dir = WorkDir::create(&self.work_root, user).await?;
         let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
             Ok(inputs) => self.run(&ctx, payload, inputs, &data, &environment).await,
@@ -252,14 +269,15 @@ impl TaskHandler for CommandHandler {
 }
 
 impl CommandHandler {
-    async fn run(
+    /// Starts the program in its sandbox. `adjust` has the last word on how.
+    async fn launch(
         &self,
         ctx: &TaskContext,
-        payload: CheckedCommand,
-        inputs: WorkDirSnapshot,
-        data: &TaskData,
-        environment: &EnvironmentGuard,
-    ) -> Result<Value, TaskError> {
+        payload: &CheckedCommand,
+        inputs: &WorkDirSnapshot,
+        (data, environment): (&TaskData, &EnvironmentGuard),
+        adjust: impl FnOnce(&mut ProgramSpec),
+    ) -> Result<LaunchedCommand, TaskError> {
         let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
         hold.read.extend(data.granted().chain(environment.granted()));
@@ -268,11 +286,12 @@ impl CommandHandler {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }
         let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
-        let mut program = self.program(ctx, &payload, dir, grouped);
+        let mut program = self.program(ctx, payload, dir, grouped);
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
         program.env.splice(at..at, environment.variables(&self.path, &self.shelter.work_seen(dir)));
         self.grant_hardware(ctx, &mut hold, &mut program);
+        adjust(&mut program);
         let mut process = self.shelter.launch_with_umask(program.clone(), &hold, inputs.umask).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.raw_os_error() == Some(libc::ENOEXEC))
             && let Some(program) = software::through_shell(program)
@@ -293,87 +312,31 @@ impl CommandHandler {
             work: dir.to_owned(),
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
-        let stdin = match payload.stdin {
+        Ok(LaunchedCommand { process, bounds, group })
+    }
+
+    async fn run(
+        &self,
+        ctx: &TaskContext,
+        mut payload: CheckedCommand,
+        inputs: WorkDirSnapshot,
+        data: &TaskData,
+        environment: &EnvironmentGuard,
+    ) -> Result<Value, TaskError> {
+        let LaunchedCommand { process, bounds, group } =
+            self.launch(ctx, &payload, &inputs, (data, environment), |_| {}).await?;
+        let stdin = match payload.stdin.take() {
             Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
             Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
             None => None,
         };
-        let (memory_max, memory_kills) = (bounds.memory_bytes, bounds.memory_kills.clone());
+        let memory_kills = bounds.memory_kills.clone();
         let ended = supervise(ctx, process, stdin, payload.timeout, bounds).await;
         let killed = memory_kills.count() > 0;
         if let Some(group) = group {
             group.remove().await;
         }
-        let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
-        let code = ended.exit.code();
-        if matches!(ended.why, CommandEndCause::Exited) {
-            if killed {
-                // The exit code says nothing: a shell goes on without the process that was killed.
-                ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(memory_max));
-            } else if let limit = ctx.limits().file_bytes_max
-                && limit < u64::MAX
-                && code == 128 + libc::SIGXFSZ
-            {
-                ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
-            }
-        }
-        let (stdout, stderr) = ctx.captured();
-        let mut result = CommandResult::new(code, stdout.text(), stderr.text());
-        if !matches!(ended.why, CommandEndCause::Stopped) {
-            // A stopped attempt must end soon: another device may wait for the task.
-            ended.whole.store(&mut result.output).await;
-        }
-        ended.whole.add_lengths(ctx, &mut result.output);
-        if matches!(ended.why, CommandEndCause::Exited)
-            && (!payload.output_globs.is_empty() || payload.umask.is_some())
-            && let Err(error) =
-                outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
-        {
-            if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
-                // This device has no room for the files.
-                ctx.set_device_fault(Some(DeviceFault::Killed));
-            }
-            return Err(error.with_result(result.to_value()));
-        }
-        let error = match ended.why {
-            CommandEndCause::Exited => match ended.exit.signal() {
-                Some(signal) => {
-                    // A program that fails ends itself by other signals; these come from its system or its owner.
-                    if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
-                        ctx.set_device_fault(Some(DeviceFault::Killed));
-                    }
-                    TaskError::task(format!("the command was killed by signal {signal}"))
-                }
-                None => {
-                    match missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await {
-                        Some(error) => error,
-                        None => return Ok(result.to_value()),
-                    }
-                }
-            },
-            CommandEndCause::Stopped => TaskError::stopped(),
-            CommandEndCause::OverLimit(what) => {
-                // An owner's limit may be higher elsewhere, but not the task's own.
-                let own = &ctx.limits().sandbox;
-                let is_own = match what {
-                    ExceededLimit::Memory(limit) => limit == own.memory_bytes,
-                    ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
-                    _ => false,
-                };
-                if is_own {
-                    ctx.set_over_own_limit();
-                } else {
-                    ctx.set_device_fault(Some(DeviceFault::Killed));
-                }
-                TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
-            }
-            CommandEndCause::TimedOut(limit) => {
-                let limit = show_duration(limit);
-                let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
-                TaskError::new(ErrorClass::TimeoutError, message)
-            }
-        };
-        Err(error.with_result(result.to_value()))
+        conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed).await
     }
 }
 

@@ -240,6 +240,13 @@ impl WorkDirSnapshot {
         File::options().write(true).create_new(true).mode(0o600).open(self.work.join(path))
     }
 
+    /// Creates a file that the node writes for the command to read.
+    pub(super) fn create_own(&mut self, path: &Path) -> io::Result<File> {
+        let file = self.create(path)?;
+        file.set_permissions(PermissionsExt::from_mode(0o644))?;
+        Ok(file)
+    }
+
     /// Gives a file that is written its mode and date, and notes it.
     fn finish(&mut self, path: &Path, file: &File, mode: u32, modified: SystemTime) -> io::Result<&mut CopiedInput> {
         // Some file systems keep no dates.

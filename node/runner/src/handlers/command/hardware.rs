@@ -17,7 +17,7 @@ pub struct HardwareGrants {
     pub sensors: Vec<&'static str>,
 }
 
-fn variable<'a>(ctx: &'a TaskContext, name: &str) -> Option<&'a str> {
+pub(super) fn variable<'a>(ctx: &'a TaskContext, name: &str) -> Option<&'a str> {
     ctx.env().iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
 }
 

@@ -18,10 +18,10 @@ use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_sandbox::{PIPE_GRACE, SandboxedProcess};
 
 /// Small, because up to a thousand chunks may wait for a live reader.
-const CHUNK_BYTES: usize = 8 * 1024;
+pub(super) const CHUNK_BYTES: usize = 8 * 1024;
 
 /// Pause before checking again whether live readers have caught up.
-const PAUSE: Duration = Duration::from_millis(2);
+pub(super) const PAUSE: Duration = Duration::from_millis(2);
 
 /// Data for a process's stdin.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use rustix::fs::Stat;
@@ -43,7 +44,7 @@ fn inline_room(result: &CommandResult, details: &serde_json::Value, files: &[Pat
 /// blobs already.
 pub(super) async fn store_outputs(
     ctx: &TaskContext,
-    inputs: WorkDirSnapshot,
+    inputs: Arc<WorkDirSnapshot>,
     globs: Vec<String>,
     is_inline: bool,
     whole_result: &mut CommandResult,

@@ -11,9 +11,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat};
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat, unlinkat};
 
 use super::files::{CopiedInput, WorkDirSnapshot, mode_of, modified_ns_of};
+use super::warm::TASK_FILE;
 use rc_node_base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
 
 /// Most directory entries that are searched.
@@ -81,11 +82,7 @@ const FILE: OFlags =
 /// Opens a regular file below `root` without following links. Checks the opened file, because the name may have been
 /// replaced since. A second hard link may be a file outside.
 pub(super) fn open(root: &OwnedFd, inputs: &WorkDirSnapshot, path: &Path) -> io::Result<(std::fs::File, Stat)> {
-    let mut dir = None;
-    for part in path.parent().into_iter().flat_map(Path::components) {
-        let at = dir.as_ref().unwrap_or(root).as_fd();
-        dir = Some(openat(at, part.as_os_str(), DIRECTORY, Mode::empty())?);
-    }
+    let dir = open_parent(root, path)?;
     let name = path.file_name().unwrap_or_default();
     let file = openat(dir.as_ref().unwrap_or(root), name, FILE, Mode::empty())?;
     let about = fstat(&file)?;
@@ -93,6 +90,32 @@ pub(super) fn open(root: &OwnedFd, inputs: &WorkDirSnapshot, path: &Path) -> io:
         None => Ok((file.into(), about)),
         Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
     }
+}
+
+/// Opens the directory of a file below `root` without following links; `None` if that is `root`.
+fn open_parent(root: &OwnedFd, path: &Path) -> io::Result<Option<OwnedFd>> {
+    let mut dir = None;
+    for part in path.parent().into_iter().flat_map(Path::components) {
+        let at = dir.as_ref().unwrap_or(root).as_fd();
+        dir = Some(openat(at, part.as_os_str(), DIRECTORY, Mode::empty())?);
+    }
+    Ok(dir)
+}
+
+/// Removes the new files that match `globs`. Returns `false` if others remain that match and are not as they came.
+pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<bool> {
+    let (root, found) = search(inputs, globs)?;
+    for path in &found.files {
+        match inputs.files.get(path) {
+            Some(copied) if copied.is_unchanged(&open(&root, inputs, path)?.1) => {}
+            Some(_) => return Ok(false),
+            None => {
+                let dir = open_parent(&root, path)?;
+                unlinkat(dir.as_ref().unwrap_or(&root), path.file_name().unwrap_or_default(), AtFlags::empty())?;
+            }
+        }
+    }
+    Ok(found.limit.is_none() && found.skipped.is_empty())
 }
 
 /// Why a file is not stored; `copied` had its name at the start.
@@ -167,6 +190,9 @@ impl OutputSearch<'_> {
             return;
         }
         let copied = self.inputs.files.get(&path);
+        if copied.is_none() && path == Path::new(TASK_FILE) {
+            return;
+        }
         let is_unchanged = copied.is_some_and(|copied| copied.is_unchanged(about));
         if !self.matches(&path) {
             if !is_unchanged {

@@ -100,6 +100,6 @@ fn marks(ctx: &TaskContext) -> Vec<String> {
     ctx.env().iter().filter(own).map(|(name, value)| format!("{name}={value}")).collect()
 }
 
-fn wait_failed(error: std::io::Error) -> TaskError {
+pub(super) fn wait_failed(error: std::io::Error) -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, format!("cannot wait for the command: {error}"))
 }

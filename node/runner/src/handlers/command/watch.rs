@@ -11,7 +11,7 @@ use rc_node_sandbox::{MemoryKills, TreeUsage};
 /// Delay of the first measurement: most programs have ended by then.
 const FIRST: Duration = Duration::from_millis(60);
 /// Time between two measurements.
-const INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const INTERVAL: Duration = Duration::from_millis(200);
 /// Measuring uses at most one part in this many of the CPU time of one core.
 const SHARE: u32 = 20;
 /// Most files and directories that one program adds. Too many are as harmful as too many bytes.
@@ -67,28 +67,38 @@ pub(super) async fn watch(
     loop {
         tokio::time::sleep(pause).await;
         let (sample, bounds) = (measure(), bounds.clone());
-        let seen = tokio::task::spawn_blocking(move || {
-            let begin = used();
-            let usage = sample();
-            let killed = bounds.memory_kills.count() > 0;
-            let excess =
-                killed.then_some(ExceededLimit::Memory(bounds.memory_bytes)).or_else(|| excess_on_disk(&bounds));
-            (usage, excess, used().saturating_sub(begin), bounds)
-        });
+        let seen = tokio::task::spawn_blocking(move || UsageSample::take(sample, &bounds));
         // An error means that the runtime is shutting down.
-        let Ok((usage, excess, took, bounds)) = seen.await else { return std::future::pending().await };
-        pause = INTERVAL.max(took * SHARE);
-        if let Some(usage) = usage {
+        let Ok(seen) = seen.await else { return std::future::pending().await };
+        pause = seen.pause;
+        if let Some(usage) = seen.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
             report(peak);
-            if bounds.memory_bytes.is_some_and(|limit| usage.memory_bytes > limit) {
-                return ExceededLimit::Memory(bounds.memory_bytes);
-            }
         }
-        if let Some(excess) = excess {
+        if let Some(excess) = seen.excess {
             return excess;
         }
+    }
+}
+
+/// One measurement.
+pub(super) struct UsageSample {
+    pub(super) usage: Option<TreeUsage>,
+    pub(super) excess: Option<ExceededLimit>,
+    /// The time until the next one.
+    pub(super) pause: Duration,
+}
+
+impl UsageSample {
+    /// Blocks.
+    pub(super) fn take(sample: impl FnOnce() -> Option<TreeUsage>, bounds: &UsageLimits) -> Self {
+        let begin = used();
+        let usage = sample();
+        let is_over = usage.zip(bounds.memory_bytes).is_some_and(|(usage, limit)| usage.memory_bytes > limit);
+        let memory = (is_over || bounds.memory_kills.count() > 0).then_some(ExceededLimit::Memory(bounds.memory_bytes));
+        let excess = memory.or_else(|| excess_on_disk(bounds));
+        Self { usage, excess, pause: INTERVAL.max(used().saturating_sub(begin) * SHARE) }
     }
 }
 

@@ -1,0 +1,97 @@
+//! Turns the end of a command into its result or its error, and says whether the device is at fault.
+
+use std::sync::Arc;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::files::WorkDirSnapshot;
+use super::supervise::{CommandEnd, CommandEndCause};
+use super::watch::ExceededLimit;
+use super::{missing, outputs};
+use rc_node_base::units::show_duration;
+use rc_node_model::command_result::CommandResult;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_scheduler::DeviceFault;
+
+/// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on memory.
+pub(super) async fn conclude(
+    ctx: &TaskContext,
+    payload: CheckedCommand,
+    inputs: Arc<WorkDirSnapshot>,
+    ended: Result<CommandEnd, TaskError>,
+    killed: bool,
+) -> Result<Value, TaskError> {
+    let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
+    let code = ended.exit.code();
+    if matches!(ended.why, CommandEndCause::Exited) {
+        if killed {
+            // The exit code says nothing: a shell goes on without the process that was killed.
+            ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(ctx.limits().memory_bytes_max));
+        } else if let limit = ctx.limits().file_bytes_max
+            && limit < u64::MAX
+            && code == 128 + libc::SIGXFSZ
+        {
+            ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
+        }
+    }
+    let (stdout, stderr) = ctx.captured();
+    let mut result = CommandResult::new(code, stdout.text(), stderr.text());
+    if !matches!(ended.why, CommandEndCause::Stopped) {
+        // A stopped attempt must end soon: another device may wait for the task.
+        ended.whole.store(&mut result.output).await;
+    }
+    ended.whole.add_lengths(ctx, &mut result.output);
+    if matches!(ended.why, CommandEndCause::Exited)
+        && (!payload.output_globs.is_empty() || payload.umask.is_some())
+        && let Err(error) =
+            outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
+    {
+        if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
+            // This device has no room for the files.
+            ctx.set_device_fault(Some(DeviceFault::Killed));
+        }
+        return Err(error.with_result(result.to_value()));
+    }
+    let error = match ended.why {
+        CommandEndCause::Exited => match ended.exit.signal() {
+            Some(signal) => {
+                // A program that fails ends itself by other signals; these come from its system or its owner.
+                if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
+                    ctx.set_device_fault(Some(DeviceFault::Killed));
+                }
+                TaskError::task(format!("the command was killed by signal {signal}"))
+            }
+            None => {
+                match missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await {
+                    Some(error) => error,
+                    None => return Ok(result.to_value()),
+                }
+            }
+        },
+        CommandEndCause::Stopped => TaskError::stopped(),
+        CommandEndCause::OverLimit(what) => {
+            // An owner's limit may be higher elsewhere, but not the task's own.
+            let own = &ctx.limits().sandbox;
+            let is_own = match what {
+                ExceededLimit::Memory(limit) => limit == own.memory_bytes,
+                ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
+                _ => false,
+            };
+            if is_own {
+                ctx.set_over_own_limit();
+            } else {
+                ctx.set_device_fault(Some(DeviceFault::Killed));
+            }
+            TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
+        }
+        CommandEndCause::TimedOut(limit) => {
+            let limit = show_duration(limit);
+            let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
+            TaskError::new(ErrorClass::TimeoutError, message)
+        }
+    };
+    Err(error.with_result(result.to_value()))
+}

@@ -1,0 +1,205 @@
+//! Runs a command in a process that stays for further tasks: the process reads one line for each, and answers with one.
+//!
+//! Such a process is started like any other, and its tasks end like any other. Does not decide where a task runs.
+
+mod call;
+mod meter;
+mod pool;
+mod process;
+
+use std::ffi::OsString;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::de::IgnoredAny;
+use serde_json::Value;
+use tokio::io::AsyncRead;
+
+use super::conclusion::conclude;
+use super::data::TaskData;
+use super::hardware::variable;
+use super::workdir::WorkDir;
+use super::{CommandHandler, files};
+use call::{CallEnd, CallOutcome};
+pub use pool::WarmPool;
+pub(super) use process::TASK_FILE;
+use process::WarmProcess;
+use rc_node_model::conventions::GPU_VARIABLE;
+use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
+use rc_node_model::warm::{CALL_FIELDS, NOT_ONE_LINE, SCOPE_VARIABLE};
+use rc_node_sandbox::ProgramSpec;
+use rc_node_software::EnvironmentGuard;
+
+/// The variables that describe one attempt. A warm process finds them in [`TASK_FILE`], not in its environment.
+const ATTEMPT_VARIABLES: [&str; 4] = ["RC_TASK_ID", "RC_TASK_EPOCH", "RC_TASK_ATTEMPT", "RC_TRACEPARENT"];
+
+const STALLED: &str = "the warm process waits for input, but has not answered: for each line that it reads, it must \
+                       print one line to stdout and flush it";
+const NOT_KEPT: &str = "rc-node: the warm process was ended, because it printed something else than one result line\n";
+
+/// A handler's access to warm processes.
+pub(super) struct WarmSettings {
+    pool: Arc<WarmPool>,
+    /// For a task type of the owner: its idle time, and a text that changes with its program.
+    own_program: Option<(Duration, String)>,
+}
+
+/// A task that runs in a warm process.
+pub(super) struct WarmTask<'a> {
+    settings: &'a WarmSettings,
+    idle_time: Duration,
+    affinity: u32,
+    /// The hash of all that the tasks of one process have in common.
+    key: blake3::Hash,
+}
+
+impl CommandHandler {
+    /// Lets commands that ask for it share the processes of this pool.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_warm_pool(mut self, pool: Arc<WarmPool>) -> Self {
+        self.warm = Some(WarmSettings { pool, own_program: None });
+        self
+    }
+
+    /// Runs all commands in warm processes, which answer with JSON. A new `version` gets new processes.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_warm_program(mut self, pool: Arc<WarmPool>, idle_time: Duration, version: String) -> Self {
+        self.warm = Some(WarmSettings { pool, own_program: Some((idle_time, version)) });
+        self
+    }
+
+    /// Decides whether a command runs warm, and with which others. Also frees the memory of its GPU.
+    pub(super) fn warm_task(
+        &self,
+        ctx: &TaskContext,
+        (json, payload): (&Value, &CheckedCommand),
+        data: &TaskData,
+        environment: &EnvironmentGuard,
+    ) -> Option<WarmTask<'_>> {
+        let settings = self.warm.as_ref()?;
+        let idle_time = settings.own_program.as_ref().map(|(time, _)| *time).or(payload.warm);
+        let affinity = variable(ctx, SCOPE_VARIABLE).and_then(|scope| scope.split_once(':')?.0.parse().ok());
+        let task = idle_time.zip(affinity).map(|(idle_time, affinity)| {
+            let fields = json.as_object().into_iter().flatten();
+            let fields: Vec<_> = fields.filter(|(name, _)| !CALL_FIELDS.contains(&name.as_str())).collect();
+            // The share of the cores changes from task to task, and is only advice.
+            let is_shared = |name: &str| !ATTEMPT_VARIABLES.contains(&name) && name != "RC_CORES";
+            let env: Vec<_> = ctx.env().iter().filter(|(name, _)| is_shared(name)).collect();
+            let mut limits = TaskLimits { timeout: Duration::ZERO, ..ctx.limits().clone() };
+            (limits.stop_grace, limits.sandbox.seconds) = (Duration::ZERO, None);
+            // Data or software that was damaged and made again has another path.
+            let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
+            let shared = format!("{:?}", (fields, env, limits, paths, &settings.own_program));
+            WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
+        });
+        if let Some(gpu) = variable(ctx, GPU_VARIABLE) {
+            settings.pool.free_gpu(gpu, task.as_ref().map(|task| task.key));
+        }
+        task
+    }
+
+    /// Runs a task in an idle process, or else in a new one.
+    pub(super) async fn run_warm(
+        &self,
+        ctx: &TaskContext,
+        task: WarmTask<'_>,
+        payload: CheckedCommand,
+        umask: u32,
+    ) -> Result<Value, TaskError> {
+        let pool = &task.settings.pool;
+        let (process, outcome) = loop {
+            let input = open_input(ctx, payload.stdin.as_ref()).await?;
+            let idle = pool.take(task.key).await;
+            let was_idle = idle.is_some();
+            let mut process = match idle {
+                Some(process) => process,
+                None => self.start_warm(ctx, &task, &payload, umask).await?,
+            };
+            ctx.set_device_fault(None);
+            let outcome = call::call(ctx, &mut process, input, payload.timeout).await;
+            match outcome {
+                Ok(CallOutcome { end: CallEnd::Unread, .. }) if was_idle => process.end().await,
+                outcome => break (process, outcome),
+            }
+        };
+        let (end, ended) = match outcome {
+            Ok(CallOutcome { end, ended }) => (Some(end), Ok(ended)),
+            Err(error) => (None, Err(error)),
+        };
+        let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.memory_kills.count() == 0;
+        // The real answer may still come, and must not reach the next task.
+        let is_json = || serde_json::from_slice::<IgnoredAny>(&ctx.captured().0.bytes).is_ok();
+        if stays
+            && (end != Some(CallEnd::Answered { is_one_line: true })
+                || task.settings.own_program.is_some() && !is_json())
+        {
+            ctx.output(OutputStream::Stderr, NOT_KEPT.as_bytes());
+            stays = false;
+        }
+        let (globs, killed) = (payload.output_globs.clone(), process.memory_kills.count() > 0);
+        let done = conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed).await;
+        if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
+            pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
+        } else {
+            process.end().await;
+        }
+        match (done, end) {
+            (Err(error), Some(CallEnd::Stalled)) => Err(TaskError { result: error.result, ..TaskError::task(STALLED) }),
+            (Err(_), Some(CallEnd::NotOneLine)) => Err(TaskError::invalid(NOT_ONE_LINE)),
+            (done, _) => done,
+        }
+    }
+
+    async fn start_warm(
+        &self,
+        ctx: &TaskContext,
+        task: &WarmTask<'_>,
+        payload: &CheckedCommand,
+        umask: u32,
+    ) -> Result<WarmProcess, TaskError> {
+        ctx.set_device_fault(Some(rc_scheduler::DeviceFault::Unable));
+        // The process has guards of its own, which keep its software and data beyond this task.
+        let (environment, data) = (self.environment(ctx, payload)?, self.data.acquire(ctx, &payload.data).await?);
+        let user = self.shelter.other_user();
+        let dir = WorkDir::create(&self.work_root, user).await?;
+        let mut inputs = files::copy_inputs(ctx, dir.path(), payload, data.links(&self.shelter), user, umask).await?;
+        let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
+        // No other process of any node on this host has that name, so it identifies the children of this one.
+        let name = dir.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let own: [(OsString, OsString); 2] = [
+            ("RC_WARM".into(), name.as_str().into()),
+            ("RC_TASK_FILE".into(), self.shelter.work_seen(dir.path()).join(TASK_FILE).into()),
+        ];
+        let adjust = |program: &mut ProgramSpec| {
+            program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));
+            program.env.extend(own);
+        };
+        let launched = self.launch(ctx, payload, &inputs, (&data, &environment), adjust).await?;
+        let guards = (dir, data, environment, task.settings.pool.list(task.affinity));
+        WarmProcess::new(launched, inputs, task_file, format!("RC_WARM={name}"), guards).map_err(not_prepared)
+    }
+}
+
+async fn open_input<'a>(
+    ctx: &TaskContext,
+    stdin: Option<&'a CommandStdin>,
+) -> Result<Box<dyn AsyncRead + Send + Unpin + 'a>, TaskError> {
+    Ok(match stdin {
+        Some(CommandStdin::Bytes(bytes)) => Box::new(&bytes[..]),
+        Some(CommandStdin::Blob(hash)) => {
+            ctx.set_device_fault(None);
+            Box::new(tokio::fs::File::open(ctx.blob(*hash).await?).await.map_err(not_prepared)?)
+        }
+        None => return Err(TaskError::invalid(NOT_ONE_LINE)),
+    })
+}
+
+fn not_prepared(error: io::Error) -> TaskError {
+    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot give the task to a warm process: {error}"))
+}

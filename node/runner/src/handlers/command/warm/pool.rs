@@ -1,0 +1,156 @@
+//! Keeps idle warm processes until a task takes one, and ends those that may not stay. Does not start processes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rustix::io::ioctl_fionread;
+use tokio::io::AsyncReadExt;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::meter::ProcessMeter;
+use super::process::WarmProcess;
+use crate::warm_state::WarmState;
+use rc_node_base::clock;
+
+/// Time between two measurements of an idle process.
+const IDLE_INTERVAL: Duration = Duration::from_secs(3);
+/// An idle process has no slot, so it may use at most one part in this many of a core.
+const IDLE_CPU_SHARE: u32 = 4;
+
+/// The idle processes of a device. Dropping it ends them.
+pub struct WarmPool {
+    state: WarmState,
+    /// The latest last.
+    idle: Mutex<VecDeque<IdleProcess>>,
+}
+
+/// A process that a task of the runtime looks after. Dropping this ends it.
+struct IdleProcess {
+    key: blake3::Hash,
+    gpu: Option<String>,
+    wake: oneshot::Sender<()>,
+    keeper: JoinHandle<Option<WarmProcess>>,
+}
+
+/// Keeps an affinity key in the device's record.
+pub(super) struct ListedKey {
+    key: u32,
+    keys: watch::Sender<BTreeMap<u32, usize>>,
+}
+
+impl Drop for ListedKey {
+    fn drop(&mut self) {
+        self.keys.send_if_modified(|keys| {
+            let count = keys.entry(self.key).or_default();
+            *count = count.saturating_sub(1);
+            *count == 0 && keys.remove(&self.key).is_some()
+        });
+    }
+}
+
+impl WarmPool {
+    /// An empty pool for the device with this state.
+    pub fn new(state: WarmState) -> Arc<Self> {
+        Arc::new(Self { state, idle: Mutex::default() })
+    }
+
+    /// No code that can panic runs under the lock.
+    fn idle(&self) -> MutexGuard<'_, VecDeque<IdleProcess>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn list(&self, key: u32) -> ListedKey {
+        self.state.keys.send_if_modified(|keys| {
+            let count = keys.entry(key).or_default();
+            *count += 1;
+            *count == 1
+        });
+        ListedKey { key, keys: self.state.keys.clone() }
+    }
+
+    /// Takes the process with this key that was used last, so that spare ones reach their idle time.
+    pub(super) async fn take(&self, key: blake3::Hash) -> Option<WarmProcess> {
+        loop {
+            let IdleProcess { wake, keeper, .. } = {
+                let mut idle = self.idle();
+                let at = idle.iter().rposition(|process| process.key == key)?;
+                idle.remove(at)?
+            };
+            if wake.send(()).is_ok()
+                && let Ok(Some(process)) = keeper.await
+            {
+                return Some(process);
+            }
+        }
+    }
+
+    /// Keeps a process for `time`. If there are too many, the one that has been idle longest ends.
+    pub(super) fn put(&self, key: blake3::Hash, gpu: Option<&str>, time: Duration, process: WarmProcess) {
+        let (wake, woken) = oneshot::channel();
+        let keeper = tokio::spawn(keep(process, time, woken, self.state.idle_max.subscribe()));
+        let mut idle = self.idle();
+        idle.retain(|process| !process.wake.is_closed());
+        idle.push_back(IdleProcess { key, gpu: gpu.map(str::to_owned), wake, keeper });
+        let surplus = idle.len().saturating_sub(*self.state.idle_max.borrow());
+        idle.drain(..surplus);
+    }
+
+    /// Ends the idle processes that may hold memory of a GPU which a task needs, unless the task can use them.
+    pub(super) fn free_gpu(&self, gpu: &str, key: Option<blake3::Hash>) {
+        self.idle().retain(|process| process.gpu.as_deref() != Some(gpu) || Some(process.key) == key);
+    }
+}
+
+/// Looks after an idle process. Returns it when it is woken, if it is still fit for a task.
+async fn keep(
+    mut process: WarmProcess,
+    time: Duration,
+    woken: oneshot::Receiver<()>,
+    mut idle_max: watch::Receiver<usize>,
+) -> Option<WarmProcess> {
+    let WarmProcess { process: child, stdout, stderr, meter, .. } = &mut process;
+    let drop_stderr = async {
+        // Late output belongs to no task, and a full pipe would block the process.
+        let _ = tokio::io::copy(&mut *stderr, &mut tokio::io::sink()).await;
+        std::future::pending::<()>().await;
+    };
+    let mut byte = [0];
+    let is_woken = tokio::select! {
+        biased;
+        _ = child.wait() => false,
+        _ = stdout.read(&mut byte) => false,
+        woken = woken => woken.is_ok(),
+        () = async { drop(idle_max.wait_for(|max| *max == 0).await) } => false,
+        () = tokio::time::sleep(time) => false,
+        () = exceeds_limits(meter, time) => false,
+        () = drop_stderr => false,
+    };
+    // The runtime may not have noticed the latest output yet.
+    if is_woken && ioctl_fionread(&*stdout) == Ok(0) {
+        let late = ioctl_fionread(&*stderr).unwrap_or(0);
+        if late == 0 || tokio::io::copy(&mut stderr.take(late), &mut tokio::io::sink()).await.is_ok() {
+            return Some(process);
+        }
+    }
+    process.end().await;
+    None
+}
+
+/// Returns when an idle process exceeds a limit of its tasks, keeps computing, or has been idle for `time`
+/// including the device's sleep, which the runtime's timers leave out.
+async fn exceeds_limits(meter: &mut ProcessMeter, time: Duration) {
+    let began = clock::now().mono;
+    let is_early = || Duration::from_micros(clock::now().mono.since(began).0) < time;
+    let mut last: Option<(Instant, u64)> = None;
+    while meter.next(IDLE_INTERVAL).await.is_none() && is_early() {
+        let cpu_micros = meter.usage.cpu_micros;
+        let used = |before: u64| Duration::from_micros(cpu_micros.saturating_sub(before));
+        if last.is_some_and(|(at, before)| used(before) * IDLE_CPU_SHARE > at.elapsed()) {
+            return;
+        }
+        last = Some((Instant::now(), cpu_micros));
+    }
+}
