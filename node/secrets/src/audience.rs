@@ -1,0 +1,114 @@
+//! Chooses the devices that a secret is for.
+
+use crate::keys::DeviceKey;
+use rc_scheduler::DeviceId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The devices that may use and change a secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretAudience {
+    /// The devices that have the value, and run the commands.
+    pub readers: BTreeSet<DeviceKey>,
+    /// Further devices, which submit such commands but cannot open the value.
+    pub submitters: BTreeSet<DeviceKey>,
+}
+
+/// A member of the cluster, as far as secrets are concerned.
+#[derive(Clone, Debug)]
+pub struct DeviceFacts {
+    /// Its id.
+    pub id: DeviceId,
+    /// Its name for people.
+    pub name: String,
+    /// `None` if this device has never been connected to it.
+    pub key: Option<DeviceKey>,
+    /// Whether its version knows secrets and its owner accepts them; `None` if it has not said so yet.
+    pub accepts: Option<bool>,
+    /// The level of its sandbox; `None` if it runs no commands.
+    pub sandbox_level: Option<u8>,
+    /// Whether it is a phone, which is easily lost.
+    pub is_phone: bool,
+    /// Whether its role lets it only submit or only run tasks.
+    pub is_guest: bool,
+}
+
+impl DeviceFacts {
+    fn check_sandbox(&self, force: bool) -> Result<(), String> {
+        if self.sandbox_level == Some(0) && !force {
+            let name = &self.name;
+            return Err(format!(
+                "{name} has no sandbox, so every command that runs there could read the secret; to accept that, add --force"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The key of a device that the user has named.
+    fn named(&self, force: bool) -> Result<DeviceKey, String> {
+        let name = &self.name;
+        match (self.key, self.accepts) {
+            (_, Some(false)) => {
+                Err(format!("{name} takes no secrets: its owner refuses them, or its rc-node is older"))
+            }
+            (Some(key), Some(true)) => self.check_sandbox(force).map(|()| key),
+            (Some(key), None) if force => Ok(key),
+            (Some(_), None) => {
+                Err(format!("{name} is offline and its sandbox is unknown; to accept that, add --force"))
+            }
+            (None, _) => Err(format!("this device has not met {name} yet; try again while both are online")),
+        }
+    }
+}
+
+impl SecretAudience {
+    /// Readers and submitters.
+    pub fn all(&self) -> impl Iterator<Item = DeviceKey> + '_ {
+        self.readers.union(&self.submitters).copied()
+    }
+
+    /// Whether the device may use and change the secret.
+    #[must_use]
+    pub fn includes(&self, device: DeviceKey) -> bool {
+        self.readers.contains(&device) || self.submitters.contains(&device)
+    }
+
+    /// The audience of a new secret for which no devices were named. `members` begin with this device.
+    pub fn by_default(members: &[DeviceFacts], force: bool) -> Result<Self, String> {
+        let fits = |(place, device): &(usize, &DeviceFacts)| {
+            let is_safe = !device.is_phone && !device.is_guest && device.sandbox_level > Some(0);
+            device.accepts == Some(true) && device.key.is_some() && (*place == 0 || is_safe)
+        };
+        let named: Vec<_> = members.iter().enumerate().filter(fits).map(|(_, device)| device.id).collect();
+        Self::default().with(members, &named, force)
+    }
+
+    /// Adds the `named` devices as readers, and this device, the first of `members`, as a submitter.
+    pub fn with(mut self, members: &[DeviceFacts], named: &[DeviceId], force: bool) -> Result<Self, String> {
+        for id in named {
+            let device = members.iter().find(|device| device.id == *id);
+            self.readers.insert(device.ok_or_else(|| format!("{id} is no member of the cluster"))?.named(force)?);
+        }
+        if let Some(own @ DeviceFacts { key: Some(key), .. }) = members.first()
+            && !self.includes(*key)
+        {
+            // Its approval key is as good as the value.
+            own.check_sandbox(force)?;
+            self.submitters.insert(*key);
+        }
+        self.submitters.retain(|key| !self.readers.contains(key));
+        if self.readers.is_empty() {
+            return Err("no device is left to have the secret; name one with --for".to_owned());
+        }
+        Ok(self)
+    }
+
+    /// The audience without the devices that are not among `members` any more. Guests stay only if they were named by a
+    /// device that is trusted now: a guest may have made the version itself.
+    #[must_use]
+    pub fn remaining(&self, members: &[DeviceFacts], keeps_guests: bool) -> Self {
+        let stays = |key: &DeviceKey| members.iter().any(|it| it.id == key.id() && (keeps_guests || !it.is_guest));
+        let remaining = |keys: &BTreeSet<DeviceKey>| keys.iter().copied().filter(stays).collect();
+        Self { readers: remaining(&self.readers), submitters: remaining(&self.submitters) }
+    }
+}
