@@ -50,10 +50,12 @@ pub enum StreamKind {
     Terminal = 19,
     /// Hands over a notification, or asks which ones were sent.
     Notifications = 20,
+    /// Tells of a changed secret, or asks for one to be shared.
+    Secrets = 21,
 }
 
 impl StreamKind {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -70,6 +72,7 @@ impl StreamKind {
         Self::WorkDirs,
         Self::Terminal,
         Self::Notifications,
+        Self::Secrets,
     ];
 
     /// The byte on the wire.
@@ -255,7 +258,7 @@ mod tests {
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
-             19 Terminal, 20 Notifications"
+             19 Terminal, 20 Notifications, 21 Secrets"
         );
     }
 

@@ -38,6 +38,7 @@ mod retry;
 mod run;
 mod sched;
 mod schedule;
+mod secret;
 mod service;
 mod show;
 mod software;
@@ -235,6 +236,8 @@ If several devices are equally good, `submit` may choose another one of them.")]
     Metrics,
     /// List, update and remove the software that commands name with --with
     Software(software::SoftwareArgs),
+    /// Store tokens and keys that commands get with --secret
+    Secret(secret::SecretArgs),
     /// Store, fetch, list and prune large files
     Blob(BlobArgs),
     /// Let an AI assistant use the cluster: a Model Context Protocol server on standard input and output
@@ -322,6 +325,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),
         #[cfg(feature = "mcp")]
         Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
+        Some(CliVerb::Secret(args)) => block(secret::secret(&place?, args)),
         Some(CliVerb::Software(args)) => block(software::software(&place?, args)),
         Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),

@@ -71,6 +71,7 @@ pub(super) struct CommandFiles {
     stdin: Option<StdinSource>,
     outs: Vec<String>,
     env: Vec<String>,
+    secrets: Vec<String>,
     /// The entries of `--with`.
     pub(super) with: Vec<String>,
     options: SendOptions,
@@ -209,6 +210,7 @@ impl CommandFiles {
             stdin: input.map(StdinSource::open).transpose()?,
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
+            secrets: flags.secrets.clone(),
             with: flags.with.clone(),
             options: SendOptions { is_confirmed: flags.yes, is_keyed: false },
             inline: InlineInputs::default(),
@@ -229,6 +231,7 @@ impl CommandFiles {
             && self.stdin.is_none()
             && self.outs.is_empty()
             && self.env.is_empty()
+            && self.secrets.is_empty()
             && self.with.is_empty()
     }
 
@@ -341,10 +344,12 @@ impl CommandFiles {
             payload.set_env(texts("--env", &self.env)?);
         }
         // A field that is no list stays, so that the check names it.
-        if !self.with.is_empty()
-            && let Some(given) = payload.with.clone().read().or(payload.with.is_unset().then(Vec::new))
-        {
-            payload.with.set([given, self.with.clone()].concat());
+        for (field, flags) in [(&mut payload.with, &self.with), (&mut payload.secrets, &self.secrets)] {
+            if !flags.is_empty()
+                && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
+            {
+                field.set([given, flags.clone()].concat());
+            }
         }
         if !self.data.is_empty() {
             let given = payload.data.clone().read().unwrap_or_default();

@@ -115,6 +115,12 @@ settings! {
     no_mdns: bool = "RC_NODE_NO_MDNS"
         => |to, is_off| to.node.mdns = !is_off,
 
+    /// Whether this device takes secrets and runs the commands that use them [default: true]
+    #[arg(long, value_name = "BOOL", value_parser = parse_switch)]
+    #[serde(deserialize_with = "switch")]
+    secrets: bool = "RC_NODE_SECRETS"
+        => |to, is_on| to.node.secrets = *is_on,
+
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
     /// file_operation and http_request, the permissions software, network_access, read_files and write_files, and
     /// hardware: gpu, camera and other sensors

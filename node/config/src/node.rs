@@ -75,6 +75,8 @@ pub struct NodeConfig {
     pub peers: Vec<Multiaddr>,
     /// Look for members on the local network.
     pub mdns: bool,
+    /// Take the secrets that name this device, and run the commands that use them.
+    pub secrets: bool,
     /// Task types to run here, and permissions (`read_files`, …) beyond those that these types always have. Default:
     /// `echo sleep system_info python_eval wasm`, which cannot access anything on the device.
     pub allow: BTreeSet<String>,
@@ -171,6 +173,7 @@ impl NodeConfig {
             listen: Vec::new(),
             peers: Vec::new(),
             mdns: true,
+            secrets: true,
             allow: offered(true).map(str::to_owned).collect(),
             allowed_paths: Vec::new(),
             software: Vec::new(),

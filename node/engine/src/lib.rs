@@ -11,6 +11,7 @@ pub mod driver;
 pub mod events;
 pub mod metrics;
 pub mod node;
+mod secrets;
 pub mod service;
 pub mod software;
 pub mod stats;

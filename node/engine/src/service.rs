@@ -20,6 +20,7 @@ mod registered;
 mod removal;
 mod resolve;
 mod schedules;
+mod secrets;
 mod simulate;
 mod software;
 mod stores;
@@ -78,6 +79,7 @@ pub(crate) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
     let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
     runners.spawn(service.clone().run_schedules());
     runners.spawn(service.run_large_batches());
+    runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));
     runners
 }

@@ -16,6 +16,7 @@ mod names;
 mod outcome;
 mod policy;
 mod schedule;
+mod secret;
 mod series;
 mod software;
 mod states;
@@ -60,6 +61,7 @@ pub use names::{distinct, matching};
 pub use outcome::{ErrorView, ResultView, UsageView};
 pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
 pub use schedule::{ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork};
+pub use secret::{SecretRequest, SecretView};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};
 pub use software::{
     SoftwareActivityView, SoftwareDeviceView, SoftwareInstallView, SoftwareList, SoftwarePackageView,

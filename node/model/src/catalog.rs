@@ -30,6 +30,9 @@ pub const SCHEDULE_KEPT_AS: &str = "task_schedule";
 /// The type of the open tasks that store which runs of a schedule are done.
 pub const SCHEDULE_LOG_KEPT_AS: &str = "task_schedule_log";
 
+/// The type of the open tasks that store the versions of secrets.
+pub const SECRET_KEPT_AS: &str = "sealed_secret";
+
 /// The type of the open tasks that describe large batches.
 pub const LARGE_BATCH_KEPT_AS: &str = "large_batch";
 
@@ -43,6 +46,7 @@ const HIDDEN_TASK_TYPES: &[&str] = &[
     ScheduleKind::TASK_TYPE,
     ScheduleLogKind::TASK_TYPE,
     LockKind::TASK_TYPE,
+    SECRET_KEPT_AS,
     LARGE_BATCH_KEPT_AS,
     BATCH_PART_KEPT_AS,
 ];
@@ -64,6 +68,7 @@ pub fn entry_of(spec: &TaskSpec) -> Option<(String, String)> {
         MODULE_KEPT_AS => (ModuleKind::NOUN, "task unregister"),
         TEMPLATE_KEPT_AS => (TemplateKind::NOUN, "template rm"),
         SCHEDULE_KEPT_AS => (ScheduleKind::NOUN, "schedule rm"),
+        SECRET_KEPT_AS => ("secret", "secret rm"),
         LockKind::TASK_TYPE => {
             let LockRecord { id, .. } = TaskMetadata::of(spec).metadata.read_as()?;
             return Some((format!("{} {id}", LockKind::NOUN), format!("rc-node software rm {id}")));

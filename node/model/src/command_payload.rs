@@ -47,6 +47,9 @@ pub struct CommandPayload<'a> {
     /// Leaves out the files of `in` that the command has not touched, although `out` matches them.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out_changed: LazyField<'a, bool>,
+    /// The secrets that the command gets: `NAME` for a variable, `NAME:FILE` for a file.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub secrets: LazyField<'a, Vec<String>>,
     /// `true` with `command`; older devices need it.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub shell: LazyField<'a, bool>,

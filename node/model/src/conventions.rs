@@ -1,6 +1,8 @@
 //! Values with a meaning for tasks that the scheduler does not know: the names of the built-in types, the timeout that
 //! stands for none, the blobs in a payload, and how a task is treated that is not kept for long.
 
+use crate::capabilities::is_capability;
+use crate::secrets::SECRET_PREFIX;
 use crate::task_metadata::TaskMetadata;
 use crate::task_types::BUILT_IN;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
@@ -143,10 +145,10 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
         || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
-/// The permissions that owners grant, without those that follow from a device's version and its installed software.
+/// The permissions that owners grant, without those that follow from a device's version, its software and its secrets.
 pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    let is_granted =
-        |name: &&String| *name != Capacity::DATA_CAPABILITY && !name.starts_with(Capacity::SOFTWARE_PREFIX);
+    let is_owned = |name: &str| name.starts_with(Capacity::SOFTWARE_PREFIX) || name.starts_with(SECRET_PREFIX);
+    let is_granted = |name: &&String| !is_capability(name) && !is_owned(name);
     permissions.into_iter().filter(is_granted).cloned().collect()
 }
 

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 pub mod api;
+pub mod capabilities;
 pub mod catalog;
 pub mod command_payload;
 pub mod command_result;
@@ -34,6 +35,7 @@ pub mod reports;
 pub mod request;
 pub mod routes;
 pub mod schedule;
+pub mod secrets;
 pub mod software_notes;
 pub mod software_request;
 pub mod states;

@@ -266,8 +266,13 @@ fn document() -> Value {
     let problem = answers.subschema_for::<ApiProblem>().to_value();
     let mut schemas = answers.take_definitions(true);
     let codes = ErrorCode::ALL.iter().map(|code| code.word());
-    schemas["Problem"]["properties"]["code"]["enum"] =
-        codes.chain([crate::problem::SOFTWARE_NOT_FOUND, crate::problem::SOFTWARE_UNAVAILABLE]).collect();
+    schemas["Problem"]["properties"]["code"]["enum"] = codes
+        .chain([
+            crate::problem::SECRET_NOT_FOUND,
+            crate::problem::SOFTWARE_NOT_FOUND,
+            crate::problem::SOFTWARE_UNAVAILABLE,
+        ])
+        .collect();
     for (name, mut schema) in requests.take_definitions(true) {
         accept_null(&mut schema);
         assert!(schemas.insert(name.clone(), schema).is_none(), "a request and an answer are both named {name}");

@@ -113,6 +113,8 @@ codes! {
 
 /// The code for software that the cluster does not know. Programs match on [`ErrorCode`], so it gains no variants.
 pub const SOFTWARE_NOT_FOUND: &str = "software_not_found";
+/// The code for a secret that the cluster does not have.
+pub const SECRET_NOT_FOUND: &str = "secret_not_found";
 /// The code for software whose versions no device can choose now.
 pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
 
@@ -162,6 +164,12 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn software_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SOFTWARE_NOT_FOUND, "there is no such software")
+    }
+
+    /// The cluster has no secret of this name.
+    #[doc(hidden)]
+    pub fn secret_not_found(detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(SECRET_NOT_FOUND, "there is no such secret")
     }
 
     /// No device can choose the versions of software now.

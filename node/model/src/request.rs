@@ -136,6 +136,10 @@ pub struct TaskRequest {
     #[serde(skip)]
     #[doc(hidden)]
     pub marks: BarrierMarks,
+    /// For the run of a schedule: the only approvals that it gets.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub approvals: Option<std::sync::Arc<crate::secrets::ScheduleApprovals>>,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -258,8 +262,8 @@ impl TaskRequest {
         let key = self.idempotency_key.map(|key| text("idempotency_key", key, WORD_BYTES_MAX)).transpose()?;
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
-        let needs_data = crate::conventions::needs_data_capability(&task_type, payload.get().as_bytes());
-        permissions.extend(needs_data.then(|| rc_scheduler::Capacity::DATA_CAPABILITY.to_owned()));
+        let capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
+        permissions.extend(capabilities.into_iter().map(str::to_owned));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;

@@ -8,6 +8,7 @@ mod members;
 mod monitoring;
 mod page;
 mod schedules;
+mod secrets;
 mod software;
 mod stores;
 mod tasks;
@@ -20,6 +21,7 @@ pub use members::*;
 pub use monitoring::*;
 pub use page::*;
 pub use schedules::*;
+pub use secrets::*;
 pub use software::*;
 pub use stores::*;
 pub use tasks::*;
@@ -36,6 +38,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         monitoring::descriptions,
         page::descriptions,
         schedules::descriptions,
+        secrets::descriptions,
         software::descriptions,
         stores::descriptions,
         tasks::descriptions,

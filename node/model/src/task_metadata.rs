@@ -55,6 +55,9 @@ pub struct TaskMetadata<'a> {
     /// In the first task of a flow: the number of its barriers, if it has any.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) barriers: LazyField<'a, u32>,
+    /// The approval of a command with secrets.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub(crate) approval: LazyField<'a, crate::secrets::TaskApproval>,
     /// The lengths of the blobs that the task reads; see [`crate::task_data`].
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) input_bytes: LazyField<'a, BlobSizes>,
@@ -182,6 +185,7 @@ mod tests {
             uses: Some(vec!["u".to_owned()]).into(),
             barrier: Some(1).into(),
             barriers: Some(2).into(),
+            approval: LazyField::Unset,
             input_bytes: LazyField::Unset,
         };
         let expected = concat!(

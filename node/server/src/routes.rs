@@ -19,6 +19,7 @@ mod page;
 mod plan;
 mod policy;
 mod schedules;
+mod secrets;
 mod series;
 mod simulate;
 mod software;
@@ -74,6 +75,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         schedules::register,
         series::register,
         simulate::register,
+        secrets::register,
         software::register,
         stats::register,
         stores::register,

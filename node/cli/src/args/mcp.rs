@@ -17,4 +17,7 @@ pub(crate) struct McpArgs {
     /// Let the assistant send files below this directory to tasks, and save new files there; may be repeated
     #[arg(long, value_name = "DIR", conflicts_with = "read_only")]
     pub(crate) files: Vec<PathBuf>,
+    /// Let the assistant's commands use this secret, and so read it; may be repeated
+    #[arg(long = "secret", value_name = "NAME", conflicts_with = "read_only")]
+    pub(crate) secrets: Vec<String>,
 }

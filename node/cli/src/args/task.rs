@@ -41,6 +41,9 @@ pub(crate) struct CommandFlags {
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
     #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
     pub(crate) env: Vec<String>,
+    /// Give the command this secret of `rc-node secret` as a variable, or as a private file in its directory; may be repeated
+    #[arg(long = "secret", value_name = "NAME[:FILE]", help_heading = "Files of a command")]
+    pub(crate) secrets: Vec<String>,
     /// Send a directory without asking, even if it is huge or your home directory
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) yes: bool,
@@ -58,7 +61,7 @@ impl CommandFlags {
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
         let has_files = !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty());
-        has_files || self.stdin.is_some() || !self.env.is_empty() || !self.with.is_empty()
+        has_files || self.stdin.is_some() || !self.env.is_empty() || !self.with.is_empty() || !self.secrets.is_empty()
     }
 }
 

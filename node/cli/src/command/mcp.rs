@@ -60,7 +60,7 @@ pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError
         ProgressReporter::stderr()
             .notice("rc-node: an assistant starts this command and talks to it; see `rc-node help assistants`");
     }
-    let cluster = Arc::new(ToolContext::new(place.clone(), folders, args.read_only));
+    let cluster = Arc::new(ToolContext::new(place.clone(), folders, args.secrets.clone(), args.read_only));
     let server = McpServer { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
     let (input, output) = stdio_pipes();
     let ended = match serve_server(server, (EofNotifier::new(input, cluster.ended()), output)).await {

@@ -135,6 +135,11 @@ async fn change(
                 text.push_str(&format!("; not informed yet, because offline: {}", told.not_yet.join(", ")));
             }
             ProgressReporter::stderr().notice(&text);
+            if !told.secrets.is_empty() {
+                let (names, advice) =
+                    (told.secrets.join(", "), "change each at its source, then `rc-node secret set NAME`");
+                ProgressReporter::stderr().notice(&format!("{} had the secrets {names}: {advice}", told.name));
+            }
         }
         OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", told.id))?,
         format => FormatPrinter::stdout(format).json(&told)?,

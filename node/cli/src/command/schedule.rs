@@ -126,7 +126,7 @@ async fn work(
         (Some(file), _) => Some(flow::read(file, &args.set).map(|(flow, _, files)| (flow, Some(files)))?),
         (None, Some(name)) => {
             let task = template::find(session, name).await?;
-            let stored = template::definition(session, &task).await?;
+            let stored = template::to_run(session, &task).await?;
             Some((flow::of_template(name, stored.get(), &args.set)?, None))
         }
         _ => None,

@@ -74,6 +74,7 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
         },
         _ => return Ok(true),
     };
+    super::secret::warn_of_variables(&flags.env);
     flags.with = expanded(&flags.with)?;
     Ok(!(has_only_flags && flags.with.is_empty()))
 }

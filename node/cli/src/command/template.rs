@@ -8,9 +8,10 @@ use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableR
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::checked;
+use rc_node_model::api::SecretView;
 use rc_node_model::catalog::{NewEntry, TemplateKind};
 use rc_node_model::request::quantities::with_numbers;
-use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_node_model::routes::{NOT_LIVE, PEERS, SECRETS, TASK};
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
@@ -43,7 +44,7 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
         TemplateVerb::Run { name, set, run } => {
             let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
-            let flow = definition(&mut session, &task).await?;
+            let flow = to_run(&mut session, &task).await?;
             let flow = flow::of_template(&name, flow.get(), &set)?;
             flow::run(&mut session, flow, &set, &run).await
         }
@@ -111,11 +112,30 @@ async fn versions(session: &mut NodeSession, name: &str) -> Result<Vec<ListedEnt
 }
 
 /// Fetches a template's flow.
-pub(super) async fn definition(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
+async fn definition(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
     let kept = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
     kept.payload.ok_or_else(|| {
         CliError::new(ExitKind::Failed, "cannot read the template", "it is empty", "add it again: rc-node template add")
     })
+}
+
+/// Fetches a flow that this device is going to approve. Any member can replace a template, so one with secrets must come
+/// from a device that may use them all itself. Variables can spell the name of any secret.
+pub(super) async fn to_run(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
+    let flow = definition(session, task).await?;
+    if !value(&flow).to_string().contains("\"secrets\":") {
+        return Ok(flow);
+    }
+    let author = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?.acceptor_id.unwrap_or_default();
+    let me = session.client.call(PEERS.call()).await?.into_iter().find(|peer| peer.me).map(|peer| peer.id);
+    let is_mine = |secret: &SecretView| me.as_ref().is_none_or(|me| secret.device_ids.contains(me));
+    let secrets = session.client.call(SECRETS.call()).await?;
+    let Some(secret) = secrets.iter().find(|it| is_mine(it) && !it.device_ids.contains(&author)) else {
+        return Ok(flow);
+    };
+    let why = format!("it was stored on a device that may not use {}", secret.name);
+    let hint = "read it with `rc-node template show`, and add it again on this device";
+    Err(CliError::new(ExitKind::Failed, "the template uses secrets and was not run", why, hint))
 }
 
 /// Parses stored JSON; it was checked when it was stored.

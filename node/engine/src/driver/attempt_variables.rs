@@ -1,6 +1,7 @@
 //! The variables that tell an attempt about its device and its share of it.
 
 use rc_node_model::conventions::{GPU_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
+use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
@@ -28,6 +29,8 @@ pub(super) fn variables(
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
+        // Staging has checked its digest.
+        (APPROVAL_VARIABLE, TaskApproval::of(&start.spec).and_then(|approval| serde_json::to_string(&approval).ok())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }

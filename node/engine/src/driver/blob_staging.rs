@@ -8,10 +8,12 @@ use super::placeholders::{self, PayloadError};
 use super::task_blobs;
 use super::url_data::UrlTransfers;
 use crate::downloads::{DownloadProgress, DownloadService};
+use crate::secrets::SecretService;
 use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
 use rc_scheduler::{
     AttemptOutcome, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView, StartAttempt,
@@ -19,6 +21,7 @@ use rc_scheduler::{
 };
 use std::collections::HashMap;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -68,6 +71,7 @@ pub(super) struct StagedAttempt {
 pub(crate) struct BlobStaging {
     blobs: BlobService,
     downloads: DownloadService,
+    pub(super) secrets: Arc<SecretService>,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
@@ -77,28 +81,37 @@ pub(crate) struct BlobStaging {
 
 impl BlobStaging {
     /// Also returns the events of its transfers.
-    pub(crate) fn new(blobs: BlobService, downloads: DownloadService) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
+    pub(crate) fn new(
+        blobs: BlobService,
+        downloads: DownloadService,
+        secrets: Arc<SecretService>,
+    ) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
-        (Self { blobs, downloads, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
+        (Self { blobs, downloads, secrets, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
         &self.blobs
     }
 
-    /// Whether an attempt needs data that must be fetched or filled in first.
+    /// Whether an attempt needs data that must be fetched or filled in first, or has an approval to check.
     pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
         let reads_blobs = !blobs_read(&start.spec.task_type, &start.payload).is_empty();
         let may_have_urls = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY)
             && mentions(&start.payload, b"\"data\"");
-        reads_blobs || may_have_urls || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
+        let needs_check = TaskApproval::of(&start.spec).is_some();
+        needs_check
+            || reads_blobs
+            || may_have_urls
+            || start.spec.all_blobs().next().is_some()
+            || !start.inputs.is_empty()
     }
 
     /// Fetches the data of an attempt, however long that takes.
     pub(super) fn fetch(&mut self, start: StartAttempt) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell) = (self.blobs.clone(), self.tell.clone());
-        let downloads = self.downloads.clone();
+        let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
         let fetch = boxed::spawn(async move {
             let progress = watch::Sender::new(None);
             let current = watch::Sender::new(None);
@@ -118,7 +131,9 @@ impl BlobStaging {
                 drop(tell.send(StagingEvent::Transfer { task, epoch, text }));
             };
             let urls = UrlTransfers { blobs: &blobs, downloads: &downloads, current: &current, progress: &progress };
-            let all = async { urls.resolved(&start.spec.task_type, payload(&blobs, &start, &current).await?).await };
+            let all = async {
+                urls.resolved(&start.spec.task_type, payload(&blobs, &secrets, &start, &current).await?).await
+            };
             let payload = reporting(all, report).await;
             // An error means that the node has stopped.
             drop(tell.send(StagingEvent::Fetched { start, payload }));
@@ -219,6 +234,7 @@ async fn reporting<T, R: Future<Output = ()>>(transfer: impl Future<Output = T>,
 /// Fetches every blob that an attempt is known to need, and returns its payload. `current` names the blob under way.
 async fn payload(
     blobs: &BlobService,
+    secrets: &SecretService,
     start: &StartAttempt,
     current: &watch::Sender<Option<BlobHash>>,
 ) -> Result<Vec<u8>, PayloadError> {
@@ -234,6 +250,7 @@ async fn payload(
         Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
         None => start.payload.to_vec(),
     };
+    secrets.check(start, &payload).await.map_err(PayloadError::Approval)?;
     let payload = placeholders::filled(blobs, start, payload).await?;
     for hash in blobs_read(&start.spec.task_type, &payload) {
         fetch(hash, None).await?;

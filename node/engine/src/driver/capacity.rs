@@ -93,7 +93,12 @@ impl OwnerSettings {
             max_concurrent_tasks: self.max_concurrent_tasks,
             task_types: self.task_types.clone(),
             lacks: self.lacks.clone(),
-            permissions: self.permissions.iter().cloned().chain([Capacity::DATA_CAPABILITY.to_owned()]).collect(),
+            permissions: self
+                .permissions
+                .iter()
+                .cloned()
+                .chain(rc_node_model::capabilities::all().map(str::to_owned))
+                .collect(),
             paths: self.paths.clone(),
             sandbox_level: now.sandbox_level,
             enforces: self.enforces.clone(),

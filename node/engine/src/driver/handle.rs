@@ -114,6 +114,11 @@ impl NodeHandle {
         &self.services.software
     }
 
+    /// The secrets of this device, and its private key.
+    pub(crate) fn secrets(&self) -> &crate::secrets::SecretService {
+        &self.services.secrets
+    }
+
     /// The owner's policy of this device.
     #[must_use]
     pub const fn policy(&self) -> &PolicyHandle {

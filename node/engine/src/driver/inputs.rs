@@ -91,6 +91,7 @@ impl Driver {
                 }
                 let device = self.links.up(peer, address, &mut self.disk);
                 self.attempts.blobs().peer_up(device);
+                self.attempts.secrets().peer_up();
                 self.membership.greet(peer);
                 self.tasks.peer_up();
                 self.feed(SchedulerInput::PeerUp(device));

@@ -5,6 +5,7 @@ use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
 use super::{attempts, overdue, url_data};
+use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_model::conventions::{is_followed, keeps_files};
@@ -42,6 +43,10 @@ impl LocalAttempts {
 
     pub(super) const fn blobs(&self) -> &BlobService {
         self.staging.blobs()
+    }
+
+    pub(super) fn secrets(&self) -> &crate::secrets::SecretService {
+        &self.staging.secrets
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -216,6 +221,10 @@ impl LocalAttempts {
                 }
                 let outcome = match error {
                     PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
+                    PayloadError::Approval(ApprovalError::Refused(why)) => {
+                        failed(ErrorClass::PermissionDenied, why.to_owned())
+                    }
+                    PayloadError::Approval(ApprovalError::Unreadable(why)) => failed(ErrorClass::Network, why),
                     PayloadError::Blob(error) => without_data(view, start.task, error),
                     PayloadError::Download(error) => url_data::not_downloaded(view, error),
                 };

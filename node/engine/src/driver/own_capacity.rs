@@ -4,6 +4,7 @@ use super::capacity::PublishedCapacity;
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::software::SoftwareOffer;
 use rc_node_base::clock;
+use rc_node_secrets::SecretVault;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ pub(crate) struct OwnCapacity {
     /// Types from `alone` that have been withdrawn.
     withdrawn: BTreeSet<String>,
     software: SoftwareOffer,
+    secrets: Arc<SecretVault>,
     signal: Arc<SampleSignal>,
     sampled_at: MonoTime,
 }
@@ -30,10 +32,21 @@ impl OwnCapacity {
         published: PublishedCapacity,
         alone: BTreeSet<String>,
         software: SoftwareOffer,
+        secrets: Arc<SecretVault>,
         signal: Arc<SampleSignal>,
     ) -> Self {
         software.apply(&mut current);
-        Self { current, published, alone, withdrawn: BTreeSet::new(), software, signal, sampled_at: clock::now().mono }
+        crate::secrets::offer(&secrets, &mut current);
+        Self {
+            current,
+            published,
+            alone,
+            withdrawn: BTreeSet::new(),
+            software,
+            secrets,
+            signal,
+            sampled_at: clock::now().mono,
+        }
     }
 
     pub(super) const fn current(&self) -> &Capacity {
@@ -51,6 +64,7 @@ impl OwnCapacity {
             capacity.blocked.insert(Blocked::Storage);
         }
         self.software.apply(&mut capacity);
+        crate::secrets::offer(&self.secrets, &mut capacity);
         self.published.set(&capacity);
         self.current = capacity;
     }

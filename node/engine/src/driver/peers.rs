@@ -60,6 +60,11 @@ impl PeerDirectory {
         self.names.get(&device).copied()
     }
 
+    /// The network identities of all devices that this one has met.
+    pub(super) fn identities(&self) -> impl Iterator<Item = &PeerId> {
+        self.names.values()
+    }
+
     /// The address of a device's connection.
     pub(super) fn address(&self, device: DeviceId) -> Option<&Multiaddr> {
         self.links.get(&device)

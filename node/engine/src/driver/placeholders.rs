@@ -22,6 +22,8 @@ pub(crate) enum PayloadError {
     Download(DownloadError),
     /// A placeholder cannot be filled.
     Fill(InterpolationError),
+    /// The task does not get its secrets.
+    Approval(crate::secrets::ApprovalError),
 }
 
 impl From<BlobError> for PayloadError {

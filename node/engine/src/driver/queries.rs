@@ -15,11 +15,12 @@ use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
 use rc_node_model::stats::report::{StatsAsk, StatsReport};
 use rc_node_model::task_data::note_input_sizes;
+use rc_node_secrets::DeviceKey;
 use rc_scheduler::{
     BatchFound, BatchId, Bytes, CommandReply, DeviceId, FactRecord, NewTask, PAYLOAD_BYTES_MAX, SchedulerInput,
     SchedulerView, Status, TaskId, UserCommand,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The name for the last task accepted on this device.
@@ -180,6 +181,17 @@ impl NodeHandle {
     /// The members of the cluster, starting with this device.
     pub async fn peers(&self) -> Result<Vec<PeerReport>, DriverError> {
         self.query(|driver| driver.peers()).await
+    }
+
+    /// The public keys of this device and of all that it has met, also if they are offline or no members any more.
+    pub(crate) async fn device_keys(&self) -> Result<BTreeMap<DeviceId, DeviceKey>, DriverError> {
+        let met = self.query(|driver| Vec::from_iter(driver.links.peers().identities().filter_map(DeviceKey::of_peer)));
+        Ok(met.await?.into_iter().chain([self.secrets().identity().key()]).map(|key| (key.id(), key)).collect())
+    }
+
+    /// Renews this device's record, after its secrets have changed.
+    pub(crate) async fn publish_capacity(&self) -> Result<(), DriverError> {
+        self.query(|driver| driver.update_capacity(driver.capacity.current().clone())).await
     }
 
     /// Whether CPU, memory and other readings of the other devices are current: in a large cluster, only while

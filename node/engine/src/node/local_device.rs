@@ -13,13 +13,16 @@ use crate::software::{LocalEnvironments, SoftwareOffer};
 use rc_node_base::{boxed, clock};
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
+use rc_node_device::identity::{IDENTITY_FILE, IdentityError};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_model::handler::TaskPermission;
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
+use rc_node_secrets::{DeviceIdentity, SecretVault};
 use rc_node_store::blobs::BlobService;
+use rc_p2p::Keypair;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
 use std::sync::{Arc, RwLock};
@@ -46,11 +49,13 @@ pub(crate) struct DeviceMonitor {
     published: PublishedCapacity,
     /// Task types that are offered only while this device is the only member.
     alone: BTreeSet<String>,
+    pub(crate) secrets: Arc<SecretVault>,
 }
 
 impl LocalDevice {
     /// `is_alone` says that the cluster has no other member, which allows more task types.
-    pub(crate) async fn prepare(config: &mut NodeConfig, is_alone: bool) -> Result<Self, NodeError> {
+    pub(crate) async fn prepare(config: &mut NodeConfig, keypair: &Keypair, is_alone: bool) -> Result<Self, NodeError> {
+        let secrets = vault(config, keypair).await?;
         let mut alone = BTreeSet::new();
         if is_alone {
             alone = config.allow_alone.difference(&config.allow).cloned().collect();
@@ -84,7 +89,8 @@ impl LocalDevice {
         let environments = command::environments(config, shelter.clone()).await;
         #[cfg(unix)]
         let command = shelter.map(|shelter| {
-            command::handler(config, shelter, environments.clone()).with_hardware(hardware).with_warm_pool(pool)
+            let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
+            handler.with_hardware(hardware).with_warm_pool(pool)
         });
         #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
@@ -118,7 +124,7 @@ impl LocalDevice {
             warm,
             out,
         };
-        let monitor = DeviceMonitor { watch, updates, first, published, alone };
+        let monitor = DeviceMonitor { watch, updates, first, published, alone, secrets };
         Ok(Self {
             name,
             registry: types.registry,
@@ -146,8 +152,15 @@ impl DeviceMonitor {
     ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
         boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
-        (OwnCapacity::new(self.first, self.published, self.alone, software, signal), self.updates)
+        (OwnCapacity::new(self.first, self.published, self.alone, software, self.secrets, signal), self.updates)
     }
+}
+
+async fn vault(config: &NodeConfig, keypair: &Keypair) -> Result<Arc<SecretVault>, NodeError> {
+    let (path, why) = (config.data_dir.join(IDENTITY_FILE), "it is no Ed25519 key".to_owned());
+    let identity = DeviceIdentity::of_keypair(keypair).ok_or(IdentityError::Damaged { path, why })?;
+    let (dir, accepts) = (config.data_dir.join(crate::secrets::SECRETS_DIR), config.secrets);
+    Ok(tokio::task::spawn_blocking(move || Arc::new(SecretVault::open(dir, identity, accepts))).await?)
 }
 
 /// A device downloads if its owner lets tasks use the network. For its own tasks it also does if their commands could do

@@ -16,6 +16,7 @@ use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
     OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
+use crate::secrets::SecretService;
 use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
@@ -76,7 +77,7 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     let keypair = identity::load_or_create(&config.data_dir)?;
     let id = device_id(&keypair.public().to_peer_id());
     crate::telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
-    let device = LocalDevice::prepare(config, boot.durable.members.len() <= 1).await?;
+    let device = LocalDevice::prepare(config, &keypair, boot.durable.members.len() <= 1).await?;
 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
@@ -180,6 +181,7 @@ async fn start_services(
     let software = software.await?;
     Ok(NodeServices {
         software,
+        secrets: SecretService::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
         stores: StoreExchange::new(id, blobs.clone(), Arc::clone(&shared)),
         blobs,
         downloads,
@@ -229,7 +231,8 @@ fn build_driver(
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(services.blobs.clone());
     let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
-    let (staging, staging_events) = BlobStaging::new(services.blobs.clone(), services.downloads.clone());
+    let (staging, staging_events) =
+        BlobStaging::new(services.blobs.clone(), services.downloads.clone(), Arc::clone(&services.secrets));
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));

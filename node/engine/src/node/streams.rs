@@ -47,6 +47,7 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Checkpoints | StreamKind::WorkDirs | StreamKind::Terminal | StreamKind::Notifications) => {}
+        Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {

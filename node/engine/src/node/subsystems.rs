@@ -22,6 +22,7 @@ pub(crate) struct NodeServices {
     pub(crate) blobs: BlobService,
     pub(crate) downloads: DownloadService,
     pub(crate) software: Arc<SoftwareService>,
+    pub(crate) secrets: Arc<crate::secrets::SecretService>,
     pub(crate) stores: StoreExchange,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,

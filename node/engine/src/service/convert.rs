@@ -4,6 +4,7 @@ use super::ClusterService;
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::registered;
+use super::secrets::require_secrets;
 use super::software::{ChosenLocks, require_software};
 use crate::node::api::NodeApi;
 use rc_node_base::blocking::compute;
@@ -20,13 +21,13 @@ pub(super) async fn convert<N: NodeApi>(
     requests: Vec<TaskRequest>,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<NewTask>, ApiProblem> {
-    convert_part(service, requests, &mut ChosenLocks::default(), at).await
+    convert_part(service, (requests, 0), &mut ChosenLocks::default(), at).await
 }
 
-/// The same for a part of a batch, whose tasks get the `locks` that earlier parts got.
+/// The same for a part of a batch, which begins at its task `first` and gets the `locks` that earlier parts got.
 pub(super) async fn convert_part<N: NodeApi>(
     service: &ClusterService<N>,
-    mut requests: Vec<TaskRequest>,
+    (mut requests, first): (Vec<TaskRequest>, usize),
     locks: &mut ChosenLocks,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<NewTask>, ApiProblem> {
@@ -35,6 +36,7 @@ pub(super) async fn convert_part<N: NodeApi>(
         return Err(at(InvalidRequest::new("each_device", why), index).into());
     }
     registered::resolve(service, &mut requests, at).await?;
+    let approvals = requests.iter().find_map(|request| request.approvals.clone());
     let named = requests.iter().any(|request| request.devices_named().next().is_some());
     let names = if named { service.names_now().await } else { KnownDevices::default() };
     let convert = |(index, request): (usize, TaskRequest)| {
@@ -52,10 +54,10 @@ pub(super) async fn convert_part<N: NodeApi>(
         // A device that does not answer may have the task.
         async move { (earlier, index, !matches!(service.node().task(earlier).await, Err(DriverError::NotFound))) }
     });
-    match known.await.into_iter().find(|(.., is_known)| !is_known) {
-        Some((earlier, index, _)) => {
-            Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into())
-        }
-        None => require_software(service, &mut tasks, locks, at).await.map(|()| tasks),
+    if let Some((earlier, index, _)) = known.await.into_iter().find(|(.., is_known)| !is_known) {
+        return Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into());
     }
+    require_software(service, &mut tasks, locks, at).await?;
+    // Last, because an approval covers all that the steps above have added.
+    require_secrets(service, (&mut tasks[..], first), approvals.as_deref(), at).await.map(|()| tasks)
 }

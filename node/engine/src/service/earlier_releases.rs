@@ -11,6 +11,7 @@ use crate::service::ClusterService;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
 use rc_node_model::request::head::BarrierMarks;
 use rc_node_model::routes::FIRST_RELEASE;
+use rc_node_model::secrets::required_secrets;
 use rc_scheduler::{AFTER_MAX, NewTask, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -62,8 +63,10 @@ pub(super) fn as_first_release(tasks: &[NewTask], without_timeout: &[bool], is_f
         if *without_timeout {
             task.spec.timeout = FIRST_TIMEOUT;
         }
+        // An approval covers the bytes of a payload.
+        let may_sort = is_flow && required_secrets(&task.spec).next().is_none();
         if let Some(Ok(payload)) =
-            (is_flow && task.payload.len() <= SORTED_BYTES_MAX).then(|| serde_json::from_slice::<Value>(&task.payload))
+            (may_sort && task.payload.len() <= SORTED_BYTES_MAX).then(|| serde_json::from_slice::<Value>(&task.payload))
         {
             task.payload = payload.to_string().into_bytes().into();
         }

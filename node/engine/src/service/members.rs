@@ -146,8 +146,20 @@ impl<N: NodeApi> ClusterService<N> {
             }
         };
         let PropagationStatus { heard, not_yet } = told.map_err(|error| explain(error, &devices))?;
+        let mut secrets = Vec::new();
+        if matches!(change, MemberChange::Revoke) {
+            // The device is revoked already, so an error must not become the answer.
+            let all = self.list_secrets().await.unwrap_or_default().into_iter();
+            secrets.extend(all.filter(|secret| secret.device_ids.contains(&id.to_string())).map(|secret| secret.name));
+        }
         let list = |ids: BTreeSet<DeviceId>| ids.into_iter().map(|device| devices.name(device)).collect();
-        Ok(MembershipUpdate { id: id.to_string(), name: devices.name(id), heard: list(heard), not_yet: list(not_yet) })
+        Ok(MembershipUpdate {
+            id: id.to_string(),
+            name: devices.name(id),
+            heard: list(heard),
+            not_yet: list(not_yet),
+            secrets,
+        })
     }
 
     fn registrar(&self) -> Result<&MembershipRegistrar, ApiProblem> {

@@ -22,7 +22,6 @@ use rc_node_model::request::quantities::with_numbers;
 use rc_node_model::schedule::{DueTimes, canonical, own_zone};
 use rc_scheduler::schedule::{Missed, Overlap};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX, Status};
-use std::collections::BTreeMap;
 use work::{CheckedWork, check, devices, submit};
 
 /// Due times that an answer lists.
@@ -53,8 +52,9 @@ impl<N: NodeApi> ClusterService<N> {
                 InvalidRequest::new("schedule", format!("is one too many; the limit is {SCHEDULES_MAX}")).into()
             );
         }
-        let mut work = ScheduledWork { task: request.task, flow: request.flow, devices: BTreeMap::new() };
-        let CheckedWork { blobs, what, has_data } = check(self, &request.name, &work).await?;
+        let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
+        let CheckedWork { blobs, what, has_data, approvals } = check(self, &request.name, &work).await?;
+        work.approvals = approvals;
         work.devices = devices(self, &request.name, &work).await?;
         let spec = ScheduleSpec {
             id: older.map_or_else(new_id, |older| older.metadata.id.clone()),
@@ -181,6 +181,7 @@ async fn store<N: NodeApi>(
     blobs: &[BlobRef],
 ) -> Result<AcceptedView, ApiProblem> {
     let bytes = [&work.task, &work.flow].into_iter().flatten().map(|raw| raw.get().len()).sum::<usize>();
+    let bytes = bytes + work.approvals.iter().flat_map(serde_json::to_vec).map(|json| json.len()).sum::<usize>();
     if bytes > PAYLOAD_BYTES_MAX - 64 {
         let why = format!("its task or flow is {bytes} bytes long; the limit is {}", PAYLOAD_BYTES_MAX - 64);
         return Err(InvalidRequest::too_large("schedule", why).into());

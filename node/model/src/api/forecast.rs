@@ -137,7 +137,7 @@ impl ExtraRequest {
         }
         if let Some(permissions) = self.permissions {
             has.permissions = words("add.permissions", permissions)?;
-            has.permissions.insert(rc_scheduler::Capacity::DATA_CAPABILITY.to_owned());
+            has.permissions.extend(crate::capabilities::all().map(str::to_owned));
         }
         Ok(AddedDevice { capacity: has, like })
     }

@@ -45,6 +45,10 @@ pub struct ScheduledWork {
     /// The ids of the devices that it names, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub devices: BTreeMap<String, String>,
+    /// The approvals of its commands with secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub approvals: Option<crate::secrets::ScheduleApprovals>,
 }
 
 /// A stored schedule.

@@ -114,6 +114,7 @@ struct TaskContextInner {
     over_own_limit: AtomicBool,
     payload: OnceLock<Vec<u8>>,
     written_result: OnceLock<String>,
+    hidden_values: OnceLock<Vec<Vec<u8>>>,
     cpu_micros: AtomicU64,
     memory_bytes: AtomicU64,
     /// The grace time of the current stop; before a stop, the one from `limits`.
@@ -145,6 +146,7 @@ impl TaskContext {
             over_own_limit: AtomicBool::new(false),
             payload: OnceLock::new(),
             written_result: OnceLock::new(),
+            hidden_values: OnceLock::new(),
             cpu_micros,
             memory_bytes,
             stop_grace_ms,
@@ -197,6 +199,19 @@ impl TaskContext {
     #[doc(hidden)]
     pub fn written_result(&self) -> Option<&str> {
         self.shared.written_result.get().map(String::as_str)
+    }
+
+    /// Notes the values of the attempt's secrets, which the readers of its processes hide.
+    #[doc(hidden)]
+    pub fn set_hidden_values(&self, values: Vec<Vec<u8>>) {
+        // An attempt gets its secrets once.
+        let _ = self.shared.hidden_values.set(values);
+    }
+
+    /// The values to hide, if the attempt has secrets.
+    #[doc(hidden)]
+    pub fn hidden_values(&self) -> Option<&[Vec<u8>]> {
+        self.shared.hidden_values.get().map(Vec::as_slice)
     }
 
     /// Suspends the attempt, if its handler can.

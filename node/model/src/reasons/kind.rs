@@ -87,6 +87,10 @@ reasons! {
     LacksPermissions "lacks_permissions" { permissions: Vec<String> } =>
         format!("its owner has not granted {}", list(permissions, escaped)),
     NeedsNewerVersion "needs_newer_version" => "needs a newer rc-node for directories and --data",
+    LacksCapabilities "lacks_capabilities" { features: Vec<String> } =>
+        format!("needs a newer rc-node for {}", list(features, escaped)),
+    LacksSecrets "lacks_secrets" { secrets: Vec<String> } =>
+        format!("does not have the secret{} {}", plural(secrets.len()), list(secrets, escaped)),
     SoftwareNotInstalled "software_not_installed" => "has not installed the software",
     InstallingSoftware "installing_software" { step: String } => format!("is {step}"),
     LacksSoftware "lacks_software" { message: String } => message,

@@ -1,11 +1,13 @@
 //! Builds reasons from the scheduler's verdicts about devices and attempts.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
+use crate::capabilities::{SECRETS_CAPABILITY, is_capability};
 use crate::conventions::granted;
+use crate::secrets::SECRET_PREFIX;
 use crate::software_notes::SoftwareNote;
 use rc_scheduler::{
     Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
-    WhyNot, nearest_row,
+    WhyNot, nearest_row, shell_word,
 };
 
 impl CodedReason {
@@ -50,7 +52,11 @@ impl CodedReason {
                 (PlacementRemedy::Owner(_), UnmetRequirement::TaskType { needed, .. }) => allow.push(needed.clone()),
                 (PlacementRemedy::Owner(_), UnmetRequirement::Permissions { missing }) => {
                     allow.extend(granted(missing));
-                    others.extend(unmet.needs_newer_version().then_some(ReasonKind::OnceUpgraded));
+                    let is_old = unmet.needs_newer_version() || !capabilities(missing).is_empty();
+                    others.extend(is_old.then_some(ReasonKind::OnceUpgraded));
+                    let share = |name| format!("rc-node secret share {name} --for {}", shell_word(&row.name));
+                    others
+                        .extend(secrets(missing).iter().map(|name| ReasonKind::AfterCommand { command: share(name) }));
                 }
                 (PlacementRemedy::Owner(_), UnmetRequirement::Bandwidth { needed_kbps, .. }) => {
                     others.push(ReasonKind::OnceBandwidthSet { mbps: needed_kbps.div_ceil(1_000) });
@@ -67,6 +73,17 @@ impl CodedReason {
         let allow = (!allow.is_empty()).then_some(ReasonKind::OnceAllowed { allow });
         waits.into_iter().chain(allow).chain(others).map(Self::from).collect()
     }
+}
+
+/// The secrets among missing permissions.
+fn secrets(missing: &[String]) -> Vec<String> {
+    missing.iter().filter_map(|name| Some(name.strip_prefix(SECRET_PREFIX)?.to_owned())).collect()
+}
+
+/// The missing permissions that a newer version would have, except for those with a reason of their own.
+fn capabilities(missing: &[String]) -> Vec<String> {
+    let has_own_reason = |name: &str| [Capacity::DATA_CAPABILITY, SECRETS_CAPABILITY].contains(&name);
+    missing.iter().filter(|name| is_capability(name) && !has_own_reason(name)).cloned().collect()
 }
 
 /// The event that ends an obstacle which passes by itself.
@@ -121,6 +138,12 @@ impl From<&UnmetRequirement> for CodedReason {
                 Some(WhyNot::NotBuilt) => ReasonKind::TypeNotBuilt { task_type },
                 Some(WhyNot::NotHere) => ReasonKind::TypeNotPossible { task_type },
             },
+            UnmetRequirement::Permissions { missing } if !secrets(&missing).is_empty() => {
+                ReasonKind::LacksSecrets { secrets: secrets(&missing) }
+            }
+            UnmetRequirement::Permissions { missing } if !capabilities(&missing).is_empty() => {
+                ReasonKind::LacksCapabilities { features: capabilities(&missing) }
+            }
             UnmetRequirement::Permissions { .. } if unmet.needs_newer_version() => ReasonKind::NeedsNewerVersion,
             UnmetRequirement::Permissions { .. } if unmet.awaited_software().is_some() => {
                 SoftwareNote::reason(SoftwareNote::of(unmet))

@@ -120,6 +120,9 @@ pub struct MembershipUpdate {
     pub heard: Vec<String>,
     /// These will hear it from the first device that they meet.
     pub not_yet: Vec<String>,
+    /// The secrets that a revoked device had or could use. Change them at their sources.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
 }
 
 /// The invitation of this device.

@@ -17,11 +17,12 @@ use serde_json::Value;
 use super::data::{DataInput, data_inputs};
 use crate::inline_files::decoded;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
+use crate::secrets::{SecretUse, secrets_of};
 use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 15] = [
+const FIELDS: [&str; 16] = [
     "command",
     "shell",
     "argv",
@@ -37,6 +38,7 @@ const FIELDS: [&str; 15] = [
     "inline_out",
     "out_changed",
     "with",
+    "secrets",
 ];
 
 pub(super) const CHECK: PayloadCheck =
@@ -95,6 +97,8 @@ pub struct CheckedCommand {
     pub software: SoftwareRequest,
     /// The time for which its process may stay for further tasks.
     pub warm: Option<Duration>,
+    /// The secrets that it gets.
+    pub secrets: Vec<SecretUse>,
 }
 
 /// Data for the standard input.
@@ -184,6 +188,7 @@ impl CheckedCommand {
         env.iter().try_for_each(|(name, value)| check_variable(name, value))?;
         let stdin = input(&fields, &inline)?;
         Ok(Self {
+            secrets: secrets_of(&fields, &env, &input_files, &data)?,
             warm: crate::warm::asked_for(&env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
@@ -392,6 +397,7 @@ mod tests {
             umask: None,
             software: SoftwareRequest::default(),
             warm: None,
+            secrets: Vec::new(),
             output_globs: vec!["*.png".into()],
         };
         assert_eq!(CheckedCommand::read(&full).unwrap(), expected);

@@ -23,6 +23,7 @@ mod output;
 mod output_spill;
 mod outputs;
 mod search;
+mod secrets;
 mod software;
 mod supervise;
 mod trees;
@@ -93,6 +94,7 @@ pub struct CommandHandler {
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
     environments: Option<Arc<EnvironmentStore>>,
+    secrets: Option<Arc<rc_node_secrets::SecretVault>>,
     path: OsString,
     warm: Option<warm::WarmSettings>,
 }
@@ -112,7 +114,18 @@ impl CommandHandler {
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
         let (hardware, software) = (Arc::default(), SoftwarePaths::default());
-        Self { shelter, work_root, data, grants, hardware, software, environments: None, path, warm: None }
+        Self {
+            shelter,
+            work_root,
+            data,
+            grants,
+            hardware,
+            software,
+            environments: None,
+            secrets: None,
+            path,
+            warm: None,
+        }
     }
 
     /// Keeps the read-only data of commands below this directory, in place of the work root.
@@ -245,6 +258,7 @@ impl TaskHandler for CommandHandler {
 
     async fn execute(&self, ctx: TaskContext, json: Value) -> Result<Value, TaskError> {
         let mut payload = CheckedCommand::read(&json)?;
+        self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
         let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;

@@ -12,6 +12,7 @@ use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_engine::service::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, TaskRequests, parse_tasks};
+use rc_node_model::capabilities::{SECRETS_CAPABILITY, required};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
 use rc_node_model::states::StateWord;
@@ -31,6 +32,10 @@ pub(super) async fn submit<N: NodeApi>(
     let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
         return Err(InvalidRequest::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
     };
+    // This path may be open to programs without the token.
+    if required(&request.task_type, request.payload.get().as_bytes()).contains(&SECRETS_CAPABILITY) {
+        return Err(InvalidRequest::new("payload.secrets", "is not allowed here; send the task to /v1/tasks").into());
+    }
     let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
     let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
     let task_id = accepted.map_or_else(String::new, |view| view.task_id);

@@ -182,8 +182,14 @@ impl FileCommand {
         }
         file_flags.common_trees =
             file_flags.common_trees.drain(..).map(|tree| tree.without(&file_flags.common_data)).collect();
-        let rest =
-            CommandFlags { ins, stdin: files.stdin, env: files.env, with: files.with, ..CommandFlags::default() };
+        let rest = CommandFlags {
+            ins,
+            stdin: files.stdin,
+            env: files.env,
+            with: files.with,
+            secrets: files.secrets,
+            ..CommandFlags::default()
+        };
         let mut input = CommandFiles::open(&rest, false)?;
         file_flags.common_ins = input.take_ins();
         let options = SendOptions { is_confirmed: files.yes, is_keyed: false };

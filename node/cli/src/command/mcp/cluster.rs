@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct ToolContext {
     pub(super) place: NodePaths,
     pub(super) folders: AllowedFolders,
+    /// The secrets that the user lets the assistant use.
+    pub(super) secrets: Vec<String>,
     read_only: bool,
     /// The node in this process, once it was needed.
     own: tokio::sync::Mutex<Option<NodeSession>>,
@@ -26,9 +28,9 @@ pub(super) struct ToolContext {
 }
 
 impl ToolContext {
-    pub(super) fn new(place: NodePaths, folders: AllowedFolders, read_only: bool) -> Self {
+    pub(super) fn new(place: NodePaths, folders: AllowedFolders, secrets: Vec<String>, read_only: bool) -> Self {
         let (own, awaited) = (tokio::sync::Mutex::default(), Mutex::default());
-        Self { place, folders, read_only, own, awaited, ended: CancellationToken::new() }
+        Self { place, folders, secrets, read_only, own, awaited, ended: CancellationToken::new() }
     }
 
     /// A connection for one call. Starts a node in this process if none runs on this device.

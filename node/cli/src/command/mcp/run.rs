@@ -46,6 +46,8 @@ pub(super) struct CommandArgs {
     #[serde(default)]
     with: Vec<String>,
     #[serde(default)]
+    secrets: Vec<String>,
+    #[serde(default)]
     stdin: Option<String>,
     /// Text files for the command's directory, by name.
     #[serde(default)]
@@ -96,6 +98,12 @@ pub(super) async fn command(
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let mut payload = CommandPayload::of_line(args.command);
+    let mut names = args.secrets.iter().filter_map(|entry| entry.split(':').next());
+    if let Some(name) = names.find(|name| !cluster.secrets.iter().any(|allowed| allowed == name)) {
+        let hint = format!("the user can allow it: rc-node mcp --secret {name}");
+        return Err(CliError::usage(format!("the assistant may not use the secret {name}"), hint));
+    }
+    payload.secrets = Some(args.secrets).filter(|secrets| !secrets.is_empty()).into();
     let mut data = Vec::new();
     for word in &args.data {
         data.push(if DataEntry::is_url(word) {

@@ -96,6 +96,7 @@ fn running() -> [Tool; 3] {
                     "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, and \
                      wheels such as pip:pillow>=10. Where a message suggests --with X, add X here"
                 ),
+                "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),
                 "stdin": text("The command's standard input"),
                 "files": {
                     "type": "object",

@@ -96,7 +96,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
         for (index, mut task) in
-            convert_part(self.service, requests, &mut self.locks, &of).await?.into_iter().enumerate()
+            convert_part(self.service, (requests, before), &mut self.locks, &of).await?.into_iter().enumerate()
         {
             if self.options.key.is_none() && task.spec.idempotency_key.replace(self.key(before + index)).is_some() {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";

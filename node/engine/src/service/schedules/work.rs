@@ -10,11 +10,13 @@ use rc_node_model::api::{
     BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
     shorten,
 };
+use rc_node_model::capabilities::is_capability;
 use rc_node_model::catalog::ScheduleRun;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::secrets::ScheduleApprovals;
 use rc_scheduler::{BlobRef, Capacity};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -81,6 +83,8 @@ pub(super) struct CheckedWork {
     pub(super) what: String,
     /// Versions without directories, `data` and `with` cannot read it.
     pub(super) has_data: bool,
+    /// The approvals of its commands with secrets.
+    pub(super) approvals: Option<ScheduleApprovals>,
 }
 
 /// Checks the work of a new schedule.
@@ -118,10 +122,10 @@ pub(super) async fn check<N: NodeApi>(
     };
     let has_files =
         |flow: &RawValue| serde_json::from_str(flow.get()).is_ok_and(|flow: Value| !flow[FILES_FIELD].is_null());
-    let is_recent = |name: &String| name == Capacity::DATA_CAPABILITY || name == Capacity::SOFTWARE_PERMISSION;
+    let is_recent = |name: &String| is_capability(name) || name == Capacity::SOFTWARE_PERMISSION;
     let has_data = work.flow.as_deref().is_some_and(has_files)
         || tasks.iter().any(|task| task.spec.required_permissions.iter().any(is_recent));
-    Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, has_data })
+    Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, has_data, approvals: ScheduleApprovals::of(&tasks) })
 }
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.
@@ -144,6 +148,8 @@ pub(super) async fn submit<N: NodeApi>(
 ) -> Result<SubmittedRun, ApiProblem> {
     let RunRequests { mut tasks, head } = requests(name, work)?;
     tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
+    let approvals = Some(std::sync::Arc::new(work.approvals.clone().unwrap_or_default()));
+    tasks.iter_mut().for_each(|task| task.approvals.clone_from(&approvals));
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
         let accepted = accept_batch(service, tasks, head, &options, &InvalidRequest::of_tasks).await?;

@@ -100,6 +100,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) directory_dates: BTreeMap<PathBuf, i64>,
     /// The symbolic links to read-only data, which are neither inputs to compare nor outputs.
     pub(super) data_links: BTreeSet<PathBuf>,
+    /// The files with secrets, which are neither.
+    pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     bytes: u64,
@@ -160,6 +162,8 @@ pub(super) async fn copy_inputs(
             }
         }
     }
+    inputs.secret_files.extend(payload.secrets.iter().filter_map(|secret| secret.file.clone()));
+    inputs.secret_files.iter().for_each(|path| drop(inputs.files.remove(path)));
     locked.map_or(Ok(()), |user| chown(work, Some(user.uid), None)).map_err(not_copied)?;
     Ok(inputs)
 }
@@ -177,6 +181,7 @@ impl WorkDirSnapshot {
             directories,
             directory_dates: BTreeMap::new(),
             data_links: BTreeSet::new(),
+            secret_files: BTreeSet::new(),
             skips_unchanged: false,
             bytes: 0,
         })

@@ -43,6 +43,7 @@ pub(super) struct PipePumps {
     ended: Arc<AtomicBool>,
     writer: Option<JoinHandle<()>>,
     whole: OutputSpill,
+    ctx: TaskContext,
 }
 
 impl PipePumps {
@@ -68,7 +69,7 @@ impl PipePumps {
                 };
             })
         });
-        Self { readers, ended, writer, whole }
+        Self { readers, ended, writer, whole, ctx: ctx() }
     }
 
     /// Reads until the pipes close, for at most [`PIPE_GRACE`]. Returns whether they closed, and long output.
@@ -78,6 +79,12 @@ impl PipePumps {
         let mut closed = true;
         for reader in &mut self.readers {
             closed &= timeout_at(until, reader).await.is_ok();
+        }
+        if !closed && self.ctx.hidden_values().is_some() {
+            // The masks hold back output that might begin a secret.
+            self.readers.iter().for_each(JoinHandle::abort);
+            self.whole.stdout.lock().await.write(&self.ctx, OutputStream::Stdout, &[]).await;
+            self.whole.stderr.lock().await.write(&self.ctx, OutputStream::Stderr, &[]).await;
         }
         (closed, self.whole.clone())
     }
@@ -99,10 +106,10 @@ async fn read(
     let mut chunk = vec![0; CHUNK_BYTES];
     while let Ok(n @ 1..) = pipe.read(&mut chunk).await {
         spill.lock().await.write(&ctx, stream, &chunk[..n]).await;
-        ctx.output(stream, &chunk[..n]);
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.
         while !ended.load(Ordering::Relaxed) && !ctx.has_room() {
             sleep(PAUSE).await;
         }
     }
+    spill.lock().await.write(&ctx, stream, &[]).await;
 }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use rc_node_secrets::OutputMask;
 use rc_scheduler::BlobRef;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::sync::Mutex;
@@ -28,11 +29,24 @@ struct SpillBlob {
 pub(super) struct StreamSpill {
     bytes: u64,
     draft: Option<SpillBlob>,
+    /// Hides the values of the attempt's secrets.
+    mask: Option<OutputMask>,
 }
 
 impl StreamSpill {
-    /// Takes the next output, before the context does. Cancelling it discards the blob.
+    /// Takes the next output and gives it to the context, both without the values of secrets. An empty chunk ends the
+    /// stream. Cancelling it discards the blob.
     pub(super) async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
+        let mask = ctx.hidden_values().map(|values| self.mask.get_or_insert_with(|| OutputMask::new(values)));
+        let masked = mask.map(|mask| if chunk.is_empty() { mask.finish() } else { mask.push(chunk) });
+        let chunk = masked.as_deref().unwrap_or(chunk);
+        if !chunk.is_empty() {
+            self.spill(ctx, stream, chunk).await;
+            ctx.output(stream, chunk);
+        }
+    }
+
+    async fn spill(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
         let kept_max = ctx.limits().output_bytes_max as u64;
         let before = self.bytes;
         self.bytes += chunk.len() as u64;

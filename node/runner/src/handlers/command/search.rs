@@ -186,7 +186,8 @@ impl OutputSearch<'_> {
     }
 
     fn file(&mut self, dir: &OwnedFd, name: &OsStr, path: PathBuf, about: &Stat) {
-        if FileType::from_raw_mode(about.st_mode) == FileType::Symlink && self.inputs.data_links.contains(&path) {
+        let is_link = FileType::from_raw_mode(about.st_mode) == FileType::Symlink;
+        if is_link && self.inputs.data_links.contains(&path) || self.inputs.secret_files.contains(&path) {
             return;
         }
         let copied = self.inputs.files.get(&path);

@@ -1,0 +1,206 @@
+//! Brings secrets to the devices that they name. The crate `secrets` seals them, and decides which version counts.
+//!
+//! Each version is an entry of the catalog. A device looks for new ones when another device connects or announces one. It
+//! lists the permission `secret:NAME` for each value that it has, and tasks require that permission.
+
+mod check;
+
+pub(crate) use check::ApprovalError;
+
+use crate::driver::NodeHandle;
+use crate::service::ClusterService;
+use crate::software::peers::trust;
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_model::capabilities::SECRETS_CAPABILITY;
+use rc_node_model::catalog::{CatalogEntry, CatalogKind, SECRET_KEPT_AS};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::secrets::SECRET_PREFIX;
+use rc_node_secrets::{DeviceIdentity, SecretContent, SecretHead, SecretVault, SecretVersion};
+use rc_scheduler::{Capacity, DeviceId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::{Mutex, Notify, watch};
+
+/// The directory of the vault in the data directory.
+pub(crate) const SECRETS_DIR: &str = "secrets";
+/// Most secrets of a cluster. Each is a word in the records of its devices, which have at most 256.
+pub(crate) const SECRETS_MAX: usize = 100;
+/// The pauses before the looks that follow a connection. A look is repeated while a connected device has not answered.
+const LOOK_PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(15)];
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Secrets, Duration::from_secs(30));
+
+/// The versions of secrets.
+pub(crate) struct SecretKind;
+
+impl CatalogKind for SecretKind {
+    const TASK_TYPE: &'static str = SECRET_KEPT_AS;
+    const NOUN: &'static str = "secret";
+    const LIST_COMMAND: &'static str = "rc-node secret ls";
+    type Metadata = SecretHead;
+    type Payload = SecretContent;
+}
+
+/// A request to another device. The answer is nothing, or the text of an error.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "call", rename_all = "snake_case")]
+pub(crate) enum SecretCall {
+    /// Look for new versions.
+    Changed,
+    /// Seal a value to further devices, for a caller that may change the secret and does not have its value.
+    Share { name: String, devices: Vec<DeviceId>, force: bool },
+}
+
+/// The state of a node's work on secrets.
+pub(crate) struct SecretService {
+    pub(crate) vault: Arc<SecretVault>,
+    network: Arc<dyn PeerNetwork>,
+    /// The driver starts after the services, and must not keep itself alive through them.
+    node: watch::Sender<Weak<NodeHandle>>,
+    /// The catalog may have changed since the last look.
+    is_stale: AtomicBool,
+    wake: Notify,
+    looking: Mutex<()>,
+    /// Held while this device makes a version.
+    pub(crate) changing: Mutex<()>,
+}
+
+/// The result of a look at the catalog.
+pub(crate) struct KnownSecrets {
+    /// The version of each name that counts, which may be a removal.
+    pub(crate) newest: BTreeMap<String, SecretHead>,
+    /// All entries, also forged ones.
+    pub(crate) entries: Vec<CatalogEntry<SecretKind>>,
+}
+
+impl std::fmt::Debug for SecretService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SecretService")
+    }
+}
+
+impl SecretService {
+    pub(crate) fn new(vault: Arc<SecretVault>, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
+        let (node, (wake, looking, changing)) = (watch::Sender::new(Weak::new()), Default::default());
+        Arc::new(Self { vault, network, node, is_stale: AtomicBool::new(true), wake, looking, changing })
+    }
+
+    /// This device's private key.
+    pub(crate) fn identity(&self) -> &DeviceIdentity {
+        self.vault.identity()
+    }
+
+    /// A device has connected, and may know other versions.
+    pub(crate) fn peer_up(&self) {
+        self.is_stale.store(true, Ordering::Relaxed);
+        self.wake.notify_one();
+    }
+
+    /// Sends a call to another device; `None` if it does not answer.
+    pub(crate) async fn ask(&self, device: DeviceId, call: &SecretCall) -> Option<Result<(), String>> {
+        PROTOCOL.ask(&*self.network, device, call).await.ok()
+    }
+}
+
+/// Replaces the words about secrets in this device's record.
+pub(crate) fn offer(vault: &SecretVault, capacity: &mut Capacity) {
+    capacity.permissions.retain(|name| !name.starts_with(SECRET_PREFIX));
+    capacity.permissions.extend(vault.readable().iter().take(SECRETS_MAX).map(|name| format!("{SECRET_PREFIX}{name}")));
+    if !vault.accepts_values() {
+        capacity.permissions.remove(SECRETS_CAPABILITY);
+    }
+}
+
+/// Whether a device only submits or only runs tasks, or waits to be let in. Its versions do not count.
+pub(crate) fn guests(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
+    let (roles, is_trusted) = (node.registrar().roles(), trust(node));
+    move |device| roles.contains_key(&device) && !is_trusted(device)
+}
+
+/// Reads the catalog, and accepts the new versions that concern this device.
+pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> {
+    let (secrets, service) = (node.secrets(), ClusterService::new(node.detached()));
+    let _looking = secrets.looking.lock().await;
+    secrets.is_stale.store(false, Ordering::Relaxed);
+    let listed = node.open_of(SECRET_KEPT_AS.to_owned()).await;
+    let linked = secrets.network.linked();
+    let mut is_complete = listed.as_ref().is_ok_and(|(_, silent)| !silent.iter().any(|it| linked.contains(it)));
+    secrets.is_stale.fetch_or(!is_complete, Ordering::Relaxed);
+    let entries: Vec<CatalogEntry<SecretKind>> = listed?.0.iter().filter_map(CatalogEntry::of).collect();
+    let (is_guest, mut newest) = (guests(node), BTreeMap::new());
+    let mut named: BTreeMap<_, Vec<_>> = secrets.vault.heads().into_iter().map(|it| (it.name, Vec::new())).collect();
+    for entry in entries.iter().filter(|entry| !is_guest(entry.metadata.author.id())) {
+        named.entry(entry.metadata.name.clone()).or_default().push(entry);
+    }
+    for (name, versions) in named {
+        // The key of an accepted version may vouch for a still later one.
+        while let Some(head) = secrets.vault.newest(&name, versions.iter().map(|entry| &entry.metadata)) {
+            let mut is_adopted = false;
+            for entry in versions.iter().filter(|entry| entry.metadata == head && secrets.vault.wants(&head)) {
+                match service.catalog().payload(entry).await {
+                    Ok(content) => is_adopted |= adopt(node, SecretVersion { head: head.clone(), content }).await?,
+                    Err(_) => is_complete = false,
+                }
+            }
+            newest.insert(name.clone(), head);
+            if !is_adopted {
+                break;
+            }
+        }
+    }
+    secrets.is_stale.fetch_or(!is_complete, Ordering::Relaxed);
+    Ok(KnownSecrets { newest, entries })
+}
+
+/// Looks at the catalog unless this device is up to date. Without an answer, the versions that it has count.
+pub(crate) async fn catch_up(node: &NodeHandle) {
+    drop(node.secrets().looking.lock().await);
+    if node.secrets().is_stale.load(Ordering::Relaxed) {
+        drop(look(node).await);
+    }
+}
+
+/// Accepts a version that counts; `false` if it is damaged or no news.
+pub(crate) async fn adopt(node: &NodeHandle, version: SecretVersion) -> Result<bool, ApiProblem> {
+    let vault = Arc::clone(&node.secrets().vault);
+    let is_adopted = tokio::task::spawn_blocking(move || vault.adopt(&version)).await.unwrap_or(false);
+    if is_adopted {
+        node.publish_capacity().await?;
+    }
+    Ok(is_adopted)
+}
+
+/// Follows the catalog until it is dropped.
+pub(crate) async fn run(node: NodeHandle) {
+    let node = Arc::new(node);
+    node.secrets().node.send_replace(Arc::downgrade(&node));
+    loop {
+        node.secrets().wake.notified().await;
+        for pause in LOOK_PAUSES {
+            // Each look asks all devices, and all of them look when one connects.
+            let devices = u32::try_from(node.secrets().network.linked().len()).unwrap_or(u32::MAX);
+            tokio::time::sleep(pause.saturating_mul(1 + devices / 4)).await;
+            catch_up(&node).await;
+            if !node.secrets().is_stale.load(Ordering::Relaxed) {
+                break;
+            }
+        }
+    }
+}
+
+/// Answers one call of another member.
+pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn PeerStream>) {
+    let answer = |call| async move {
+        let done = match call {
+            SecretCall::Changed => look(&node).await.map(drop),
+            SecretCall::Share { name, devices, force } => {
+                ClusterService::new(node).share_for(peer, &name, &devices, force).await.map(drop)
+            }
+        };
+        Ok(done.map_err(|problem| problem.detail))
+    };
+    PROTOCOL.serve(peer, stream, answer).await;
+}

@@ -1,0 +1,57 @@
+//! The permissions that follow from a device's version, and that no owner grants. A command with a field that older
+//! versions do not know requires one, so coordinators of all versions keep it away from older devices.
+
+use crate::command_payload::CommandPayload;
+use rc_node_base::text::mentions;
+use rc_scheduler::Capacity;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// The capability of a device that takes secrets. Its owner can withdraw it.
+pub const SECRETS_CAPABILITY: &str = "secrets";
+
+/// Fields of a command's payload, each with the capability that it requires.
+const FIELD_CAPABILITIES: &[(&str, &str)] = &[
+    // One row for each field.
+    ("secrets", SECRETS_CAPABILITY),
+];
+
+/// The capabilities that a device of this version lists.
+pub fn all() -> impl Iterator<Item = &'static str> {
+    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([Capacity::DATA_CAPABILITY])
+}
+
+/// Whether a permission is a capability.
+#[must_use]
+pub fn is_capability(permission: &str) -> bool {
+    all().any(|capability| capability == permission)
+}
+
+/// The capabilities that a task requires.
+#[must_use]
+pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
+    let needs_data = crate::conventions::needs_data_capability(task_type, payload);
+    let mut required = Vec::from_iter(needs_data.then_some(Capacity::DATA_CAPABILITY));
+    // An escape may spell a field's name in another way.
+    let may_have = || FIELD_CAPABILITIES.iter().any(|(field, _)| mentions(payload, field.as_bytes()));
+    if task_type == CommandPayload::TASK_TYPE && (may_have() || mentions(payload, b"\\u00")) {
+        let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(payload).unwrap_or_default();
+        let is_set = |field: &str| fields.get(field).is_some_and(|value| value.get() != "null");
+        required.extend(FIELD_CAPABILITIES.iter().filter(|(field, _)| is_set(field)).map(|(_, word)| *word));
+    }
+    required
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_field_that_is_set_requires_its_capability() {
+        let of = |task_type, payload: &str| required(task_type, payload.as_bytes()).join(" ");
+        assert_eq!(of("command", r#"{"secrets":["A"],"data":[]}"#), "data secrets");
+        assert_eq!(of("command", r#"{"\u0073ecrets":["A"]}"#), "secrets");
+        assert_eq!(of("command", r#"{"argv":["secrets"],"env":{"secrets":"a"},"secrets":null}"#), "");
+        assert_eq!(of("echo", r#"{"secrets":["A"]}"#), "");
+    }
+}
