@@ -83,8 +83,8 @@ impl PipePumps {
         if !closed && self.ctx.hidden_values().is_some() {
             // The masks hold back output that might begin a secret.
             self.readers.iter().for_each(JoinHandle::abort);
-            self.whole.stdout.lock().await.write(&self.ctx, OutputStream::Stdout, &[]).await;
-            self.whole.stderr.lock().await.write(&self.ctx, OutputStream::Stderr, &[]).await;
+            self.whole.stdout.lock().await.pass_on(&self.ctx, OutputStream::Stdout, &[]).await;
+            self.whole.stderr.lock().await.pass_on(&self.ctx, OutputStream::Stderr, &[]).await;
         }
         (closed, self.whole.clone())
     }
@@ -105,11 +105,11 @@ async fn read(
 ) {
     let mut chunk = vec![0; CHUNK_BYTES];
     while let Ok(n @ 1..) = pipe.read(&mut chunk).await {
-        spill.lock().await.write(&ctx, stream, &chunk[..n]).await;
+        spill.lock().await.pass_on(&ctx, stream, &chunk[..n]).await;
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.
         while !ended.load(Ordering::Relaxed) && !ctx.has_room() {
             sleep(PAUSE).await;
         }
     }
-    spill.lock().await.write(&ctx, stream, &[]).await;
+    spill.lock().await.pass_on(&ctx, stream, &[]).await;
 }

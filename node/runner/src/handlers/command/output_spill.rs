@@ -35,18 +35,19 @@ pub(super) struct StreamSpill {
 
 impl StreamSpill {
     /// Takes the next output and gives it to the context, both without the values of secrets. An empty chunk ends the
-    /// stream. Cancelling it discards the blob.
-    pub(super) async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
+    /// stream.
+    pub(super) async fn pass_on(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
         let mask = ctx.hidden_values().map(|values| self.mask.get_or_insert_with(|| OutputMask::new(values)));
         let masked = mask.map(|mask| if chunk.is_empty() { mask.finish() } else { mask.push(chunk) });
         let chunk = masked.as_deref().unwrap_or(chunk);
         if !chunk.is_empty() {
-            self.spill(ctx, stream, chunk).await;
+            self.write(ctx, stream, chunk).await;
             ctx.output(stream, chunk);
         }
     }
 
-    async fn spill(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
+    /// Takes the next output, before the context does. Cancelling it discards the blob.
+    pub(super) async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
         let kept_max = ctx.limits().output_bytes_max as u64;
         let before = self.bytes;
         self.bytes += chunk.len() as u64;
