@@ -71,7 +71,7 @@ fn crates_know_only_those_they_may() {
     let mut broken = Vec::new();
     for (name, text) in sources() {
         for (room, words) in forbidden.iter().filter(|(room, _)| name.starts_with(*room)) {
-            let core = *room != "scheduler/" || name.starts_with("scheduler/src/");
+            let core = *room != "scheduler/" || name.contains("/src/");
             let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
             for line in code.filter(|_| core) {
                 for word in words.iter().filter(|word| has_word(line, word)) {

@@ -9,8 +9,6 @@
 
 extern crate alloc;
 
-mod blob;
-mod bytes;
 mod config;
 mod coordinator;
 mod core;
@@ -20,7 +18,6 @@ mod disk;
 mod effect;
 mod handler;
 mod holder;
-mod id;
 mod input;
 mod invariant;
 mod member;
@@ -32,14 +29,14 @@ mod replication;
 mod rng;
 pub mod schedule;
 mod session;
-mod shell;
 mod store;
 mod task;
-mod time;
 mod timers;
 mod view;
 mod why;
 pub mod wire;
+
+use rc_scheduler_values::{blob, bytes, id, shell, time};
 
 pub use crate::core::{DropCounters, Scheduler};
 pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};

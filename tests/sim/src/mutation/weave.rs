@@ -17,10 +17,12 @@ pub const SWITCH: &str = "MUTANT";
 const LOCK_SEEN: &str = "Cargo.lock.seen";
 
 /// The manifests of the crates that are copied.
-const MANIFESTS: [&str; 3] = ["scheduler/Cargo.toml", "p2p/membership/Cargo.toml", "tests/sim/Cargo.toml"];
+const MANIFESTS: [&str; 4] =
+    ["scheduler/Cargo.toml", "scheduler/values/Cargo.toml", "p2p/membership/Cargo.toml", "tests/sim/Cargo.toml"];
 
 /// The directories that are copied.
-const DIRS: [&str; 4] = ["scheduler/src", "p2p/membership/src", "tests/sim/src", "tests/sim/regressions"];
+const DIRS: [&str; 5] =
+    ["scheduler/src", "scheduler/values/src", "p2p/membership/src", "tests/sim/src", "tests/sim/regressions"];
 
 const SWITCHES: &str = r"//! Which mutation is on.
 
@@ -88,7 +90,7 @@ fn target() -> io::Result<PathBuf> {
     target.ok_or_else(|| io::Error::other(format!("{} is not in a target directory", program.display())))
 }
 
-/// The files of the three crates and those needed to build them, by their path in the repository.
+/// The files of these crates and those needed to build them, by their path in the repository.
 fn sources() -> io::Result<BTreeMap<String, String>> {
     let root = crate::source_dir().join("../..");
     let mut files = BTreeMap::new();
@@ -146,7 +148,7 @@ fn woven(files: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, S
     for manifest in MANIFESTS {
         out.insert(manifest.to_owned(), without_sections(&text(manifest), &["[dev-dependencies]", "[[test]]"]));
     }
-    // The copy has only three crates and runs for seconds, so its profile favours a short build.
+    // The copy has only a few crates and runs for seconds, so its profile favours a short build.
     let workspace = without_sections(&text("Cargo.toml"), &["[workspace]", "[profile."]);
     let head = "[workspace]\nresolver = \"2\"\nmembers = [\"scheduler\", \"p2p/membership\", \"tests/sim\"]\n\n";
     out.insert("Cargo.toml".to_owned(), format!("{head}{workspace}\n[profile.release]\nopt-level = 2\nstrip = true\n"));

@@ -47,6 +47,7 @@ impl MonoTime {
 
 impl Add<TimeSpan> for MonoTime {
     type Output = Self;
+    #[inline]
     fn add(self, span: TimeSpan) -> Self {
         Self(self.0.saturating_add(span.0))
     }
@@ -54,6 +55,7 @@ impl Add<TimeSpan> for MonoTime {
 
 impl Sub<TimeSpan> for MonoTime {
     type Output = Self;
+    #[inline]
     fn sub(self, span: TimeSpan) -> Self {
         Self(self.0.saturating_sub(span.0))
     }
