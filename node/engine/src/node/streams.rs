@@ -44,6 +44,7 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
         Some(StreamKind::Stores) => services.stores.serve(device, Box::new(stream)).await,
         Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
+        Some(StreamKind::Secrets) => drop(stream),
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Checkpoints | StreamKind::WorkDirs | StreamKind::Terminal | StreamKind::Notifications) => {}
