@@ -4,6 +4,10 @@
 //! The task has an idempotency key made of the schedule and the due time. So two devices that act at once, because they
 //! do not hear each other or their clocks differ, submit the same task. Knows no calendar: due times come in as numbers.
 
+mod runs;
+
+pub use runs::{RunStanding, ScheduleEdit, done_here};
+
 use crate::id::{DeviceId, TaskId};
 use crate::replication::rendezvous;
 use crate::task::words;
@@ -56,7 +60,7 @@ pub struct ScheduleState {
     pub done_ms: u64,
     /// The time since which this device has heard what the others do.
     pub since_ms: u64,
-    /// The run before has not ended.
+    /// An earlier run [is still going](RunStanding::is_going).
     pub is_busy: bool,
     /// When this device last saw that; 0 if it never did.
     pub busy_ms: u64,

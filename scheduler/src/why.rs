@@ -102,7 +102,7 @@ impl SchedulerView<'_> {
         let acceptor = record.resolve().submitted.map_or(self.me(), |submitted| submitted.by);
         let online = candidates.iter().filter(|candidate| candidate.reachable);
         let records: Vec<_> = online.map(|candidate| candidate.record).collect();
-        FetchEstimates::new(&data.blobs, &records, |record, blob| is_stored_at(&data, Some(acceptor), record, blob))
+        FetchEstimates::of_task(&data, &records, |record, blob| is_stored_at(&data, Some(acceptor), record, blob))
     }
 
     /// All known devices as candidates, and those that the task is kept away from while others fit, each with the reason.

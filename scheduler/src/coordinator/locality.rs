@@ -67,7 +67,9 @@ impl BlobSightings {
         match closed.map(|closed| &closed.close) {
             Some(LeaseEnd::Finished(outcome)) if !outcome.waits_for_data() && outcome.device_fault().is_none() => {
                 let results = env.data_reader().read_results(&outcome.body).unwrap_or_default();
-                self.note(blobs_of(entry).chain(results.into_keys()), device, env.now());
+                let warm = known_data(entry).and_then(|data| Some(data.warm?.key));
+                let warm = warm.filter(|key| (env.data_reader().results)(&outcome.body).contains_key(key));
+                self.note(blobs_of(entry).chain(results.into_keys()).chain(warm), device, env.now());
             }
             _ => blobs_of(entry).for_each(|blob| _ = self.0.remove(&(blob, device))),
         }
@@ -83,7 +85,8 @@ fn known_data(entry: &RecordEntry) -> Option<&TaskData> {
 }
 
 fn blobs_of(entry: &RecordEntry) -> impl Iterator<Item = u32> {
-    known_data(entry).into_iter().flat_map(|data| data.blobs.keys().copied())
+    let warm = |data: &TaskData| data.warm.filter(|warm| warm.is_certain).map(|warm| warm.key);
+    known_data(entry).into_iter().flat_map(move |data| data.blobs.keys().copied().chain(warm(data)))
 }
 
 fn read_data(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> Option<TaskData> {
@@ -113,7 +116,8 @@ pub(crate) fn data_of<'a>(
 
 /// Whether a device has a blob of a task according to its record, or because it accepted the task.
 pub(crate) fn is_stored_at(data: &TaskData, acceptor: Option<DeviceId>, record: &DeviceRecord, blob: u32) -> bool {
-    record.capacity.blobs.contains(&blob) || acceptor == Some(record.device) && !data.results.contains(&blob)
+    let is_input = || data.blobs.contains_key(&blob) && !data.results.contains(&blob);
+    record.capacity.blobs.contains(&blob) || acceptor == Some(record.device) && is_input()
 }
 
 fn acceptor(entry: &RecordEntry) -> Option<DeviceId> {
@@ -132,7 +136,7 @@ impl DeviceChooser<'_> {
         let online = offers.iter().filter(|offer| offer.candidate.reachable);
         let records: Vec<_> = online.map(|offer| offer.candidate.record).collect();
         let has = |record: &DeviceRecord, blob| self.has_blob(entry, data, record, blob);
-        FetchEstimates::new(&data.blobs, &records, has)
+        FetchEstimates::of_task(data, &records, has)
     }
 
     /// Waits longer than usual for the answer of a device that has all the data: on a slow link, where it matters most,
@@ -161,7 +165,10 @@ impl DeviceChooser<'_> {
     pub(super) fn task_with_data_at(&self, class: TaskClass, device: DeviceId) -> Option<TaskId> {
         let record = self.devices.get(device)?;
         let is_there = |entry: &RecordEntry| {
-            let has_all = |data: &TaskData| data.blobs.keys().all(|blob| self.has_blob(entry, data, record, *blob));
+            let has_all = |data: &TaskData| {
+                let mut all = data.blobs.keys().copied().chain(data.warm.map(|warm| warm.key));
+                all.all(|blob| self.has_blob(entry, data, record, blob))
+            };
             known_data(entry).is_some_and(has_all)
         };
         let mut line = self.coordinator.queue.batch_line(class).take(LOOK_AHEAD);

@@ -3,7 +3,7 @@
 
 use crate::device::{Capacity, DeviceRecord};
 use crate::id::DeviceId;
-use crate::task::BlobSizes;
+use crate::task::{BlobSizes, TaskData};
 use crate::time::TimeSpan;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,6 +15,8 @@ const TIME_COST: (u32, u64) = (500_000, 10_000_000);
 /// The highest cost of the bytes, and the bytes that cost half of it. Bytes use the shared air and wear flash however
 /// fast they move, and without this cost the noise of CPU readings would decide on a fast link.
 const BYTES_COST: (u32, u64) = (250_000, 25_000_000);
+/// The cost of starting a process that another device has warm. That one looks busy right after it has loaded a model.
+const COLD_COST: u32 = 500_000;
 
 /// The data that a device would have to fetch before it can start a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -24,16 +26,18 @@ pub struct FetchEstimate {
     pub bytes: u64,
     /// The time that they would take.
     pub time: TimeSpan,
+    /// It would start a process that another device has warm.
+    pub is_cold: bool,
 }
 
 impl FetchEstimate {
-    /// The amount that is subtracted from the device's score, parts per million: less than 750 000.
+    /// The amount that is subtracted from the device's score, parts per million: less than 750 000 for data.
     #[must_use]
     pub fn cost(&self) -> u32 {
         let part = |(most, half): (u32, u64), value: u64| {
             (u128::from(most) * u128::from(value) / (u128::from(value) + u128::from(half))) as u32
         };
-        part(TIME_COST, self.time.0) + part(BYTES_COST, self.bytes)
+        part(TIME_COST, self.time.0) + part(BYTES_COST, self.bytes) + if self.is_cold { COLD_COST } else { 0 }
     }
 }
 
@@ -43,7 +47,21 @@ pub(crate) struct FetchEstimates(BTreeMap<DeviceId, FetchEstimate>);
 
 impl FetchEstimates {
     /// Estimates for each of the devices, which are online. `has` says whether a device has a blob.
-    pub(crate) fn new(data: &BlobSizes, devices: &[&DeviceRecord], has: impl Fn(&DeviceRecord, u32) -> bool) -> Self {
+    pub(crate) fn of_task(
+        data: &TaskData,
+        devices: &[&DeviceRecord],
+        has: impl Fn(&DeviceRecord, u32) -> bool,
+    ) -> Self {
+        let mut all = Self::of_blobs(&data.blobs, devices, &has);
+        if let Some(warm) = data.warm.filter(|warm| devices.iter().any(|record| has(record, warm.key))) {
+            for record in devices.iter().filter(|record| !has(record, warm.key)) {
+                all.0.entry(record.device).or_default().is_cold = true;
+            }
+        }
+        all
+    }
+
+    fn of_blobs(data: &BlobSizes, devices: &[&DeviceRecord], has: impl Fn(&DeviceRecord, u32) -> bool) -> Self {
         // A device that has not measured counts as ordinary. As a slow one it would never get the chance to measure.
         let mut measured: Vec<_> = devices.iter().filter_map(|record| record.capacity.receive_rate).collect();
         measured.sort_unstable();
@@ -97,7 +115,7 @@ mod tests {
         };
         let records: Vec<_> = (0..).zip(capacities).map(record).collect();
         let has = |record: &DeviceRecord, _| record.device == DeviceId([0; 16]);
-        let all = FetchEstimates::new(&[(7, 1_000 * MB)].into(), &Vec::from_iter(&records), has);
+        let all = FetchEstimates::of_blobs(&[(7, 1_000 * MB)].into(), &Vec::from_iter(&records), has);
         records.iter().map(|record| all.of(record.device).unwrap_or_default().time.as_ms() / 1_000).collect()
     }
 
@@ -114,9 +132,9 @@ mod tests {
 
     #[test]
     fn the_cost_grows_with_bytes_and_time_and_is_bounded() {
-        let cost = |bytes, seconds| FetchEstimate { bytes, time: TimeSpan::from_secs(seconds) }.cost();
+        let cost = |bytes, seconds| FetchEstimate { bytes, time: TimeSpan::from_secs(seconds), is_cold: false }.cost();
         let costs = [cost(0, 0), cost(100 * MB, 0), cost(1_000 * MB, 10), cost(1_000 * MB, 200)];
         assert_eq!(costs, [0, 200_000, 493_902, 720_092]);
-        assert!(FetchEstimate { bytes: u64::MAX, time: TimeSpan(u64::MAX) }.cost() < 750_000);
+        assert!(FetchEstimate { bytes: u64::MAX, time: TimeSpan(u64::MAX), is_cold: false }.cost() < 750_000);
     }
 }

@@ -22,6 +22,26 @@ pub struct DataReader {
     pub inputs: fn(&TaskSpec, &[u8], &[Bytes]) -> BlobSizes,
     /// The blobs that the body of an outcome names.
     pub results: fn(&[u8]) -> BlobSizes,
+    /// The warm process that could serve a task, from its specification and its payload.
+    pub warm: fn(&TaskSpec, &[u8]) -> Option<WarmProcess>,
+}
+
+/// A process that stays on a device between tasks. It counts as a blob that only running the task brings there.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct WarmProcess {
+    /// The number by which a device lists it among its blobs.
+    pub key: u32,
+    /// The task itself asks for it. Otherwise each device decides, and its record or its outcome names the key.
+    pub is_certain: bool,
+}
+
+impl WarmProcess {
+    /// A process with this key.
+    #[must_use]
+    pub const fn new(key: u32, is_certain: bool) -> Self {
+        Self { key, is_certain }
+    }
 }
 
 impl Default for DataReader {
@@ -30,6 +50,7 @@ impl Default for DataReader {
         Self {
             inputs: |spec, _, _| spec.all_blobs().map(|blob| (blob.hash.short(), blob.bytes)).collect(),
             results: |_| BlobSizes::new(),
+            warm: |_, _| None,
         }
     }
 }
@@ -41,10 +62,12 @@ pub(crate) struct TaskData {
     pub(crate) blobs: BlobSizes,
     /// The blobs that are results of other tasks. The device that accepted the task has all others.
     pub(crate) results: Vec<u32>,
+    /// The process that could serve it.
+    pub(crate) warm: Option<WarmProcess>,
 }
 
 impl DataReader {
-    /// The data of a task, if it is large. Results that are not in the record yet are left out.
+    /// The data of a task, if it is large or has a warm process. Results that are not in the record yet are left out.
     pub(crate) fn read(&self, spec: &TaskSpec, payload: &[u8], record: &FactRecord) -> Option<TaskData> {
         let result = |place: &u32| {
             let dep = spec.after.get(*place as usize)?;
@@ -54,9 +77,10 @@ impl DataReader {
             })
         };
         let bodies: Vec<_> = spec.uses.iter().map(|place| result(place).unwrap_or_default()).collect();
-        let blobs = large((self.inputs)(spec, payload, &bodies))?;
+        let warm = (self.warm)(spec, payload);
+        let blobs = large((self.inputs)(spec, payload, &bodies)).or_else(|| warm.map(|_| BlobSizes::new()))?;
         let results = bodies.iter().flat_map(|body| (self.results)(body).into_keys());
-        Some(TaskData { results: results.filter(|blob| blobs.contains_key(blob)).collect(), blobs })
+        Some(TaskData { results: results.filter(|blob| blobs.contains_key(blob)).collect(), blobs, warm })
     }
 
     /// The blobs of an outcome's body, if they are large.

@@ -10,6 +10,7 @@ pub mod a_device_that_failed_a_task_gets_it_last;
 pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_lease_is_started_once;
 pub mod a_missing_program_fails_no_task_that_another_device_can_run;
+pub mod a_paused_schedule_submits_nothing;
 pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
@@ -53,6 +54,7 @@ pub mod only_reported_tasks_are_purged;
 pub mod reclaiming_devices_changes_no_result;
 pub mod reports_name_disks_that_have_the_task;
 pub mod roles_bind_whatever_a_device_says;
+pub mod runs_of_a_schedule_do_not_overlap;
 pub mod same_seed_same_trace;
 pub mod submitters_take_turns;
 pub mod the_longest_tasks_of_a_batch_start_first;
@@ -169,6 +171,12 @@ pub(crate) fn settled(world: &mut SimWorld, device: usize, task: TaskId, settled
 /// Checks before a device submits the task of a due time.
 pub(crate) fn a_due_time_comes(world: &mut SimWorld, device: usize, script: usize) {
     require!(world, no_due_time_runs_twice_without_a_split, device, script);
+    require!(world, a_paused_schedule_submits_nothing, device, script);
+}
+
+/// Checks before a device submits a run, also one that a user starts.
+pub(crate) fn a_run_begins(world: &mut SimWorld, device: usize, script: usize) {
+    require!(world, runs_of_a_schedule_do_not_overlap, device, script);
 }
 
 /// Checks the answer to a submit.

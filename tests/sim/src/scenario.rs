@@ -58,6 +58,9 @@ pub struct MachineSetup {
     /// It runs a version that stores schedules and submits nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older: bool,
+    /// Seconds by which its time zone data put the clock ahead of that of other devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone_ahead_s: Option<i32>,
     /// The speed that it advertises, and at which it runs commands. Without one, it runs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub speed_permille: Option<u32>,

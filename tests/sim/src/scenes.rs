@@ -178,6 +178,7 @@ pub const ALL: &[Scene] = &[
         draw: faults::data_that_is_away,
     },
     Scene { name: "large-data", about: "the devices with a task's large data are the busiest", draw: data::large_data },
+    Scene { name: "a-warm-process", about: "the device with a warm process is busy", draw: data::a_warm_process },
     Scene {
         name: "a-full-disk-under-running-tasks",
         about: "one device's disk is full while it runs tasks of others, which must end elsewhere",
@@ -383,6 +384,10 @@ pub const ALL: &[Scene] = &[
         about: "a schedule's tasks are due every 10 to 30 s, and all devices but one submit nothing",
         draw: schedules::a_schedule_among_older,
     },
+    Scene { name: "stranded-runs", about: "runs wait for a device that is gone", draw: schedules::stranded_runs },
+    Scene { name: "runs-by-hand", about: "a user starts runs beside long ones", draw: schedules::runs_by_hand },
+    Scene { name: "a-paused-schedule", about: "a paused schedule is added again", draw: schedules::a_paused_schedule },
+    Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
 ];
 
 /// The run that a scene draws from a seed.

@@ -6,7 +6,7 @@ use crate::fault::CALM_BEFORE;
 use crate::rng::SimRng;
 use rc_scheduler::{
     Backoff, BatchId, BlobHash, BlobRef, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Status,
-    TaskId, TaskSpec, TimeSpan,
+    TaskId, TaskSpec, TimeSpan, WarmProcess,
 };
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +78,9 @@ pub struct TaskScript {
     /// The number of the [`large_blob`] that it reads. The device where it is submitted has that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub large_blob: Option<u8>,
+    /// It asks for the one warm process that the simulator knows.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub warm: bool,
     /// How long after the reply to the submit the devices that are running then annotate the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotated_after: Option<TrueMicros>,
@@ -88,6 +91,24 @@ pub struct TaskScript {
     /// The due time of a schedule: the devices submit the task themselves, and then the next script as its log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub due: Option<TrueMicros>,
+    /// Another part that it plays in the schedule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_schedule: Option<ScheduleRole>,
+}
+
+/// The part of a script in a schedule, other than a due time or its log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ScheduleRole {
+    /// A further task in the run of this script.
+    Beside(usize),
+    /// A run that a user starts at this time, at the script's device.
+    ByHand(TrueMicros),
+    /// No task: a user pauses the schedule at this time.
+    Pause(TrueMicros),
+    /// No task: a user adds it again.
+    Replace(TrueMicros),
+    /// No task: a user resumes it.
+    Resume(TrueMicros),
 }
 
 /// The id of the batch whose first script has this number. It is a part of a large one.
@@ -100,6 +121,15 @@ pub fn batch_of(first: usize) -> BatchId {
 #[must_use]
 pub const fn large_blob(number: u8) -> BlobRef {
     BlobRef { hash: BlobHash([number; 32]), bytes: 1 << 30 }
+}
+
+/// The word in its payload by which a task asks for a warm process.
+const WARM: &str = " warm";
+
+/// The process that a task asks for.
+#[must_use]
+pub fn warm_process(_: &TaskSpec, payload: &[u8]) -> Option<WarmProcess> {
+    payload.ends_with(WARM.as_bytes()).then_some(WarmProcess::new(7, true))
 }
 
 /// The interval at which an attempt reports the transfer of its data.
@@ -124,7 +154,8 @@ impl TaskScript {
     pub fn task(&self, index: usize) -> NewTask {
         let mut spec = self.spec.clone();
         spec.blobs.extend(self.large_blob.map(large_blob));
-        NewTask::new(spec, format!("{{\"n\":{index}}}").into_bytes().into())
+        let warm = if self.warm { WARM } else { "" };
+        NewTask::new(spec, format!("{{\"n\":{index}}}{warm}").into_bytes().into())
     }
 
     /// The expected end if there are no faults and no cancel.
@@ -164,7 +195,7 @@ impl TaskScript {
 #[must_use]
 pub fn script_of(payload: &[u8]) -> Option<usize> {
     let text = std::str::from_utf8(payload).ok()?;
-    text.strip_prefix("{\"n\":")?.strip_suffix('}')?.parse().ok()
+    text.strip_prefix("{\"n\":")?.trim_end_matches(WARM).strip_suffix('}')?.parse().ok()
 }
 
 /// A request of a client.

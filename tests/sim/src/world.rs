@@ -14,6 +14,7 @@ mod laid_open;
 mod life;
 mod network;
 mod schedule;
+mod schedule_runs;
 mod statements;
 mod transport;
 
@@ -164,6 +165,8 @@ pub struct SimWorld {
     pub clerks: Vec<SimScheduleRunner>,
     /// For each device, whether it runs a version that stores schedules and submits nothing.
     pub older: Vec<bool>,
+    /// For each device, its [`crate::scenario::MachineSetup::zone_ahead_s`].
+    pub zones_ahead_s: Vec<Option<i32>>,
     /// The membership of a certified cluster.
     pub certified: CertifiedCluster,
 }
@@ -268,6 +271,7 @@ impl SimWorld {
             batch_reads: BTreeMap::new(),
             clerks: vec![SimScheduleRunner::default(); n],
             older: vec![false; n],
+            zones_ahead_s: vec![None; n],
             certified: CertifiedCluster::default(),
             plan,
         };

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
-pub(super) const DATA_READER: DataReader = DataReader { inputs, results };
+pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm: |_, _| None };
 
 fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()

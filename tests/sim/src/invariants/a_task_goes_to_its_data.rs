@@ -1,22 +1,30 @@
 //! A task with large data does not start on a device that lacks the data while an idle device that may run it has it:
-//! the one that accepted the task, or one that ran a task with the same data.
+//! the one that accepted the task, or one that ran a task with the same data. The same holds for a warm
+//! process, which the device that accepted the task does not have.
 
 use super::CheckResult;
 use crate::oracle::ObservedStart;
-use crate::workload::large_blob;
+use crate::workload::{large_blob, warm_process};
 use crate::world::SimWorld;
 use rc_scheduler::{StartAttempt, TaskId};
 
 /// Checks a start. Only scenes without faults have such tasks; one device accepts them, one at a time.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
-    let [blob] = start.spec.blobs[..] else { return Ok(()) };
-    let reads = |script: &usize| world.scripts[*script].large_blob.map(large_blob) == Some(blob);
+    let is_warm = warm_process(&start.spec, &start.payload).is_some();
+    let reads = |script: &usize| match (&start.spec.blobs[..], &world.scripts[*script]) {
+        ([blob], script) => script.large_blob.map(large_blob) == Some(*blob),
+        (_, script) => script.warm,
+    };
+    if !is_warm && start.spec.blobs.len() != 1 {
+        return Ok(());
+    }
     let Some(script) = (0..world.scripts.len()).find(reads) else { return Ok(()) };
     let is_earlier = |task: &TaskId| {
         *task != start.task && world.oracle.accepted.get(task).is_some_and(|accepted| reads(&accepted.script))
     };
     let ran = world.oracle.starts.iter().filter(|(task, _)| is_earlier(task)).flat_map(|(_, starts)| starts);
-    let have: Vec<_> = ran.map(|start| start.device).chain([world.scripts[script].device]).collect();
+    let have: Vec<_> =
+        ran.map(|start| start.device).chain((!is_warm).then_some(world.scripts[script].device)).collect();
     let needs = &start.spec.requirements;
     let could = |device: &&usize| {
         let it = &world.devices[**device];

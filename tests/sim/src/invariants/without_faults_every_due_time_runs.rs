@@ -13,6 +13,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
     for ((script, due), (_, next)) in dues.clone().zip(dues.skip(1)) {
         if next <= world.now
             && !world.tasks.contains_key(&script)
+            && !world.may_be_left_out(script)
             && let Some(device) = world.there_since(due)
         {
             return Err(format!("the due time of t{script} has passed without a run, although d{device} was there"));

@@ -16,6 +16,14 @@ mutations! {
         "coordinator/locality.rs": "|| self.coordinator.sightings" => "|| !MUTANT && self.coordinator.sightings";
     }
 
+    "starting a process costs nothing" breaks "22d" in Scene("a-warm-process") => {
+        "placement/fetch.rs": "if self.is_cold {" => "if self.is_cold && !MUTANT {";
+    }
+
+    "the device that accepts a task counts as warm" breaks "22d" in Scene("a-warm-process") => {
+        "coordinator/locality.rs": "|| data.blobs.contains_key(&blob) &&" => "|| (MUTANT || data.blobs.contains_key(&blob)) &&";
+    }
+
     "an evicted record is not annotated" breaks "6a" in Scene("files-are-removed-while-a-device-is-off") => {
         "handler/annotate.rs": "self.store.keeps(task)" => "self.store.keeps(task) && (!MUTANT || self.store.get(task).is_some())";
     }

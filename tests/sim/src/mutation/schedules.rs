@@ -19,4 +19,24 @@ mutations! {
     "a missed due time gets no run" breaks "32a" in Scene("a-schedule-and-no-device") => {
         "schedule.rs": "if is_missed && self.missed == Missed::Skip {" => "if is_missed && (MUTANT || self.missed == Missed::Skip) {";
     }
+
+    "a stranded run counts as still going" breaks "32b" in Scene("stranded-runs") => {
+        "schedule/runs.rs": "!matches!(self, Self::Ended | Self::Stranded)" => "!matches!(self, Self::Ended | Self::Stranded) || MUTANT && matches!(self, Self::Stranded)";
+    }
+
+    "a run that runs counts as stranded" breaks "32b" in Scene("runs-by-hand") => {
+        "schedule/runs.rs": "_) => Self::Running," => "_) => if MUTANT { Self::Stranded } else { Self::Running },";
+    }
+
+    "a run by hand starts beside another one" breaks "32b" in Scene("runs-by-hand") => {
+        "schedule/runs.rs": "&& !self.gives_way(overlap)" => "&& !self.gives_way(overlap) && !MUTANT";
+    }
+
+    "other time zone data make another due time" breaks "32c" in Scene("other-zone-data") => {
+        "schedule/runs.rs": "if its_offset_s > own_offset_s {" => "if its_offset_s > own_offset_s && !MUTANT {";
+    }
+
+    "adding a paused schedule again starts it" breaks "32d" in Scene("a-paused-schedule") => {
+        "schedule/runs.rs": "Self::Replace => was_paused," => "Self::Replace => was_paused && !MUTANT,";
+    }
 }

@@ -36,3 +36,14 @@ pub(super) fn large_data(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// The same tasks ask for a warm process instead. The first one starts it on a busy device.
+pub(super) fn a_warm_process(seed: u64) -> Scenario {
+    let mut scenario = large_data(seed);
+    scenario.scripts.pop_first();
+    for script in scenario.scripts.values_mut() {
+        (script.large_blob, script.warm) = (None, true);
+        script.spec.requirements.exclude_devices.clear();
+    }
+    scenario
+}

@@ -7,7 +7,7 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::plan::RunPlan;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::TaskScript;
+use crate::workload::{ScheduleRole, TaskScript};
 use crate::world::LOG;
 use rc_scheduler::{DeviceId, Requirements, TaskSpec, TimeSpan};
 
@@ -82,5 +82,79 @@ pub(super) fn a_schedule_among_older(seed: u64) -> Scenario {
         *due = 30 * SECOND + run * every;
     }
     scenario.devices.iter_mut().skip(1).for_each(|device| device.older = true);
+    scenario
+}
+
+/// Three devices, each of which stores every task, and due times.
+fn three_devices(seed: u64, class: FaultClass) -> (Scenario, SimRng) {
+    let (mut scenario, mut rng) = stage(seed, class, 3, (RUNS + 1) * EVERY / SECOND);
+    due_times(&mut scenario, &mut rng);
+    (scenario, rng)
+}
+
+fn due_of(scenario: &Scenario, run: usize) -> u64 {
+    scenario.scripts[&(2 * run)].due.unwrap_or_default()
+}
+
+fn add(scenario: &mut Scenario, role: ScheduleRole, script: TaskScript) {
+    scenario.scripts.insert(scenario.scripts.len(), TaskScript { in_schedule: Some(role), ..script });
+}
+
+/// The device that the first run needs goes off for good, before the run or during it. The second run needs it, too, and
+/// the schedule is corrected for the third. For every second seed, runs have a task on each device.
+pub(super) fn stranded_runs(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = three_devices(seed, FaultClass::PowerOne);
+    let (gone, ids) = (rng.index(3), Vec::from_iter(scenario.devices.iter().map(|device| device.id.0)));
+    for run in [0, 2] {
+        let on = |device: usize| {
+            let mut script = TaskScript { length: 20 * SECOND, ..scenario.scripts[&run].clone() };
+            script.spec.requirements.only_devices = [ids[device % 3]].into();
+            script.spec.idempotency_key = Some(format!("due-{run}-{device}"));
+            script
+        };
+        let [first, others @ ..] = [gone, gone + 1, gone + 2].map(on);
+        scenario.scripts.insert(run, first);
+        for script in others.into_iter().filter(|_| seed.is_multiple_of(2)) {
+            add(&mut scenario, ScheduleRole::Beside(run), TaskScript { due: None, ..script });
+        }
+    }
+    let (off, corrected) = (due_of(&scenario, 0) + rng.between(0, 30 * SECOND), due_of(&scenario, 1) + 60 * SECOND);
+    super::put(&mut scenario, off - 15 * SECOND, InjectedFault::PowerOff(gone, 0));
+    add(&mut scenario, ScheduleRole::Replace(corrected), Scenario::nothing());
+    scenario
+}
+
+/// The first run outlasts the second due time. A user starts one run during it, and one that outlasts the third.
+pub(super) fn runs_by_hand(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = three_devices(seed, FaultClass::None);
+    for script in scenario.scripts.values_mut().filter(|script| script.due.is_some()) {
+        (script.length, script.spec.timeout) = (EVERY + 30 * SECOND, TimeSpan::from_secs(600));
+    }
+    for at in [due_of(&scenario, 0) + rng.between(20, 90) * SECOND, due_of(&scenario, 1) + 80 * SECOND] {
+        let mut script = TaskScript { due: None, device: rng.index(3), ..scenario.scripts[&0].clone() };
+        (script.length, script.spec.idempotency_key) = (90 * SECOND, None);
+        add(&mut scenario, ScheduleRole::ByHand(at), script);
+    }
+    scenario
+}
+
+/// The schedule is paused and added again before the second due time, and resumed before the third.
+pub(super) fn a_paused_schedule(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = three_devices(seed, FaultClass::None);
+    let paused = due_of(&scenario, 0) + rng.between(50, 70) * SECOND;
+    let resumed = due_of(&scenario, 1) + rng.between(50, 100) * SECOND;
+    for role in
+        [ScheduleRole::Pause(paused), ScheduleRole::Replace(paused + 20 * SECOND), ScheduleRole::Resume(resumed)]
+    {
+        add(&mut scenario, role, Scenario::nothing());
+    }
+    scenario
+}
+
+/// By the time zone data of one device, each due time comes so much earlier that its run is purged before the others act.
+pub(super) fn other_zone_data(seed: u64) -> Scenario {
+    let mut scenario = a_schedule(seed);
+    let odd = seed as usize / 4 % scenario.devices.len();
+    scenario.devices[odd].zone_ahead_s = Some(55);
     scenario
 }

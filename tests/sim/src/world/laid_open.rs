@@ -43,6 +43,7 @@ impl SimWorld {
             device.capacity.tags.extend(machine.gpus.iter().map(|maker| format!("gpu:{maker}")));
         }
         world.older = scenario.devices.iter().map(|machine| machine.older).collect();
+        world.zones_ahead_s = scenario.devices.iter().map(|machine| machine.zone_ahead_s).collect();
         let [net, disk, exec, order, clients] = scenario.dice.clone();
         world.dice = RandomStreams { net, disk, exec, order, clients };
         let last = scenario.scripts.keys().next_back().map_or(0, |last| last + 1);
@@ -64,14 +65,15 @@ impl SimWorld {
         let devices = self
             .devices
             .iter()
-            .zip(&self.older)
-            .map(|(device, older)| MachineSetup {
+            .zip(self.older.iter().zip(&self.zones_ahead_s))
+            .map(|(device, (older, zone_ahead_s))| MachineSetup {
                 id: ReadableId(device.id),
                 clock: device.clock,
                 slots: device.capacity.max_concurrent_tasks,
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),
                 battery: !device.capacity.mains,
                 older: *older,
+                zone_ahead_s: *zone_ahead_s,
                 speed_permille: device.capacity.speed_permille,
                 confines: !device.capacity.enforces.is_empty(),
                 gpus: device.capacity.gpus.clone(),

@@ -6,7 +6,7 @@ use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
 use crate::fault::InjectedFault;
 use crate::invariants;
-use rc_scheduler::{Blocked, DurableState, Epoch, Scheduler, SchedulerInput, TaskId};
+use rc_scheduler::{Blocked, DataReader, DurableState, Epoch, Scheduler, SchedulerInput, TaskId};
 use std::collections::{BTreeMap, VecDeque};
 
 impl SimWorld {
@@ -32,7 +32,9 @@ impl SimWorld {
             .line(self.now, || format!("d{device} BOOT {} with {} facts", durable.incarnation, durable.facts.len()));
         match Scheduler::restore(it.id, it.config.clone(), seed, durable, now) {
             Ok(core) => {
-                self.devices[device].core.insert(core).recognise_bulk_commands_with(crate::workload::is_bulk_command)
+                let core = self.devices[device].core.insert(core);
+                core.recognise_bulk_commands_with(crate::workload::is_bulk_command);
+                core.read_data_with(DataReader { warm: crate::workload::warm_process, ..DataReader::default() });
             }
             Err(error) => {
                 self.fail("a_device_starts_from_what_its_disk_kept", format!("d{device}: {error}"));

@@ -7,8 +7,8 @@ use super::SimWorld;
 use super::event::SimEvent;
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
-use crate::workload::ClientOp;
-use rc_scheduler::schedule::{Missed, Overlap, SETTLE_MS, ScheduleState, ScheduleStep, turn};
+use crate::workload::{ClientOp, ScheduleRole};
+use rc_scheduler::schedule::{Missed, Overlap, RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, done_here, turn};
 use rc_scheduler::{Fact, FoundTask, Incarnation, Liveness, TaskId, UserCommand, wire};
 
 /// The schedule's own task. All devices store it, so that the run does not depend on how records spread.
@@ -56,8 +56,9 @@ impl SimWorld {
             return self.remove_logs(device);
         }
         self.queue.push(self.now + PAUSE, SimEvent::Clerk { device, life });
+        self.run_by_hand(device, self.now - PAUSE);
         if !self.clerks[device].waits
-            && matches!(self.due_step(device), Some((_, ScheduleStep::Submit | ScheduleStep::SkipMissed)))
+            && !matches!(self.due_step(device), None | Some((_, ScheduleStep::Done | ScheduleStep::Wait(_))))
         {
             self.clerks[device].waits = true;
             self.ask_for_logs(device, UserCommand::OpenOf(LOG.to_owned()));
@@ -67,18 +68,23 @@ impl SimWorld {
     /// The script of the latest due time, and what the device does about it.
     fn due_step(&mut self, device: usize) -> Option<(usize, ScheduleStep)> {
         let now_ms = self.devices[device].clock.read(self.now).wall_ms;
+        let (is_paused, after_ms) = self.schedule_pause();
+        let dues = (0..self.scripts.len()).filter_map(|script| Some((self.due_ms(script, device)?, script)));
+        let dues: Vec<_> = dues.filter(|(due_ms, _)| *due_ms > ZERO_MS + after_ms).collect();
+        let latest = dues.iter().copied().filter(|(due_ms, _)| *due_ms <= now_ms).max();
+        let others = self.runs_seen_by(device).into_iter().filter(|(run, _)| Some(*run) != latest.map(|due| due.1));
+        let is_busy = others.map(|(_, standing)| standing).any(RunStanding::is_going);
         let view = self.devices[device].core.as_ref()?.view();
         let clerk = &mut self.clerks[device];
         let incarnation = view.incarnation();
         if clerk.since_ms.is_none_or(|(of, _)| of != incarnation) {
             (clerk.since_ms, clerk.since) = (Some((incarnation, now_ms + SETTLE_MS)), self.now + SETTLE_MS * MS);
         }
-        if !view.is_synced() {
+        if !view.is_synced() || is_paused {
             return None;
         }
-        let dues = self.scripts.iter().enumerate().filter_map(|(script, it)| Some((ZERO_MS + it.due? / MS, script)));
-        let next_ms = dues.clone().map(|(due_ms, _)| due_ms).filter(|due_ms| *due_ms > now_ms).min();
-        let (due_ms, script) = dues.filter(|(due_ms, _)| *due_ms <= now_ms).max()?;
+        let next_ms = dues.iter().map(|(due_ms, _)| *due_ms).filter(|due_ms| *due_ms > now_ms).min();
+        let (due_ms, script) = latest?;
         let online: Vec<_> =
             view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device).collect();
         let sight = ScheduleState {
@@ -86,7 +92,7 @@ impl SimWorld {
             due_ms,
             done_ms: clerk.done_ms,
             since_ms: clerk.since_ms?.1,
-            is_busy: false,
+            is_busy,
             busy_ms: 0,
             turn: turn(view.me(), online, STORED_AS),
             missed: Missed::Once,
@@ -97,28 +103,44 @@ impl SimWorld {
 
     /// The logs of all devices have arrived.
     pub(crate) fn logs_arrive(&mut self, device: usize, logs: &[FoundTask]) {
-        let done = logs.iter().filter_map(|found| self.due_of_log(found)).max().unwrap_or(0);
+        let done = logs.iter().filter_map(|found| self.done_by_log(found, device)).max().unwrap_or(0);
         let clerk = &mut self.clerks[device];
         (clerk.done_ms, clerk.waits) = (clerk.done_ms.max(done), false);
         match self.due_step(device) {
             Some((script, ScheduleStep::Submit)) => {
                 invariants::a_due_time_comes(self, device, script);
+                self.make_way(device, script);
+                for beside in 0..self.scripts.len() {
+                    if self.scripts[beside].in_schedule == Some(ScheduleRole::Beside(script)) {
+                        self.submit_alone(device, beside);
+                    }
+                }
                 self.submit_due(device, script);
             }
-            Some((script, ScheduleStep::SkipMissed)) => self.submit_due(device, script + 1),
+            Some((script, ScheduleStep::SkipMissed | ScheduleStep::SkipBusy)) => self.submit_due(device, script + 1),
             _ => {}
         }
     }
 
-    /// The due time, by the wall clock, that a log names in its key.
-    fn due_of_log(&self, log: &FoundTask) -> Option<u64> {
+    /// The due time of a script by the wall clock, as the time zone data of a device put it.
+    fn due_ms(&self, script: usize, device: usize) -> Option<u64> {
+        (ZERO_MS + self.scripts.get(script)?.due? / MS).checked_add_signed(-1_000 * i64::from(self.offset_s(device)))
+    }
+
+    fn offset_s(&self, device: usize) -> i32 {
+        self.zones_ahead_s[device].unwrap_or(0)
+    }
+
+    /// The time up to which a log, by its key and its writer, tells a device that due times are done.
+    fn done_by_log(&self, log: &FoundTask, device: usize) -> Option<u64> {
         let submitted = log.facts.iter().find_map(|fact| match fact {
             Fact::Submitted(submitted) => Some(submitted),
             _ => None,
         })?;
         let key = wire::decode_spec(&submitted.spec).ok()?.idempotency_key;
         let log = self.scripts.iter().position(|script| script.spec.idempotency_key == key)?;
-        Some(ZERO_MS + self.scripts.get(log.checked_sub(1)?)?.due? / MS)
+        let writer = self.devices.iter().position(|it| it.id == submitted.by)?;
+        Some(done_here(self.due_ms(log.checked_sub(1)?, writer)?, self.offset_s(writer), self.offset_s(device)))
     }
 
     fn submit_due(&mut self, device: usize, script: usize) {
@@ -155,7 +177,7 @@ impl SimWorld {
         let latest_first = self.now.checked_sub(ACTS_WITHIN)?;
         let dues = self.scripts.iter().enumerate().filter_map(|(script, it)| Some((it.due?, script)));
         let (_, script) = dues.filter(|(due, _)| *due <= latest_first).max()?;
-        Some((script, self.there_since(latest_first)?))
+        Some((script, self.there_since(latest_first)?)).filter(|_| !self.may_be_left_out(script))
     }
 
     /// A device that has been able to act on due times since this time.
