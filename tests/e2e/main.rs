@@ -62,6 +62,7 @@ mod rename;
 mod retire_cluster;
 mod sandbox;
 mod schedule;
+mod schedule_trouble;
 mod service;
 mod shared_software;
 mod small_files;

@@ -10,7 +10,7 @@ use std::fs;
 use std::process::Command;
 
 /// The runs of a schedule, oldest first, as the device at `at` knows them.
-fn runs(trio: &Trio, at: usize, name: &str) -> Result<Vec<Value>, String> {
+pub fn runs(trio: &Trio, at: usize, name: &str) -> Result<Vec<Value>, String> {
     let history = trio.nodes[at].get(&format!("/v1/schedules/{name}/history"))?;
     let mut runs = history.as_array().cloned().ok_or_else(|| format!("{history:#}"))?;
     runs.reverse();
@@ -18,7 +18,7 @@ fn runs(trio: &Trio, at: usize, name: &str) -> Result<Vec<Value>, String> {
 }
 
 /// Waits until a schedule has runs with these statuses, from the first one on.
-fn statuses(trio: &Trio, at: usize, name: &str, expected: &[&str]) -> Vec<Value> {
+pub fn statuses(trio: &Trio, at: usize, name: &str, expected: &[&str]) -> Vec<Value> {
     let (runs, _) = until(&format!("{name} has the runs {expected:?}"), PATIENCE, || {
         let runs = runs(trio, at, name)?;
         let is_so = runs.len() >= expected.len()

@@ -49,7 +49,7 @@ pub struct Device {
     /// The `rc-node` that runs here.
     pub program: PathBuf,
     /// The command that starts the binary, e.g. `ip netns exec NAME`.
-    prefix: Vec<String>,
+    pub prefix: Vec<String>,
     /// Flags for `rc-node run`.
     pub flags: Vec<String>,
     /// The node's log level, if not the default.

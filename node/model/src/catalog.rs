@@ -4,7 +4,7 @@
 
 mod schedule;
 
-pub use schedule::{ScheduleRun, ScheduleSpec, StoredScheduleLog};
+pub use schedule::{DoneMark, ScheduleRun, ScheduleSpec, StoredScheduleLog};
 
 use super::task_metadata::TaskMetadata;
 use crate::api::ScheduledWork;

@@ -13,6 +13,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 use rc_node_base::suggest::did_you_mean;
 use rc_node_base::units::parse_duration;
+use rc_scheduler::schedule::done_here;
 
 /// Shortest interval in seconds: a run needs some messages between devices.
 const EVERY_SECONDS_MIN: u64 = 10;
@@ -30,6 +31,8 @@ const FORMS: &str = "write '0 2 * * *', '@hourly', 'every 15m' or 'at 2026-12-24
 pub struct DueTimes {
     rule: RecurrenceRule,
     zone: TimeZone,
+    /// Every hour has the same due times.
+    is_hourly: bool,
 }
 
 #[derive(Debug)]
@@ -88,7 +91,8 @@ impl DueTimes {
             "at" => RecurrenceRule::At(at(rest, &zone)?),
             _ => RecurrenceRule::Cron(Box::new(cron(when)?)),
         };
-        Ok(Self { rule, zone })
+        let is_hourly = word == "@hourly" || rest.split_whitespace().eq(["*"; CRON_FIELDS - 1]);
+        Ok(Self { rule, zone, is_hourly })
     }
 
     /// The first due time after `after_ms`, in milliseconds since 1970; `None` if there is none.
@@ -127,6 +131,24 @@ impl DueTimes {
     #[must_use]
     pub fn show(&self, due_ms: u64) -> String {
         self.zoned(due_ms / 1_000).map(|due| show(&due)).unwrap_or_default()
+    }
+
+    /// The offset of the time zone from UTC at a time, in seconds, by the data of this device.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn offset_s(&self, time_ms: u64) -> Option<i32> {
+        Some(self.zoned(time_ms / 1_000)?.offset().seconds())
+    }
+
+    /// The time up to which due times are done here, after a device with this offset has acted on `due_ms`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn done_after(&self, due_ms: u64, its_offset_s: Option<i32>) -> u64 {
+        let Some((its, own)) = its_offset_s.zip(self.offset_s(due_ms)) else { return due_ms };
+        let difference = its.abs_diff(own);
+        // Both then act at the same moments. No two offsets differ by more than a day.
+        let is_same = matches!(self.rule, RecurrenceRule::Every(..)) || self.is_hourly && difference % 3_600 == 0;
+        if is_same || difference > 86_400 { due_ms } else { done_here(due_ms, its, own) }
     }
 
     fn zoned(&self, seconds: u64) -> Option<ZonedDateTime> {

@@ -251,11 +251,12 @@ class Client:
         zone: str | None = None,
         missed: str | None = None,
         overlap: str | None = None,
+        late: float | str | None = None,
         **fields: Any,
     ) -> Json:
         """Runs a task at certain times, e.g. ``"0 2 * * *"`` or ``"every 15m"``. Returns the schedule with its next
         five due times."""
-        terms = {"zone": zone, "missed": missed, "overlap": overlap}
+        terms = {"zone": zone, "missed": missed, "overlap": overlap, "late": late}
         task = _calls.task(task_type, payload, **fields)
         return self._call(_calls.add_schedule(name, when, task, terms))
 

@@ -2,9 +2,10 @@
 
 use super::flow::SetFlags;
 use super::task::{CommandFlags, TaskFlags};
-use super::verbs::OutputArgs;
+use super::verbs::{OutputArgs, duration};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -30,7 +31,7 @@ Examples:
 WHEN is a cron expression (minute, hour, day, month, weekday), @hourly, @daily, @weekly, @monthly, \
 @yearly, 'every 15m' or 'at 2026-12-24 18:00'.")]
     Add(Box<ScheduleAddArgs>),
-    /// List the schedules, with the next and the last run of each
+    /// List the schedules, with the next and the last run of each, and any trouble
     #[command(after_help = "Example:\n  rc-node schedule ls")]
     #[command(visible_alias = "list")]
     Ls {
@@ -52,11 +53,14 @@ WHEN is a cron expression (minute, hour, day, month, weekday), @hourly, @daily, 
         /// The schedule's name
         schedule: String,
     },
-    /// Start an extra run now, and print the id of its task or batch
+    /// Start an extra run now, and print the id of its task or batch; --overlap applies to it, too
     #[command(after_help = "Example:\n  rc-node schedule run nightly")]
     Run {
         /// The schedule's name
         schedule: String,
+        /// Start it beside a run that is still going
+        #[arg(long)]
+        force: bool,
     },
     /// Delete a schedule; runs that were submitted keep going
     #[command(after_help = "Example:\n  rc-node schedule rm nightly")]
@@ -96,6 +100,9 @@ pub(crate) struct ScheduleAddArgs {
     /// If the previous run is still going: skip this one, queue it, or replace the previous one
     #[arg(long, value_name = "WORD", value_parser = ["skip", "queue", "replace"], ignore_case = true, default_value = "skip", help_heading = "Schedule")]
     pub(crate) overlap: String,
+    /// A run is late if it has not ended this long after its due time, e.g. 2h [default: if it waits for 1h]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Schedule")]
+    pub(crate) late: Option<Duration>,
     /// Only print the next five runs
     #[arg(long, help_heading = "Schedule")]
     pub(crate) dry_run: bool,

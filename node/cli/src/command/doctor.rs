@@ -7,6 +7,7 @@ mod facts;
 mod finding;
 mod here;
 mod network;
+mod schedules;
 mod software;
 mod stores;
 #[cfg(test)]
@@ -24,7 +25,7 @@ use finding::DoctorFinding;
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_model::api::{ClusterView, PeerView};
-use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SOFTWARE, STORES, StoresQuery};
+use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SCHEDULES, SOFTWARE, STORES, StoresQuery};
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -76,6 +77,7 @@ fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
             stores::check(facts),
             work::check(facts),
             software::check(facts),
+            schedules::check(facts),
             devices::check(facts),
         ]
         .concat(),
@@ -92,7 +94,8 @@ async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
-    Ok(DoctorInputs { status, peers, checkup, stores, software, firewall: FirewallKind::find() })
+    let schedules = session.client.call(SCHEDULES.call()).await.unwrap_or_default();
+    Ok(DoctorInputs { status, peers, checkup, stores, software, schedules, firewall: FirewallKind::find() })
 }
 
 fn stopped(place: &NodePaths) -> DoctorFinding {

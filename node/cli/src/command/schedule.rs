@@ -5,7 +5,7 @@ use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
 use crate::error::{CliError, ExitKind};
 use crate::files::CommandFiles;
 use crate::input::SubmitInput;
-use crate::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
 use crate::request::{self, RawObject};
 use crate::session::{NodePaths, NodeSession};
@@ -13,15 +13,18 @@ use crate::stored::SendOptions;
 use crate::watch::{NoFitReason, fits_nowhere};
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
-use rc_node_model::api::{InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView};
+use rc_node_base::units::show_duration;
+use rc_node_model::api::{InvalidRequest, NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::routes::{
-    ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
-    SCHEDULES,
+    ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, RunScheduleQuery, SCHEDULE,
+    SCHEDULE_HISTORY, SCHEDULES,
 };
 use rc_node_model::schedule::{DueTimes, canonical, own_zone, show_here};
+use rc_scheduler::shell_word;
 use serde_json::value::RawValue;
+use std::time::Duration;
 
 /// Runs that are shown before a schedule is accepted.
 const SHOWN: usize = 5;
@@ -32,7 +35,11 @@ pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8
         ScheduleVerb::Ls { output } => {
             let mut session = NodeSession::daemon(place).await?;
             let all = session.client.call(SCHEDULES.call()).await?;
-            return shown(FormatPrinter::stdout(output.output).list(&all));
+            FormatPrinter::stdout(output.output).list(&all)?;
+            for (view, trouble) in all.iter().filter_map(|view| Some((view, view.trouble.as_ref()?))) {
+                ProgressReporter::stderr().notice(&format!("{}: {}", view.name, trouble.detail));
+            }
+            return Ok(ExitKind::Ok.code());
         }
         ScheduleVerb::Show(named) => {
             let mut session = NodeSession::daemon(place).await?;
@@ -44,9 +51,13 @@ pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8
             let runs = session.client.call(SCHEDULE_HISTORY.of(&named.schedule)).await?;
             return shown(FormatPrinter::stdout(named.output.output).list(&runs));
         }
-        ScheduleVerb::Run { schedule } => {
+        ScheduleVerb::Run { schedule, force } => {
             let mut session = NodeSession::daemon(place).await?;
-            let run = session.client.call(RUN_SCHEDULE.of(&schedule)).await?;
+            let run = session.client.call(RUN_SCHEDULE.of(&schedule).query(&RunScheduleQuery { force })).await?;
+            if run.was_going {
+                ProgressReporter::stderr()
+                    .notice("no run was started: this one is still going; --force starts one beside it");
+            }
             return shown(FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", TableRow::id(&run))));
         }
         ScheduleVerb::Pause { schedule } => PAUSE_SCHEDULE.of(&schedule),
@@ -93,10 +104,16 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
     FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
     let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
     let zone = Some(zone);
-    let request = ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow };
+    let mut request =
+        NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
+    request.late = args.late.map(|late| late.as_secs_f64());
     let body = serde_json::to_vec(&request).map_err(|error| CliError::usage(error.to_string(), ""))?;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
+    if stored.paused {
+        let resume = format!("rc-node schedule resume {}", shell_word(&stored.name));
+        ProgressReporter::stderr().notice(&format!("it stays paused, so these runs need `{resume}`"));
+    }
     if let Some(task) = task {
         warn_if_no_device_fits(&mut session, &task).await;
     }
@@ -217,7 +234,10 @@ impl TableRow for ScheduleView {
             StyledCell::new(&self.name),
             StyledCell::new(&self.when),
             StyledCell::new(next),
-            self.last.as_ref().map_or_else(|| StyledCell::new(""), |last| StyledCell::status(&last.status)),
+            match (&self.trouble, &self.last) {
+                (Some(trouble), _) => StyledCell { paint: ColourRole::Bad, ..StyledCell::new(&trouble.kind) },
+                (None, last) => StyledCell::status(last.as_ref().map_or("", |last| &last.status)),
+            },
             StyledCell::new(&self.runs),
             StyledCell::new(&self.zone),
             StyledCell::new(&self.missed),
@@ -238,6 +258,8 @@ impl DetailCard for ScheduleView {
             let at = last.due_at.as_ref().or(last.at.as_ref()).map(show).unwrap_or_default();
             format!("{at}: {}", last.status)
         });
+        let late = self.late.and_then(|late| Duration::try_from_secs_f64(late).ok()).map(show_duration);
+        let by = self.added_by.as_ref().map_or_else(String::new, |device| format!(" by {device}"));
         vec![
             ("schedule", StyledCell::new(&self.name)),
             ("when", StyledCell::new(&self.when)),
@@ -245,8 +267,11 @@ impl DetailCard for ScheduleView {
             ("runs", StyledCell::new(&self.runs)),
             ("next", StyledCell::new(next)),
             ("last", StyledCell::some(last)),
+            ("trouble", StyledCell::some(self.trouble.as_ref().map(|trouble| &trouble.detail))),
             ("missed", StyledCell::new(&self.missed)),
             ("overlap", StyledCell::new(&self.overlap)),
+            ("late after", StyledCell::some(late)),
+            ("added", StyledCell::some(self.added_at.as_ref().map(|at| show(at) + &by))),
         ]
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct ScheduleSignals {
     pub(crate) stored: Notify,
     /// Held by the runner, so that there is only one.
     pub(crate) running: Mutex<()>,
+    /// Held while a user starts a run.
+    pub(crate) starting: Mutex<()>,
 }
 
 /// The requests that wait until this device stores a schedule.

@@ -2,10 +2,11 @@
 
 mod log;
 mod runner;
+mod runs;
+mod trouble;
 mod work;
 
 use super::ClusterService;
-use super::batches::batch_status;
 use super::concurrently::each;
 use crate::node::api::NodeApi;
 use log::{ScheduleLog, logs};
@@ -13,15 +14,18 @@ use rc_node_base::suggest::did_you_mean;
 use rc_node_base::timestamp::{known, rfc3339};
 use rc_node_base::{clock, names};
 use rc_node_model::api::{
-    AcceptedView, DeviceNames, InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork,
+    AcceptedView, InvalidRequest, NewSchedule, ScheduleRunView, ScheduleTrouble, ScheduleView, ScheduledWork,
     parse_json,
 };
-use rc_node_model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleRun, ScheduleSpec};
+use rc_node_model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleSpec};
+use rc_node_model::conventions::SECONDS_MAX;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::request::quantities::with_numbers;
 use rc_node_model::schedule::{DueTimes, canonical, own_zone};
-use rc_scheduler::schedule::{Missed, Overlap};
-use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX, Status};
+use rc_scheduler::schedule::{Missed, Overlap, ScheduleEdit};
+use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
+use runs::{SeenRun, make_way, seen_runs, with_ends};
+use trouble::ScheduleHealth;
 use work::{CheckedWork, check, devices, submit};
 
 /// Due times that an answer lists.
@@ -34,8 +38,8 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// The request is not valid, or the node cannot store it.
-    pub async fn add_schedule(&self, request: ScheduleRequest) -> Result<ScheduleView, ApiProblem> {
-        let mut request = portable(request)?;
+    pub async fn add_schedule(&self, request: impl Into<NewSchedule>) -> Result<ScheduleView, ApiProblem> {
+        let mut request = portable(request.into())?;
         request.name = checked_name(&request.name)?;
         request.when = canonical(&request.when)?;
         clock::confirmed().await;
@@ -64,8 +68,11 @@ impl<N: NodeApi> ClusterService<N> {
             overlap: word("overlap", request.overlap, Overlap::ALL, Overlap::word)?,
             begun_ms: now_ms,
             after_ms: now_ms,
-            paused: false,
+            paused: ScheduleEdit::Replace.leaves_paused(older.is_some_and(|older| older.metadata.paused)),
             what,
+            late_ms: request.late.map(late_ms).transpose()?,
+            first_ms: times.next(now_ms),
+            added_by: Some(self.node().status().await?.name),
         };
         let stored = store(self, &request.name, &spec, &work, &blobs).await?;
         let mut view = view(self, &request.name, &spec, None).await;
@@ -106,10 +113,8 @@ impl<N: NodeApi> ClusterService<N> {
         let schedule = self.schedule_entry(name).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
         // The latest first, as in every list.
-        let views = each(log.runs.into_iter().rev(), |run| {
-            let service = self.clone();
-            async move { run_view(&service, &run).await }
-        });
+        let views =
+            each(log.runs.into_iter().rev(), |run| async { SeenRun::of(self, &schedule.metadata, run).await.view });
         Ok(views.await)
     }
 
@@ -120,9 +125,11 @@ impl<N: NodeApi> ClusterService<N> {
     pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
+        let paused = if paused { ScheduleEdit::Pause } else { ScheduleEdit::Resume }.leaves_paused(spec.paused);
         if spec.paused != paused {
             // A due time during the pause is not missed, but not meant.
             spec.after_ms = spec.after_ms.max(clock::now().wall_ms);
+            spec.first_ms = spec.due_times().ok().and_then(|times| times.next(spec.after_ms));
             spec.paused = paused;
             let work = self.catalog().payload(&schedule).await?;
             ack_devices = store(self, &schedule.name, &spec, &work, &schedule.blobs).await?.ack_devices;
@@ -140,22 +147,51 @@ impl<N: NodeApi> ClusterService<N> {
         let log = logs(self).await?.remove(&schedule.metadata.id);
         let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
         self.catalog().remove(schedule).await?;
+        self.schedule_trouble_seen(&view.name, None);
         self.catalog().remove_versions(log.unwrap_or_default().stored_as).await?;
         Ok(view)
     }
 
-    /// Starts a run now, beside those that are due.
+    /// Starts a run now, or returns the one that is still going and holds it back.
     ///
     /// # Errors
     /// There is no such schedule, or the node does not accept the run.
     pub async fn run_schedule(&self, name: &str) -> Result<ScheduleRunView, ApiProblem> {
+        self.start_run(name, false).await
+    }
+
+    /// The same; with `is_forced`, earlier runs do not count.
+    #[doc(hidden)]
+    pub async fn start_run(&self, name: &str, is_forced: bool) -> Result<ScheduleRunView, ApiProblem> {
+        // A second click must see the run of the first.
+        let _alone = self.0.schedule_signals.starting.lock().await;
         let schedule = self.schedule_entry(name).await?;
-        let work = self.catalog().payload(&schedule).await?;
-        let submitted = submit(self, &schedule.name, &work, None).await?;
-        let run = submitted.run(None);
-        let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
-        log.add(self, &schedule, run.clone()).await?;
-        Ok(run_view(self, &run).await)
+        let (spec, work) = (&schedule.metadata, self.catalog().payload(&schedule).await?);
+        let log = logs(self).await?.remove(&spec.id).unwrap_or_default();
+        let mut runs = seen_runs(self, spec, &log).await;
+        if !is_forced {
+            if let Some(going) = runs.iter().rfind(|seen| seen.standing.holds_back_a_run_by_hand(spec.overlap())) {
+                return Ok(ScheduleRunView { was_going: true, ..going.view.clone() });
+            }
+            make_way(self, &mut runs, spec.overlap()).await?;
+        }
+        let run = submit(self, &schedule.name, &work, None).await?.run(None);
+        log.store(self, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
+        Ok(SeenRun::of(self, spec, run).await.view)
+    }
+
+    /// The name of the schedule that has a task or a batch among its latest runs.
+    pub(crate) async fn schedule_of(&self, id: &str) -> Option<String> {
+        let has_it =
+            |log: &ScheduleLog| log.runs.iter().any(|run| run.task.as_deref().or(run.batch.as_deref()) == Some(id));
+        let (schedule, _) = logs(self).await.ok()?.into_iter().find(|(_, log)| has_it(log))?;
+        let all = self.catalog().list::<ScheduleKind>().await.ok()?;
+        all.into_values().find(|entry| entry.metadata.id == schedule).map(|entry| entry.name)
+    }
+
+    /// This device has looked at a schedule, and found it in this trouble or in none.
+    fn schedule_trouble_seen(&self, name: &str, trouble: Option<&ScheduleTrouble>) {
+        tracing::debug!(schedule = name, trouble = trouble.map(|trouble| &trouble.detail), "looked at a schedule");
     }
 
     async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {
@@ -165,7 +201,7 @@ impl<N: NodeApi> ClusterService<N> {
 
 /// The request with its quantities as numbers, because older devices read the stored work, too. [`check`] reports
 /// quantities that are not valid.
-fn portable(request: ScheduleRequest) -> Result<ScheduleRequest, InvalidRequest> {
+fn portable(request: NewSchedule) -> Result<NewSchedule, InvalidRequest> {
     match serde_json::to_string(&request).ok().and_then(|json| with_numbers(&json).ok().flatten()) {
         Some(rewritten) => parse_json(rewritten.as_bytes()),
         None => Ok(request),
@@ -191,6 +227,11 @@ async fn store<N: NodeApi>(
         service.catalog().put(&NewEntry::<ScheduleKind> { name, metadata: spec, payload: work, blobs: &blobs }).await?;
     service.0.schedule_signals.stored.notify_one();
     Ok(stored)
+}
+
+fn late_ms(seconds: f64) -> Result<u64, InvalidRequest> {
+    let is_valid = (1.0..=SECONDS_MAX).contains(&seconds);
+    is_valid.then_some((seconds * 1_000.0) as u64).ok_or_else(|| InvalidRequest::new("late", "must be 1s to 365d"))
 }
 
 /// The name in its one Unicode form.
@@ -239,10 +280,11 @@ async fn view<N: NodeApi>(
     // A later version may have stored what this one cannot read.
     let times = spec.due_times().ok().filter(|_| !spec.paused);
     let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms, NEXT_SHOWN));
-    let last = match log.and_then(|log| log.runs.last()) {
-        Some(run) => Some(run_view(service, run).await),
-        None => None,
-    };
+    let none = ScheduleLog::default();
+    let log = log.unwrap_or(&none);
+    let mut runs = seen_runs(service, spec, log).await;
+    let trouble = ScheduleHealth { spec, log, runs: &runs, now_ms }.trouble();
+    let last = runs.pop().map(|seen| seen.view);
     ScheduleView {
         name: name.to_owned(),
         when: spec.when.clone(),
@@ -250,6 +292,10 @@ async fn view<N: NodeApi>(
         paused: spec.paused,
         missed: spec.missed.clone(),
         overlap: spec.overlap.clone(),
+        late: spec.late_ms.map(|late_ms| late_ms as f64 / 1_000.0),
+        added_by: spec.added_by.clone(),
+        added_at: known(spec.begun_ms),
+        trouble,
         runs: spec.what.clone(),
         next: next.into_iter().map(rfc3339).collect(),
         last,
@@ -257,42 +303,4 @@ async fn view<N: NodeApi>(
         flow: None,
         ack_devices: Vec::new(),
     }
-}
-
-async fn run_view<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> ScheduleRunView {
-    let mut view = ScheduleRunView {
-        due_at: run.due_ms.and_then(known),
-        at: known(run.at_ms),
-        // Unless more is known: an ended run is purged some day.
-        status: "unknown".to_owned(),
-        task_id: run.task.clone(),
-        batch_id: run.batch.clone(),
-        device: None,
-        detail: None,
-        cause: None,
-    };
-    if let Some((status, why)) = &run.skipped {
-        (view.status, view.detail) = (status.word().to_owned(), Some(why.clone()).filter(|why| !why.is_empty()));
-    } else if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse())
-        && let Ok(report) = service.node().task(task).await
-    {
-        let names = service.names().await;
-        view.status = report.status.word().to_owned();
-        view.device = report.device.map(|device| names.name(device));
-        view.cause = report.cause.filter(|_| report.error.is_none());
-        view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
-    } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse())
-        && let Ok(batch) = batch_status(service, batch).await
-    {
-        view.status = match batch.is_over() {
-            false => Status::Running,
-            true if batch.failed > 0 => Status::Failed,
-            true if batch.cancelled > 0 => Status::Cancelled,
-            true => Status::Completed,
-        }
-        .word()
-        .to_owned();
-        view.detail = Some(format!("{} of {} tasks completed", batch.completed, batch.total));
-    }
-    view
 }

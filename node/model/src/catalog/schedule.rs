@@ -32,6 +32,15 @@ pub struct ScheduleSpec {
     pub paused: bool,
     /// The work, for people.
     pub what: String,
+    /// A run is late if it has not ended so many milliseconds after its due time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_ms: Option<u64>,
+    /// The first due time after `after_ms`, for devices that do not know the time zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_ms: Option<u64>,
+    /// The name of the device that added it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub added_by: Option<String>,
 }
 
 impl ScheduleSpec {
@@ -62,7 +71,7 @@ impl ScheduleSpec {
 }
 
 /// A due time that is done, or a run that a user started.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRun {
     /// Milliseconds since 1970; `None` if a user started it.
     pub due_ms: Option<u64>,
@@ -77,6 +86,29 @@ pub struct ScheduleRun {
     /// If there was no run: its status, and the reason in words.
     #[serde(rename = "none", default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<(StateWord<SkippedRun>, String)>,
+    /// If it was seen to have ended: its status, and the cause in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<(String, String)>,
+}
+
+impl ScheduleRun {
+    /// Whether it was submitted, and its end is not noted.
+    pub const fn may_be_open(&self) -> bool {
+        self.skipped.is_none() && self.end.is_none()
+    }
+}
+
+/// The latest due time that is done, as the device that did it saw it. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct DoneMark {
+    /// The due time.
+    pub done_ms: u64,
+    /// The offset of the schedule's time zone from UTC at that time, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset_s: Option<i32>,
+    /// The due time after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_ms: Option<u64>,
 }
 
 /// The log of a schedule, as one device has stored it.
@@ -84,8 +116,9 @@ pub struct ScheduleRun {
 pub struct StoredScheduleLog {
     /// The id of the schedule.
     pub schedule: String,
-    /// The latest due time that is done, in milliseconds since 1970.
-    pub done_ms: u64,
+    /// The latest due time that is done.
+    #[serde(flatten)]
+    pub mark: DoneMark,
     /// The latest runs, oldest first.
     pub runs: Vec<ScheduleRun>,
 }

@@ -224,3 +224,19 @@ fn cron_expressions_run_as_in_debian_or_their_refusal_offers_one_that_does() {
         assert_eq!(times.last(runs[2] - 1_000), Some(runs[1]), "{case}");
     }
 }
+
+#[test]
+fn a_due_time_that_a_device_with_other_zone_data_has_done_is_done_here() {
+    let after = |when: &str, done: &str, its_offset_s: i32| {
+        let times = due_times(when, "UTC");
+        times.next(times.done_after(ms(done), Some(its_offset_s)))
+    };
+    let at = |time: &str| Some(ms(time));
+    assert_eq!(after("0 2,3 * * *", "2026-06-01T01:00Z", 3_600), at("2026-06-01T03:00Z"), "it was ahead");
+    assert_eq!(after("0 2,3 * * *", "2026-06-01T02:00Z", 3_600), at("2026-06-02T02:00Z"));
+    assert_eq!(after("0 2 * * *", "2026-06-01T03:00Z", -3_600), at("2026-06-02T02:00Z"), "it was behind");
+    assert_eq!(after("0 */6 * * *", "2026-06-01T05:00Z", 3_600), at("2026-06-01T12:00Z"));
+    assert_eq!(after("*/5 * * * *", "2026-06-01T05:00Z", 3_600), at("2026-06-01T05:05Z"), "no gap when it is gone");
+    assert_eq!(after("@hourly", "2026-06-01T04:30Z", 1_800), at("2026-06-01T06:00Z"));
+    assert_eq!(after("0 2 * * *", "2026-06-01T02:00Z", i32::MAX), at("2026-06-02T02:00Z"), "an absurd offset");
+}

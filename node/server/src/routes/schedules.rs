@@ -5,10 +5,11 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::{ScheduleRunView, ScheduleView, parse_json};
+use rc_node_model::api::{NewSchedule, ScheduleRunView, ScheduleView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;
 
@@ -28,7 +29,7 @@ pub(super) async fn add<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<ScheduleView>), ApiProblem> {
-    let request = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
+    let request: NewSchedule = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
     Ok((StatusCode::CREATED, Json(app.add_schedule(request).await?)))
 }
 
@@ -74,6 +75,7 @@ pub(super) async fn remove<N: NodeApi>(
 pub(super) async fn run<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
+    query: Result<Query<routes::RunScheduleQuery>, QueryRejection>,
 ) -> Result<(StatusCode, Json<ScheduleRunView>), ApiProblem> {
-    Ok((StatusCode::ACCEPTED, Json(app.run_schedule(&name).await?)))
+    Ok((StatusCode::ACCEPTED, Json(app.start_run(&name, query?.force).await?)))
 }

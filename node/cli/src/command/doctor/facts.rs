@@ -1,6 +1,6 @@
 //! The state of this device and its cluster, from which the checks draw their findings.
 
-use rc_node_model::api::{ClusterView, PeerView, SoftwareList, StoresView};
+use rc_node_model::api::{ClusterView, PeerView, ScheduleView, SoftwareList, StoresView};
 use rc_node_model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
@@ -11,6 +11,7 @@ pub(super) struct DoctorInputs {
     pub(super) checkup: CheckupView,
     pub(super) stores: StoresView,
     pub(super) software: SoftwareList,
+    pub(super) schedules: Vec<ScheduleView>,
     /// The firewall of this system, if it is one that is known.
     pub(super) firewall: Option<FirewallKind>,
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 pub(super) struct DoctorFinding {
     /// The area, as a word that stays the same: `firewall`, `clock`, …
     pub(super) check: &'static str,
-    /// Whether it keeps this device from being seen or from getting work. Otherwise it is only worth knowing.
+    /// Whether it keeps this device from being seen or from getting work, or a job from being done. Otherwise it is only worth knowing.
     pub(super) problem: bool,
     /// The cause, in words.
     pub(super) cause: String,

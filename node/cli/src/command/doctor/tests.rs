@@ -35,6 +35,7 @@ fn heard(name: &str) -> HeardView {
 fn healthy() -> DoctorInputs {
     let me = PeerView { me: true, task_types: vec!["command".to_owned()], ..peer("attic") };
     DoctorInputs {
+        schedules: Vec::new(),
         status: ClusterView {
             name: "attic".to_owned(),
             version: "1".to_owned(),

@@ -2,10 +2,13 @@
 
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
-use rc_node_model::catalog::{CatalogEntry, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, StoredScheduleLog};
+use rc_node_model::catalog::{
+    CatalogEntry, DoneMark, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, ScheduleSpec, StoredScheduleLog,
+};
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::schedule::DueTimes;
 use rc_scheduler::TaskId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Runs that a log keeps.
 const RUNS_KEPT: usize = 30;
@@ -13,8 +16,8 @@ const RUNS_KEPT: usize = 30;
 /// The log of a schedule. Two devices may have written at the same time, so it may be stored in several tasks.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ScheduleLog {
-    /// The latest due time that is done, in milliseconds since 1970.
-    pub(super) done_ms: u64,
+    /// The latest due time that is done.
+    pub(super) mark: DoneMark,
     /// The latest runs, oldest first.
     pub(super) runs: Vec<ScheduleRun>,
     pub(super) stored_as: Vec<TaskId>,
@@ -25,7 +28,7 @@ pub(super) async fn logs<N: NodeApi>(service: &ClusterService<N>) -> Result<BTre
     let mut logs: BTreeMap<String, ScheduleLog> = BTreeMap::new();
     for CatalogEntry { stored_as, metadata: stored, .. } in service.catalog().versions::<ScheduleLogKind>().await? {
         let log = logs.entry(stored.schedule).or_default();
-        log.done_ms = log.done_ms.max(stored.done_ms);
+        log.mark = log.mark.max(stored.mark);
         log.runs.extend(stored.runs);
         log.stored_as.push(stored_as);
     }
@@ -34,28 +37,40 @@ pub(super) async fn logs<N: NodeApi>(service: &ClusterService<N>) -> Result<BTre
 }
 
 impl ScheduleLog {
-    /// Orders the runs, and drops repeated and old ones.
-    fn tidy(&mut self) {
-        self.runs.sort_by(|a, b| (a.at_ms, &a.task, &a.batch).cmp(&(b.at_ms, &b.task, &b.batch)));
-        // Both sides of a split submit the same task.
-        let mut seen = BTreeSet::new();
-        self.runs.retain(|run| seen.insert((run.due_ms, run.task.clone(), run.batch.clone())));
-        let old = self.runs.len().saturating_sub(RUNS_KEPT);
-        self.runs.drain(..old);
+    /// The time up to which this device has nothing to do, in milliseconds since 1970 (rule 32c).
+    pub(super) fn done_ms(&self, spec: &ScheduleSpec, times: &DueTimes) -> u64 {
+        // An earlier version of the schedule may have had another zone.
+        let offset_s = self.mark.offset_s.filter(|_| self.mark.done_ms > spec.begun_ms);
+        times.done_after(self.mark.done_ms, offset_s).max(spec.after_ms)
     }
 
-    /// Adds a run and stores the log.
-    pub(super) async fn add<N: NodeApi>(
+    /// Orders the runs, and drops repeated and old ones.
+    fn tidy(&mut self) {
+        // Both sides of a split submit the same task, and one of them may have seen it end.
+        let key = |run: &ScheduleRun| (run.due_ms, run.task.clone(), run.batch.clone());
+        self.runs.sort_by_cached_key(|run| (key(run), run.end.is_none(), run.at_ms));
+        self.runs.dedup_by_key(|run| key(run));
+        self.runs.sort_by_key(|run| run.at_ms);
+        // The due times that a long run holds back must not push it out.
+        let mut old = self.runs.len().saturating_sub(RUNS_KEPT);
+        let mut spare = self.runs.iter().filter(|run| run.may_be_open()).count().saturating_sub(RUNS_KEPT / 2);
+        self.runs.retain(|run| {
+            let goes = old > 0 && (!run.may_be_open() || spare > 0);
+            (old, spare) = (old - usize::from(goes), spare - usize::from(goes && run.may_be_open()));
+            !goes
+        });
+    }
+
+    /// Stores the log with these runs.
+    pub(super) async fn store<N: NodeApi>(
         mut self,
         service: &ClusterService<N>,
         schedule: &ScheduleEntry,
-        run: ScheduleRun,
+        runs: Vec<ScheduleRun>,
     ) -> Result<(), ApiProblem> {
-        self.done_ms = self.done_ms.max(run.due_ms.unwrap_or(0));
-        self.runs.push(run);
+        self.runs = runs;
         self.tidy();
-        let metadata =
-            StoredScheduleLog { schedule: schedule.metadata.id.clone(), done_ms: self.done_ms, runs: self.runs };
+        let metadata = StoredScheduleLog { schedule: schedule.metadata.id.clone(), mark: self.mark, runs: self.runs };
         let entry = NewEntry::<ScheduleLogKind> { name: &schedule.name, metadata: &metadata, payload: &(), blobs: &[] };
         service.catalog().add(&entry).await?;
         service.catalog().remove_versions(self.stored_as).await
@@ -66,21 +81,28 @@ impl ScheduleLog {
 mod tests {
     use super::*;
 
+    fn run(at_ms: u64) -> ScheduleRun {
+        ScheduleRun { due_ms: Some(at_ms), at_ms, task: Some(at_ms.to_string()), ..ScheduleRun::default() }
+    }
+
+    fn ended(at_ms: u64) -> ScheduleRun {
+        ScheduleRun { end: Some(("completed".to_owned(), String::new())), ..run(at_ms) }
+    }
+
     #[test]
     fn a_log_that_two_devices_wrote_becomes_one() {
-        let run = |at_ms: u64| ScheduleRun {
-            due_ms: Some(at_ms),
-            at_ms,
-            task: Some(at_ms.to_string()),
-            batch: None,
-            skipped: None,
-        };
         let mut log = ScheduleLog { runs: (0..25).chain(20..40).map(run).collect(), ..ScheduleLog::default() };
         log.tidy();
         assert_eq!(log.runs, (10..40).map(run).collect::<Vec<_>>());
-        log.runs.push(ScheduleRun { at_ms: 99, ..run(39) });
+        log.runs.extend([ScheduleRun { at_ms: 99, ..run(39) }, ended(38)]);
         log.tidy();
-        let last = log.runs.last().map(|run| run.at_ms);
-        assert_eq!(last, Some(39), "the other side of a split submitted the same task later");
+        assert_eq!(log.runs[28..], [ended(38), run(39)], "the other side of a split submitted the same task later");
+    }
+
+    #[test]
+    fn a_run_that_may_be_open_outlasts_later_entries() {
+        let mut log = ScheduleLog { runs: (1..40).map(ended).chain([run(0)]).collect(), ..ScheduleLog::default() };
+        log.tidy();
+        assert_eq!(log.runs, [run(0)].into_iter().chain((11..40).map(ended)).collect::<Vec<_>>());
     }
 }

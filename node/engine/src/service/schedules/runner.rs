@@ -2,16 +2,17 @@
 //! rules in `scheduler/src/schedule.rs` decide which of them acts.
 
 use super::log::{ScheduleLog, logs};
+use super::runs::{make_way, seen_runs, with_ends};
+use super::trouble::ScheduleHealth;
 use super::work::submit;
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
-use crate::service::batches::{batch_status, cancel_all};
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
-use rc_node_model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
+use rc_node_model::catalog::{CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
 use rc_node_model::problem::{ApiProblem, ErrorCode, SOFTWARE_UNAVAILABLE};
 use rc_node_model::states::{SkippedRun, StateWord};
-use rc_scheduler::schedule::{SETTLE_MS, ScheduleState, ScheduleStep};
+use rc_scheduler::schedule::{RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, TURN_MAX, TURN_MS};
 use rc_scheduler::{TaskId, TimeSpan};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -31,6 +32,8 @@ struct ScheduleProgress {
     done_ms: u64,
     /// When its last run was last seen going.
     busy_ms: u64,
+    /// When to look for trouble again, while the schedule is stored as this task.
+    look: (u64, TaskId),
 }
 
 /// The state of the runner on this device.
@@ -57,18 +60,19 @@ impl<N: NodeApi> ClusterService<N> {
             let mut next_ms = now_ms + if knows { PAUSE_MS_MAX } else { PAUSE_MS_AGAIN };
             let mut logs = None;
             let stored = newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
-            for schedule in stored.into_values() {
+            for schedule in stored.values() {
                 let Some((report, turn)) = here.stored.iter().find(|(report, _)| report.id == schedule.stored_as)
                 else {
                     continue;
                 };
                 let work = || Ok(ScheduleKind::read_payload(&report.payload)?);
-                let ticked = runner.tick(&self, &schedule, &work, *turn, &mut logs).await;
+                let ticked = runner.tick(&self, schedule, &work, *turn, &mut logs).await;
                 next_ms = next_ms.min(ticked.unwrap_or_else(|problem| {
                     tracing::warn!(schedule = schedule.name, error = %problem.detail, "cannot run a schedule now");
                     now_ms + PAUSE_MS_AGAIN
                 }));
             }
+            next_ms = next_ms.min(runner.look_for_trouble(&self, stored.into_values().collect()).await);
             let pause_ms = next_ms.saturating_sub(clock::now().wall_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
             let until = clock::now().mono + TimeSpan::from_ms(pause_ms);
             tokio::select! {
@@ -84,6 +88,37 @@ impl<N: NodeApi> ClusterService<N> {
 }
 
 impl ScheduleRunner {
+    /// Judges the schedules whose state may have changed, and returns when to do so again.
+    async fn look_for_trouble<N: NodeApi>(&mut self, service: &ClusterService<N>, stored: Vec<ScheduleEntry>) -> u64 {
+        let now_ms = clock::now().wall_ms;
+        // Until then, a due time that nobody has done may only be waiting for its turn.
+        let begin_ms = self.since_ms + TURN_MAX as u64 * TURN_MS;
+        let (mut logs_now, mut next_ms) = (None, u64::MAX);
+        for schedule @ ScheduleEntry { metadata: spec, name, stored_as, .. } in &stored {
+            let known = self.known.entry(spec.id.clone()).or_default();
+            let has_acted = known.done_ms >= self.since_ms;
+            if (known.look.0 <= now_ms || known.look.1 != *stored_as) && (has_acted || begin_ms <= now_ms) {
+                if logs_now.is_none() {
+                    let Ok(all) = logs(service).await else { return now_ms + PAUSE_MS_AGAIN };
+                    logs_now = Some(all);
+                }
+                let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
+                let runs = seen_runs(service, spec, &log).await;
+                let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
+                service.schedule_trouble_seen(name, health.trouble().as_ref());
+                known.look = (health.next_look_ms(), *stored_as);
+                let (is_rare, runs) = (health.is_rare(), with_ends(runs));
+                if is_rare && runs.iter().zip(&log.runs).any(|(now, before)| before.may_be_open() && !now.may_be_open())
+                {
+                    // The next look tries again.
+                    _ = log.store(service, schedule, runs).await;
+                }
+            }
+            next_ms = next_ms.min(if known.look.0 > now_ms { known.look.0 } else { u64::MAX });
+        }
+        next_ms
+    }
+
     /// Does what is to be done for a schedule now, and returns when to look again, in milliseconds since 1970.
     async fn tick<N: NodeApi>(
         &mut self,
@@ -123,14 +158,12 @@ impl ScheduleRunner {
         if logs_now.is_none() {
             *logs_now = Some(logs(service).await?);
         }
-        let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
-        known.done_ms = known.done_ms.max(log.done_ms);
-        sight.done_ms = sight.done_ms.max(log.done_ms);
-        let before = log.runs.iter().rev().find(|run| run.skipped.is_none()).cloned();
-        if sight.done_ms < sight.due_ms
-            && let Some(run) = &before
-            && is_open(service, run).await
-        {
+        let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
+        known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
+        sight.done_ms = known.done_ms;
+        let mut runs = if sight.done_ms < sight.due_ms { seen_runs(service, spec, &log).await } else { Vec::new() };
+        let going = runs.iter().map(|seen| seen.standing).filter(|standing| standing.is_going()).max();
+        if going.is_some() {
             (sight.is_busy, known.busy_ms) = (true, now_ms);
         }
         let step = sight.step_before(following_ms);
@@ -138,19 +171,22 @@ impl ScheduleRunner {
         let skipped = |status: SkippedRun, why: &str| ScheduleRun {
             due_ms: Some(due_ms),
             at_ms: now_ms,
-            task: None,
-            batch: None,
             skipped: Some((StateWord::Known(status), why.to_owned())),
+            ..ScheduleRun::default()
         };
+        if !matches!(step, ScheduleStep::Wait(_)) {
+            known.look.0 = known.look.0.min(now_ms + PAUSE_MS_AGAIN);
+        }
         let run = match step {
             ScheduleStep::Done => return Ok(now_ms),
             ScheduleStep::Wait(until_ms) => return Ok(until_ms),
             ScheduleStep::SkipMissed => skipped(SkippedRun::Missed, "no device was online"),
+            ScheduleStep::SkipBusy if going == Some(RunStanding::Waiting) => {
+                skipped(SkippedRun::Busy, "the previous run was still waiting for its turn")
+            }
             ScheduleStep::SkipBusy => skipped(SkippedRun::Busy, "the previous run was still going"),
             ScheduleStep::Submit | ScheduleStep::Replace => {
-                if let Some(before) = before.filter(|_| step == ScheduleStep::Replace) {
-                    stop(service, &before).await?;
-                }
+                make_way(service, &mut runs, spec.overlap()).await?;
                 let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
                 match submit(service, &schedule.name, &work()?, Some(&key)).await {
                     Ok(submitted) => submitted.run(Some(due_ms)),
@@ -167,28 +203,9 @@ impl ScheduleRunner {
             }
         };
         tracing::info!(schedule = schedule.name, due = times.show(due_ms), run = ?step, "a schedule was due");
-        log.add(service, schedule, run).await?;
+        log.mark = DoneMark { done_ms: due_ms, offset_s: times.offset_s(due_ms), next_ms: following_ms };
+        log.store(service, schedule, [with_ends(runs), vec![run]].concat()).await?;
         known.done_ms = due_ms;
         Ok(following_ms.unwrap_or(now_ms + PAUSE_MS_MAX))
     }
-}
-
-/// Whether a run has not ended, as far as the devices that answer know.
-async fn is_open<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> bool {
-    if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse::<TaskId>()) {
-        return service.node().task(task).await.is_ok_and(|report| !report.status.is_terminal());
-    }
-    match run.batch.as_ref().map(|batch| batch.parse()) {
-        Some(Ok(batch)) => batch_status(service, batch).await.is_ok_and(|view| !view.is_over()),
-        _ => false,
-    }
-}
-
-async fn stop<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> Result<(), ApiProblem> {
-    if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse()) {
-        service.node().cancel(task).await?;
-    } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse()) {
-        cancel_all(service, batch).await?;
-    }
-    Ok(())
 }

@@ -42,7 +42,7 @@ impl SubmittedRun {
             Self::Task(task) => (Some(task), None),
             Self::Batch(batch) => (None, Some(batch)),
         };
-        ScheduleRun { due_ms, at_ms: clock::now().wall_ms, task, batch, skipped: None }
+        ScheduleRun { due_ms, at_ms: clock::now().wall_ms, task, batch, ..ScheduleRun::default() }
     }
 }
 

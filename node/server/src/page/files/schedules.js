@@ -42,6 +42,7 @@ export function schedules(body, query, signal) {
             { "aria-label": t("Next") },
             schedule.next.slice(0, SHOWN).map((at) => el("li", {}, time(at))),
           ),
+      schedule.trouble && el("p", { class: "failed" }, schedule.trouble.detail),
       schedule.last && el("p", {}, t("Latest run"), ": ", run(schedule.last)),
       el(
         "p",
