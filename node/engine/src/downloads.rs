@@ -101,8 +101,13 @@ impl DownloadService {
     }
 
     /// Finds the blob of a URL, and has it downloaded if no connected device has it. A download ends when nobody waits
-    /// for it any more.
-    pub(crate) async fn locate(&self, url: &str, report: &(dyn Fn(DownloadProgress) + Sync)) -> Located {
+    /// for it any more. Notes the devices that answered that they cannot download.
+    pub(crate) async fn locate(
+        &self,
+        url: &str,
+        report: &(dyn Fn(DownloadProgress) + Sync),
+        unable: &mut Vec<DeviceId>,
+    ) -> Located {
         if let Some(blob) = self.here(url) {
             return Ok(blob);
         }
@@ -125,6 +130,7 @@ impl DownloadService {
         for peer in peers {
             match self.follow(peer, url, DownloadAction::Start, report).await {
                 Some(Err(other)) if other.is_of_device() => {
+                    unable.push(peer);
                     // A device that has tried knows more than one that may not.
                     error = if other == DownloadError::not_permitted() { error } else { other };
                 }

@@ -226,7 +226,7 @@ impl LocalAttempts {
                     }
                     PayloadError::Approval(ApprovalError::Unreadable(why)) => failed(ErrorClass::Network, why),
                     PayloadError::Blob(error) => without_data(view, start.task, error),
-                    PayloadError::Download(error) => url_data::not_downloaded(view, error),
+                    PayloadError::Download(error, unable) => url_data::not_downloaded(view, error, &unable),
                 };
                 self.ended(start.task, start.epoch, outcome, Vec::new(), view)
             }

@@ -18,8 +18,8 @@ use std::collections::BTreeMap;
 pub(crate) enum PayloadError {
     /// A blob is unavailable.
     Blob(FetchError),
-    /// A URL cannot be downloaded.
-    Download(DownloadError),
+    /// A URL cannot be downloaded, and these devices have said that they cannot do it.
+    Download(DownloadError, Vec<rc_scheduler::DeviceId>),
     /// A placeholder cannot be filled.
     Fill(InterpolationError),
     /// The task does not get its secrets.

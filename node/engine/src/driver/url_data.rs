@@ -9,7 +9,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::handler::TaskPermission;
 use rc_node_model::task_error::ErrorClass;
 use rc_node_store::blobs::{BlobError, BlobService, FetchError, PinGuard};
-use rc_scheduler::{AttemptOutcome, BlobHash, BlobRef, Capacity, DeviceFault, DeviceRecord, Liveness, SchedulerView};
+use rc_scheduler::{AttemptOutcome, BlobHash, BlobRef, Capacity, DeviceFault, DeviceId, DeviceRecord, SchedulerView};
 use tokio::sync::watch;
 
 /// Times that a URL is located, if the devices that had it are gone each time before it has arrived here.
@@ -49,11 +49,15 @@ impl UrlTransfers<'_> {
 
     async fn fetch(&self, url: &str, pins: &mut Vec<PinGuard>) -> Result<BlobRef, PayloadError> {
         let report = |progress| _ = self.progress.send_replace(Some(progress));
-        let failed = |DownloadError { class, message }| {
-            PayloadError::Download(DownloadError { class, message: format!("cannot download {url}: {message}") })
+        let failed = |DownloadError { class, message }, unable| {
+            PayloadError::Download(
+                DownloadError { class, message: format!("cannot download {url}: {message}") },
+                unable,
+            )
         };
         for _ in 0..ROUNDS_MAX {
-            let blob = self.downloads.locate(url, &report).await.map_err(failed)?;
+            let mut unable = Vec::new();
+            let blob = self.downloads.locate(url, &report, &mut unable).await.map_err(|error| failed(error, unable))?;
             self.progress.send_replace(None);
             self.current.send_replace(Some(blob.hash));
             pins.push(self.blobs.pin([blob.hash]));
@@ -67,17 +71,18 @@ impl UrlTransfers<'_> {
             }
         }
         let message = "the devices that have it did not send it".to_owned();
-        Err(failed(DownloadError { class: ErrorClass::NetworkError, message }))
+        Err(failed(DownloadError { class: ErrorClass::NetworkError, message }, Vec::new()))
     }
 }
 
-/// The outcome of an attempt whose data was not downloaded. The task waits if a device that may download is away.
-pub(super) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError) -> AttemptOutcome {
+/// The outcome of an attempt whose data was not downloaded. The task waits if a device that may download is away:
+/// it has not said that it is `unable`. One that has just died may still count as online.
+pub(super) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError, unable: &[DeviceId]) -> AttemptOutcome {
     let may_download = |record: &DeviceRecord| {
         let needed = [TaskPermission::NetworkAccess.as_str(), Capacity::DATA_CAPABILITY];
         needed.into_iter().all(|permission| record.capacity.permissions.contains(permission))
     };
-    let away = view.peers().filter(|peer| peer.liveness != Liveness::Online && peer.record.is_some_and(may_download));
+    let away = view.peers().filter(|peer| !unable.contains(&peer.device) && peer.record.is_some_and(may_download));
     let away: Vec<_> = away.map(|peer| peer.device).filter(|id| view.members().present().any(|it| it == *id)).collect();
     if error.class == ErrorClass::PermissionDenied && !away.is_empty() {
         return waiting_for(view, &away, "which no online device may download");
