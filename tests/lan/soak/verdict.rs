@@ -168,6 +168,10 @@ fn excuse(told_end: &ReportedEnd, view: &View, past: &ConnectivityHistory) -> Re
     let rows = || view.history.as_array().into_iter().flatten();
     let settled = |epoch: &Value| {
         let row = rows().find(|row| row["fact"] == "settled" && row["epoch"] == *epoch);
+        // A new round drops all earlier settlements (rule 9), and names only one of them. The outcomes stay.
+        let is_displaced =
+            rows().any(|row| row["fact"] == "settled" && row.to_string().contains("a later attempt counts"));
+        let row = row.or_else(|| rows().find(|row| is_displaced && row["fact"] == "closed" && row["epoch"] == *epoch));
         let name = row.and_then(|row| row["device"].as_str()).ok_or("history does not say who settled so")?;
         (0..HOSTS).find(|host| NAMES[*host] == name).ok_or("by a stranger")
     };
