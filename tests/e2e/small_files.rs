@@ -131,9 +131,12 @@ fn the_device_knows_an_inline_file_after_the_command() {
         rc-node exec --in link --in a --out '*' -- sed -i s/old/new/ link
         ls -i a | cmp - inode; cat target link";
     assert_eq!(run(&node, home.path(), line), "old\nnew\n");
-    let said =
-        shell(&node, home.path(), "echo 'no-such-program | cat' > s; rc-node exec --in s -- sh s; rc-node show last");
-    assert!(said.out.contains("cannot find `no-such-program`"), "{said:?}");
+    let said = shell(
+        &node,
+        home.path(),
+        "echo 'no-such-program | cat' > s; rc-node exec --in s -- sh s; echo $?; rc-node show last",
+    );
+    assert!(said.out.starts_with("127\n") && said.out.contains("cannot find `no-such-program`"), "{said:?}");
 }
 
 #[test]
