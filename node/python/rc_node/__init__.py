@@ -30,6 +30,7 @@ from ._results import Batch, Completed, CompletedCommand, LogLine, Result, Submi
 if TYPE_CHECKING:
     from ._aio import AsyncClient
     from ._executor import Executor
+    from ._reports import MissingModule, ProcessDied
 
 __all__ = [
     "AsyncClient",
@@ -41,8 +42,10 @@ __all__ = [
     "Error",
     "Executor",
     "LogLine",
+    "MissingModule",
     "NoDevice",
     "NoNode",
+    "ProcessDied",
     "RemoteError",
     "RemoteTraceback",
     "RequestRefused",
@@ -65,4 +68,8 @@ def __getattr__(name: str) -> Any:
         from ._executor import Executor
 
         return Executor
+    if name in ("MissingModule", "ProcessDied"):
+        from . import _reports
+
+        return getattr(_reports, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,155 +1,124 @@
 """``Executor``: runs functions on the cluster's devices.
 
 A process on a device takes several calls, because starting one takes longer than most calls. How many depends on how
-many wait and how long they take, and after some seconds a process gives back what it has not begun, so that devices
-that are free can take it.
+many wait and how long they take. A process gives back what it has not begun after some seconds, or when a call takes
+much longer than expected, so that free devices can take it.
 """
 
 from __future__ import annotations
 
+import itertools
 import math
-import pickle
-import sys
 import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor as BaseExecutor
 from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Callable, TypeVar
 
-from . import _calls, _command, _serialize
+from . import _command, _lifetime
+from ._batch import CallBatch, CallFuture, Unfit
 from ._client import Client
-from ._errors import Error, NoDevice, RemoteError, RequestRefused, TaskFailed
-from ._results import Json, TaskOutcome
+from ._errors import Error
+from ._job import JobOptions, JobPacker, PreparedCall
+from ._paths import AnyPath
+from ._results import TaskOutcome
 
 T = TypeVar("T")
 
-# A process gives back what it has not begun after this time.
-_SECONDS = 5.0
-# Starting a process rarely takes longer.
-_START_SECONDS = 0.5
+# A process gives back what it has not begun after this time. Giving back costs a warm process next to nothing.
+_SECONDS, _WARM_SECONDS = 5.0, 0.5
 _CALLS_MAX = 2_000
+# Up to this many calls for each process begin one by one as long as their length is unknown.
+_PROBED_MAX = 16
 _BYTES_MAX = 16 * 1024 * 1024
 # A node serves 256 connections, and others need some, too.
 _LANES_MAX = 64
 _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
-# After this long, modules are stored again: the node drops what no open task needs.
-_STORED_SECONDS = 60.0
+_KINDS_MAX = 1_000
 _AT_WORK = ("idle", "working")
 
 
-class _CallFuture(Future[Any]):
-    """A future that can be cancelled until its result is there."""
-
-    def __init__(self, function: bytes, args: bytes) -> None:
-        super().__init__()
-        self.function, self.args = function, args
-        self.task: _CallBatch | None = None
-        self.was_lost = False
-        self._end = threading.RLock()
-
-    def running(self) -> bool:
-        return self.task is not None and not self.done()
-
-    def cancel(self) -> bool:
-        with self._end:
-            is_new = not self.done()
-            if not super().cancel():
-                return False
-            if is_new:
-                # Tells those who wait for several futures.
-                self.set_running_or_notify_cancel()
-        task = self.task
-        if is_new and task is not None:
-            task.cancel_if_unwanted()
-        return True
-
-    def settle(self, value: Any = None, error: BaseException | None = None) -> None:
-        with self._end:
-            if self.done():
-                return
-            self.set_running_or_notify_cancel()
-        if error is None:
-            self.set_result(value)
-        else:
-            self.set_exception(error)
-
-
-class _CallBatch:
-    """Calls that went to a device together."""
-
-    def __init__(self, client: Client, calls: list[_CallFuture]) -> None:
-        self._client, self.calls = client, calls
-        self.modules: frozenset[str] = frozenset()
-        self._id: str | None = None
-        self._start = time.monotonic()
-
-    def sent(self, task_id: str) -> None:
-        self._id = task_id
-        for call in self.calls:
-            call.task = self
-        self.cancel_if_unwanted()
-
-    def cancel_if_unwanted(self) -> None:
-        if self._id is not None and all(call.cancelled() for call in self.calls):
-            # If the node is away, the result is ignored.
-            with suppress(Error):
-                self._client.cancel(self._id)
-
-    def left(self, mean: float) -> float:
-        """How many calls are probably still to do."""
-        done = (time.monotonic() - self._start - _START_SECONDS) / mean if mean > 0 else 0.0
-        done = max(done, 0.0)
-        return max(len(self.calls) - done, 0.0)
-
-
 class Executor(BaseExecutor):
-    """Runs functions on the cluster's devices, with the interface of ``concurrent.futures``.
+    """Runs functions on the cluster's devices, as ``ProcessPoolExecutor`` does on this one.
 
-    The devices need Python, and owners who allow commands. ``fields`` are those of a task, e.g. ``requirements``. With
-    ``progress=True``, tqdm shows how far the calls are, if it is installed. Until its result is there, a call can be
-    cancelled. A call may run twice if its device is lost.
+    The first argument is ``max_workers``, or the ``Client`` to use. ``mp_context`` has no effect. The devices need
+    Python, and owners who allow commands. ``fields`` are those of a task, e.g. ``requirements``.
 
-    A process takes several calls, at most ``max_tasks_per_child``. With 1, a running call ends when it is cancelled;
-    otherwise it goes on as long as other calls of its process are wanted.
+    ``software`` names packages that the cluster installs in the versions that this program has. ``packages`` names
+    installed packages of plain Python, which travel as they are. ``data`` names files and directories that travel
+    although they are large, hidden or ignored. ``env`` sets environment variables. With ``warm="5m"``, a process stays
+    that long for the next call, so ``initializer`` runs once in it. ``progress=True`` shows a bar if tqdm is installed.
+
+    Until its result is there, a call can be cancelled. A call may run twice if its device is lost. A process takes
+    several calls, at most ``max_tasks_per_child``. With 1, a running call ends when it is cancelled; otherwise it goes
+    on as long as other calls of its process are wanted.
     """
 
     def __init__(
         self,
-        client: Client | None = None,
+        client: Client | int | None = None,
+        mp_context: object = None,
+        initializer: Callable[..., object] | None = None,
+        initargs: Iterable[Any] = (),
         *,
         python: str = "python3",
         max_workers: int | None = None,
         max_tasks_per_child: int | None = None,
         progress: bool = False,
+        software: Iterable[str] = (),
+        packages: Iterable[str] = (),
+        data: Iterable[AnyPath] = (),
+        env: Mapping[str, str] | None = None,
+        warm: str | float | None = None,
         **fields: Any,
     ) -> None:
-        if max_workers is not None and max_workers < 1:
-            raise ValueError("max_workers must be greater than 0")
-        if max_tasks_per_child is not None and max_tasks_per_child < 1:
-            raise ValueError("max_tasks_per_child must be greater than 0")
-        self._own = Client() if client is None else None
-        self._client = client or self._own or Client()
+        if client is not None and not isinstance(client, Client):
+            if max_workers is not None:
+                raise TypeError("max_workers was given twice")
+            client, max_workers = None, client
+        for name, number in (("max_workers", max_workers), ("max_tasks_per_child", max_tasks_per_child)):
+            if number is not None and not hasattr(number, "__index__"):
+                raise TypeError(f"{name} must be an integer, not {type(number).__name__}")
+            if number is not None and number < 1:
+                raise ValueError(f"{name} must be greater than 0")
+        if initializer is not None and not callable(initializer):
+            raise TypeError("initializer must be a callable")
+        if warm and max_tasks_per_child:
+            raise ValueError("a warm process takes any number of calls; leave out `warm` or `max_tasks_per_child`")
+        first = None if initializer is None else (initializer, tuple(initargs))
+        options = JobOptions(python, software, packages, data, dict(env or {}), first, str(warm) if warm else None)
+        self._packer = JobPacker(client or Client(), options)
+        self._client = self._packer.client
+        self._own = None if client else self._client
         self._python, self._fields, self._most = python, fields, max_workers
         self._most_calls = min(max_tasks_per_child or _CALLS_MAX, _CALLS_MAX)
-        self._lock = threading.Condition()
-        self._queue: deque[_CallFuture] = deque()
-        self._lanes = 0
-        self._tasks: set[_CallBatch] = set()
+        self._seconds = _WARM_SECONDS if warm else _SECONDS
+        self._repeats = all((fields.get(part) or {}).get("max_retries") != 0 for part in ("retry", "requirements"))
+        self._forget_calls()
         self._width = (1, -math.inf)
-        self._mean = 0.0
-        self._is_shut = False
-        self._modules: set[str] = set()
-        self._archive: tuple[frozenset[str], bytes] = (frozenset(), b"")
-        self._stored = ("", math.inf)
-        # Devices that cannot run these functions, why, and when that was found out.
-        self._unfit: dict[str, tuple[str, float]] = {}
+        self._means: dict[str, float] = {}
+        self._is_shut = self._is_abandoned = self._uses_data = False
+        self._broken: BaseException | None = None
+        #: The devices that cannot run a function, and when that was found out.
+        self._unfit: dict[int, tuple[Unfit, float]] = {}
         self._able: set[str] = set()
         self._bar = _bar() if progress else None
+        _lifetime.watch(self)
+
+    def _forget_calls(self) -> None:
+        """Also follows ``fork``: the parent's calls and threads are not the child's."""
+        self._lock = threading.Condition()
+        self._queue: deque[CallFuture] = deque()
+        self._lanes = 0
+        self._batches: set[CallBatch] = set()
+        #: The tasks that keep the large blobs which all calls share.
+        self._kept: list[str] = []
+        self._packer.reset_locks()
 
     # The interface of `concurrent.futures`.
 
@@ -158,19 +127,36 @@ class Executor(BaseExecutor):
         return self._enqueue(fn, [(args, kwargs)])[0]
 
     def map(
-        self, fn: Callable[..., T], *iterables: Iterable[Any], timeout: float | None = None, **_: Any
+        self,
+        fn: Callable[..., T],
+        *iterables: Iterable[Any],
+        timeout: float | None = None,
+        chunksize: int = 1,
+        buffersize: int | None = None,
+        **_: Any,
     ) -> Iterator[T]:
-        """Like ``map(fn, *iterables)``; the calls run on many devices. ``chunksize`` is not needed."""
+        """Like ``map(fn, *iterables)``; the calls run on many devices. The executor chooses its own chunks. With
+        ``buffersize``, only that many calls are submitted ahead of the results that were taken."""
+        if chunksize < 1:
+            raise ValueError("chunksize must be >= 1.")
+        if buffersize is not None and not isinstance(buffersize, int):
+            raise TypeError("buffersize must be an integer or None")
+        if buffersize is not None and buffersize < 1:
+            raise ValueError("buffersize must be None or > 0")
         end = None if timeout is None else time.monotonic() + timeout
-        futures = self._enqueue(fn, [(args, {}) for args in zip(*iterables)])
+        calls: Iterator[Any] = ((args, {}) for args in zip(*iterables))
+        futures = deque(self._enqueue(fn, list(itertools.islice(calls, buffersize)), is_mapped=True))
 
         def results() -> Iterator[T]:
             try:
-                for future in futures:
-                    yield future.result(None if end is None else end - time.monotonic())
+                while futures:
+                    for call in itertools.islice(calls, 1):
+                        futures.extend(self._enqueue(fn, [call], is_mapped=True))
+                    futures[0].exception(None if end is None else end - time.monotonic())
+                    yield futures.popleft().result()
             finally:
-                for future in futures:
-                    future.cancel()
+                while futures:
+                    futures.popleft().cancel()
 
         return results()
 
@@ -178,63 +164,92 @@ class Executor(BaseExecutor):
         """Takes no more calls; with ``wait``, returns when all have ended."""
         with self._lock:
             self._is_shut = True
-            queued = list(self._queue) if cancel_futures else []
-        for call in queued:
+            waiting = [*self._queue, *(call for batch in self._batches for call in batch.futures()[1:])]
+        for call in waiting if cancel_futures else ():
             call.cancel()
-        with self._lock:
-            self._lock.wait_for(lambda: self._lanes == 0 or not wait)
+        try:
+            with self._lock:
+                self._lock.wait_for(lambda: self._lanes == 0 or not wait)
+        except KeyboardInterrupt:
+            self._fail(None)
+            raise
         self._close()
-
-    def _close(self) -> None:
-        """Closes what belongs to this executor, after the last call."""
-        with self._lock:
-            if not self._is_shut or self._lanes > 0:
-                return
-            own, self._own = self._own, None
-        if own is not None:
-            own.close()
-        if self._bar is not None:
-            self._bar.close()
 
     def __exit__(self, kind: Any, error: BaseException | None, trace: Any) -> bool | None:
         # After Ctrl-C, nobody wants to wait for what is still to do.
         if error is not None and not isinstance(error, Exception):
-            with self._lock:
-                self._is_shut = True
-                open_calls = [*self._queue, *(call for task in self._tasks for call in task.calls)]
-            for call in open_calls:
-                call.cancel()
+            self._fail(None)
         self.shutdown()
         return None
 
+    @property
+    def _max_workers(self) -> int:
+        """The number of calls that can run at once. Dask reads it under this name."""
+        self._measure()
+        return self._width[0]
+
+    # Ending.
+
+    def _fail(self, error: BaseException | None) -> None:
+        """Ends all calls with an error, or cancels them."""
+        with self._lock:
+            self._is_shut, self._broken = True, self._broken or error
+            batches = list(self._batches)
+            calls = [*self._queue, *(call for batch in batches for call in batch.futures())]
+        for call in calls:
+            if error is None:
+                call.cancel()
+            else:
+                call.settle(error=error)
+        for batch in batches if error else ():
+            batch.cancel_if_unwanted(is_forced=True)
+
+    def _abandon(self) -> None:
+        """Cancels the tasks, because the program ends. Takes no lock."""
+        self._is_abandoned = True
+        for batch in list(self._batches):
+            batch.cancel_if_unwanted(is_forced=True)
+
+    def _close(self) -> None:
+        """Frees what belongs to this executor, after the last call."""
+        with self._lock:
+            if not self._is_shut or self._lanes > 0:
+                return
+            own, self._own, kept, self._kept = self._own, None, self._kept, []
+            self._remove_files(kept)
+            self._packer.close()
+            if own is not None:
+                own.close()
+        if self._bar is not None:
+            self._bar.close()
+
+    def _remove_files(self, tasks: list[str], outcome: TaskOutcome | None = None) -> None:
+        if not tasks or self._fields.get("keep_files") or self._fields.get("idempotency_key"):
+            return
+        try:
+            self._client.remove_files(tasks)
+        except Error:
+            # An older node drops them later.
+            if outcome is not None:
+                self._client._take(_command.release(outcome))
+
     # Sending calls.
 
-    def _pickled(self, function: Callable[..., Any]) -> bytes | Exception:
-        try:
-            data = _serialize.dumps(function)
-        except Exception as error:
-            return error
-        with self._lock:
-            # Modules that are imported in another way follow when they are missed.
-            self._modules |= _serialize.reachable(function)
-        return data
+    def _check_open(self) -> None:
+        if self._broken is not None:
+            raise type(self._broken)(*self._broken.args) from self._broken.__cause__
+        if self._is_shut or _lifetime.is_exiting:
+            raise RuntimeError(f"cannot schedule new futures after {'interpreter ' * _lifetime.is_exiting}shutdown")
 
-    def _enqueue(self, fn: Callable[..., Any], calls: Iterable[tuple[Any, Any]]) -> list[Future[Any]]:
-        function = self._pickled(fn)
-        if self._is_shut:
-            raise RuntimeError("cannot schedule new futures after shutdown")
-        made: list[Future[Any]] = []
-        ready = []
-        for args in calls:
-            call = _CallFuture(b"", b"")
-            made.append(call)
-            try:
-                if isinstance(function, Exception):
-                    raise function
-                call.function, call.args = function, _serialize.dumps(args)
-                ready.append(call)
-            except Exception as error:
-                call.settle(error=error)
+    def _enqueue(self, fn: Callable[..., Any], calls: Sequence[Any], is_mapped: bool = False) -> list[CallFuture]:
+        self._check_open()
+        function = getattr(fn, "func", fn)
+        kind = f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', type(function))}"
+        made = []
+        for prepared in self._packer.prepare(fn, calls):
+            made.append(CallFuture(None if isinstance(prepared, Exception) else prepared, kind, is_mapped))
+            if isinstance(prepared, Exception):
+                made[-1].settle(error=prepared)
         if self._bar is not None:
             self._bar.total = (self._bar.total or 0) + len(made)
             self._bar.refresh()
@@ -242,42 +257,50 @@ class Executor(BaseExecutor):
             for future in made:
                 future.add_done_callback(lambda _: update())
         with self._lock:
-            self._queue.extend(ready)
+            self._check_open()
+            self._queue.extend(future for future in made if not future.done())
             self._start_lanes()
         return made
 
+    def _put_back(self, calls: list[CallFuture]) -> None:
+        with self._lock:
+            for call in reversed(calls):
+                call.batch = None
+                self._queue.appendleft(call)
+            self._start_lanes()
+
     def _start_lanes(self) -> None:
-        """Starts threads for what waits; each ends when nothing is left, so that the program can end."""
-        while self._lanes < min(len(self._queue), self._width[0]) or (self._queue and self._lanes == 0):
+        """Starts threads for what waits; each runs one task at a time, and ends when nothing is left."""
+        while self._lanes < min(len(self._batches) + len(self._queue), self._width[0]):
+            try:
+                threading.Thread(target=self._lane, name="rc-node-executor", daemon=True).start()
+            except RuntimeError:
+                # Python 3.12 starts no threads while it exits.
+                if self._lanes == 0:
+                    raise
+                return
             self._lanes += 1
-            threading.Thread(target=self._lane, name="rc-node-executor").start()
 
     def _lane(self) -> None:
-        task: _CallBatch | None = None
-        try:
-            while True:
-                self._measure()
-                with self._lock:
-                    self._start_lanes()
-                    task = _CallBatch(self._client, self._take())
-                    if not task.calls:
-                        return
-                    self._tasks.add(task)
-                try:
-                    self._run(task)
-                except BaseException as error:
-                    for call in task.calls:
-                        call.settle(error=error)
-                finally:
-                    with self._lock:
-                        self._tasks.discard(task)
-        finally:
+        batch: CallBatch | None = None
+        while True:
+            self._measure()
             with self._lock:
-                self._lanes -= 1
-                # A call may have come since this lane found none.
+                self._batches.discard(batch)  # type: ignore[arg-type,unused-ignore]
+                batch = self._take()
+                if batch is None:
+                    self._lanes -= 1
+                    self._lock.notify_all()
+                    break
+                self._batches.add(batch)
                 self._start_lanes()
-                self._lock.notify_all()
-            self._close()
+            try:
+                batch.run()
+            except BaseException as error:
+                for call in batch.futures():
+                    call.settle(error=error)
+                batch.cancel_if_unwanted(is_forced=True)
+        self._close()
 
     def _measure(self) -> None:
         """Learns how many processes the cluster can run at once."""
@@ -285,146 +308,60 @@ class Executor(BaseExecutor):
         if now - self._width[1] < _DEVICES_SECONDS:
             return
         with self._lock:
-            self._unfit = {name: (why, at) for name, (why, at) in self._unfit.items() if now - at < _UNFIT_SECONDS}
-        slots = 0
+            self._unfit = {key: found for key, found in self._unfit.items() if now - found[1] < _UNFIT_SECONDS}
+        slots, wanted = 0, self._fields.get("requirements") or {}
         with suppress(Error):
             able = [device for device in self._client.devices() if "command" in device["task_types"]]
+            # Version 0.1.0 tells no version, and takes no read-only data.
+            self._uses_data = bool(able) and all(device.get("version") for device in able)
+            chosen = [each for each in able if {each["name"], each["id"]} & set(wanted.get("only_devices") or ())]
+            able = chosen if len(chosen) == len(wanted.get("only_devices") or ()) > 0 else able
             self._able = {device["id"] for device in able}
             slots = sum(device.get("max_concurrent_tasks") or 1 for device in able if device["state"] in _AT_WORK)
         self._width = (min(max(slots, 1), self._most or _LANES_MAX, _LANES_MAX), time.monotonic())
 
-    def _take(self) -> list[_CallFuture]:
+    def _take(self) -> CallBatch | None:
         """So many calls that all lanes end at the same time."""
-        left = len(self._queue) + sum(task.left(self._mean) for task in self._tasks)
-        share = math.ceil(left / self._width[0])
-        if self._mean > 0:
-            share = min(share, math.ceil(_SECONDS / self._mean))
-        calls: list[_CallFuture] = []
-        size = 0
-        while self._queue and len(calls) < min(max(share, 1), self._most_calls) and size < _BYTES_MAX:
-            call = self._queue.popleft()
-            if not call.cancelled():
-                calls.append(call)
-                size += len(call.args)
-        return calls
+        width = self._width[0]
+        share = math.ceil((len(self._queue) + sum(batch.left() for batch in self._batches)) / width)
+        # Free lanes come first.
+        share = 1 if len(self._queue) <= width - len(self._batches) else min(share, self._most_calls)
+        calls: list[tuple[CallFuture, PreparedCall]] = []
+        size, seconds = 0, 0.0
+        while self._queue and len(calls) < share and size < _BYTES_MAX and seconds < self._seconds:
+            future, call = self._queue[0], self._queue[0].prepared
+            if call is None or future.done() or self._is_abandoned:
+                self._queue.popleft().cancel()
+                continue
+            known = self._unfit.get(hash(call.function.data)) if self._unfit else None
+            future.unfit = {**known[0], **future.unfit} if known else future.unfit
+            is_probed = future.kind not in self._means and share <= _PROBED_MAX and (width > 1 or not future.is_mapped)
+            if calls and (is_probed or call.setting is not calls[0][1].setting or future.unfit != calls[0][0].unfit):
+                break
+            calls.append((self._queue.popleft(), call))
+            size += len(call.args.data)
+            seconds += math.inf if is_probed else self._means.get(future.kind, 0.0)
+        if not calls:
+            return None
+        batch = CallBatch(self, calls, self._means.get(calls[0][0].kind, 0.0))
+        for future, _ in calls:
+            future.batch = batch
+        return batch
 
-    def _run(self, task: _CallBatch) -> None:
-        if self._able and self._able <= self._unfit.keys():
-            raise self._nowhere()
-        request = self._request(task)
-        accepted = self._client._call(_calls.submit(request))
-        task_id = str(accepted["task_id"])
-        task.sent(task_id)
-        if accepted.get("reason"):
-            try:
-                self._client._take(_command.check_device(task_id))
-            except NoDevice:
-                self._client._cancel_quietly(task_id)
-                if self._unfit:
-                    raise self._nowhere() from None
-                raise
-        result = self._client.wait(task_id)
-        try:
-            left = self._settle(task, result)
-        except RequestRefused as error:
-            if error.code != "blob_missing" or any(call.was_lost for call in task.calls):
-                raise
-            # Long results were only on a device that is gone.
-            left = [call for call in task.calls if not call.done()]
-            for call in left:
-                call.was_lost = True
-        if request.get("keep_files") is False:
-            self._client._take(_command.release(result))
-        for call in left:
-            call.task = None
+    # What batches have learned.
+
+    def _took(self, kind: str, seconds: float) -> None:
+        if len(self._means) > _KINDS_MAX:
+            self._means.clear()
+        self._means[kind] = 0.9 * self._means.get(kind, seconds) + 0.1 * seconds
+
+    def _avoid(self, call: PreparedCall, lack: Unfit) -> None:
         with self._lock:
-            self._queue.extendleft(reversed(left))
-            self._start_lanes()
+            key = hash(call.function.data)
+            self._unfit[key] = ({**self._unfit.get(key, ({}, 0.0))[0], **lack}, time.monotonic())
 
-    def _request(self, task: _CallBatch) -> Json:
-        data, has_bytecode = _serialize.job([(call.function, call.args) for call in task.calls], _SECONDS)
-        task.modules, archive = self._modules_blob({"cloudpickle"} if has_bytecode else set())
-        payload = _serialize.payload(self._client, self._python, data, archive)
-        fields = {"name": "python", **self._fields}
-        if self._unfit:
-            wanted = dict(fields.get("requirements") or {})
-            wanted["exclude_devices"] = [*wanted.get("exclude_devices", []), *self._unfit]
-            fields["requirements"] = wanted
-        return _calls.task("command", payload, **_command.awaited(payload, fields))
-
-    def _modules_blob(self, more: set[str]) -> tuple[frozenset[str], str]:
-        with self._lock:
-            self._modules |= more
-            names = frozenset(self._modules)
-            if names != self._archive[0]:
-                self._archive, self._stored = (names, _serialize.pack(names)), ("", -math.inf)
-            if time.monotonic() - self._stored[1] > _STORED_SECONDS:
-                self._stored = (self._client.put_blob(self._archive[1]), time.monotonic())
-            return names, self._stored[0]
-
-    # Reading results.
-
-    def _settle(self, task: _CallBatch, result: TaskOutcome) -> list[_CallFuture]:
-        """Settles the calls that the device has answered; returns those that must be sent again."""
-        calls = task.calls
-        value = result.value if isinstance(result.value, dict) else {}
-        answered: set[int] = set()
-        for kind, *report in _serialize.reports(self._client, result):
-            if kind == "unfit":
-                return self._send_elsewhere(task, result, *report)
-            number, seconds, data = report
-            answered.add(number)
-            self._mean = seconds if self._mean == 0 else 0.9 * self._mean + 0.1 * seconds
-            _settle_one(calls[number], kind, data, result.device)
-        rest = [call for number, call in enumerate(calls) if number not in answered and not call.cancelled()]
-        code = value.get("return_code")
-        if not rest or (code == 0 and answered):
-            return rest
-        if code in (126, 127) and not answered:
-            return self._send_elsewhere(task, result, "program", self._python)
-        # The process ended during the first call without an answer. The others may do better without it.
-        error = result.stderr.decode(errors="replace").strip()[-2000:]
-        text = f"the process on {result.device} ended during the call: {result.error_message or result.status}"
-        failure = TaskFailed(f"{text}\n{error}".strip(), code=result.error_class or result.status, result=result)
-        if code is None:
-            for call in rest:
-                call.settle(error=failure)
-            return []
-        rest[0].settle(error=failure)
-        return rest[1:]
-
-    def _send_elsewhere(self, task: _CallBatch, result: TaskOutcome, kind: str, what: str) -> list[_CallFuture]:
-        device = result.device or "a device"
-        mine = "{}.{}".format(*sys.version_info[:2])
-        if kind == "module":
-            name = what.partition(".")[0]
-            if name not in task.modules and _serialize.own_source(name) is not None:
-                with self._lock:
-                    self._modules.add(name)
-                return [call for call in task.calls if not call.cancelled()]
-            why = f"{device} has no module {what!r}"
-        elif kind == "version":
-            why = f"{device} has Python {what}, and functions from a script or lambdas need {mine}, as here"
-        else:
-            why = f"{device} has no program {what!r}"
-        with self._lock:
-            self._unfit[str(result.raw.get("device_id") or device)] = (why, time.monotonic())
-        return [call for call in task.calls if not call.cancelled()]
-
-    def _nowhere(self) -> Error:
-        return RemoteError(
-            "no device can run this: " + "; ".join(why for why, _ in self._unfit.values()), code="unsupported_operation"
-        )
-
-
-def _settle_one(call: _CallFuture, kind: str, data: Any, device: str | None) -> None:
-    if kind == "value":
-        try:
-            call.settle(pickle.loads(data))
-        except Exception as error:
-            call.settle(error=error)
-        return
-    call.settle(error=_serialize.raised(data, device))
+    def _is_nowhere(self, unfit: Unfit) -> bool:
+        return bool(self._able) and self._able <= unfit.keys()
 
 
 def _bar() -> Any:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import copy
 import http.client
-import select
+import os
+import selectors
 import socket
 import threading
 import time
@@ -160,6 +161,13 @@ def _new(address: NodeAddress, timeout: float | None) -> _TcpConnection:
     return kind(*address.host, timeout=timeout, blocksize=READ_BYTES)
 
 
+def _is_readable(sock: Any, timeout: float) -> bool:
+    # `select` fails for descriptors above 1,023.
+    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+        selector.register(sock, selectors.EVENT_READ)
+        return bool(selector.select(timeout))
+
+
 def lives(address: NodeAddress) -> bool:
     """Whether the node answers a request that needs nothing."""
     connection = _new(address, ALIVE_SECONDS)
@@ -180,8 +188,17 @@ class SyncTransport:
         self.address = address
         self._idle: list[http.client.HTTPConnection] = []
         self._lock = threading.Lock()
+        self._pid = os.getpid()
+
+    def _leave_parent(self) -> None:
+        """After ``fork``, the connections are the parent's: answers on them go to whichever process reads first."""
+        if self._pid != os.getpid():
+            inherited, self._idle, self._lock, self._pid = self._idle, [], threading.Lock(), os.getpid()
+            for connection in inherited:
+                connection.close()
 
     def close(self) -> None:
+        self._leave_parent()
         with self._lock:
             idle, self._idle = self._idle, []
         for connection in idle:
@@ -189,11 +206,12 @@ class SyncTransport:
         self.address.close()
 
     def _connect(self, timeout: float | None) -> http.client.HTTPConnection:
+        self._leave_parent()
         with self._lock:
             while self._idle:
                 connection = self._idle.pop()
                 # Readable while nothing was asked means closed by the node.
-                if connection.sock is not None and not select.select([connection.sock], [], [], 0)[0]:
+                if connection.sock is not None and not _is_readable(connection.sock, 0):
                     connection.sock.settimeout(timeout)
                     return connection
                 connection.close()
@@ -237,7 +255,7 @@ class SyncTransport:
 
     def _await_answer(self, connection: http.client.HTTPConnection, timeout: float | None) -> None:
         """Waits for the beginning of an answer as long as the node lives."""
-        while timeout is not None and not select.select([connection.sock], [], [], timeout)[0]:
+        while timeout is not None and not _is_readable(connection.sock, timeout):
             if not lives(self.address):
                 raise TimeoutError
 

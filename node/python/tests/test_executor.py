@@ -5,11 +5,9 @@ import io
 import sys
 import unittest
 from contextlib import redirect_stderr
-from unittest import mock
 
 import calls
 import rc_node
-from rc_node import _serialize
 from support import PATIENCE, Node, NodeCase, needs
 
 SCRIPT = """
@@ -108,17 +106,7 @@ class Functions(NodeCase):
         for first in ("", "import sys; sys.modules['cloudpickle'] = None"):
             self.assertEqual(self.script(first + SCRIPT), "[11, 22]\n", first)
 
-    def test_a_lambda_needs_the_same_version_of_python(self):
-        needs("cloudpickle")
-        self.assertEqual(self.executor().submit(lambda: 42).result(PATIENCE), 42)
-        with mock.patch.object(_serialize, "sys", mock.Mock(modules=sys.modules, version_info=(3, 0))):
-            error = self.executor().submit(lambda: 42).exception(PATIENCE)
-        self.assertIn("one has Python 3.", str(error))
-
     def test_what_the_devices_lack_is_named(self):
-        with mock.patch.object(_serialize, "own_source", return_value=None):
-            error = self.executor().submit(calls.square, 1).exception(PATIENCE)
-        self.assertIn("one has no module 'calls'", str(error))
         error = self.executor(requirements={"required_tags": ["fast"]}).submit(abs, 1).exception(PATIENCE)
         self.assertIn("fast", str(error))
         self.assertNotIn("--allow", str(error))
@@ -128,41 +116,6 @@ class Functions(NodeCase):
         with redirect_stderr(io.StringIO()) as shown, self.executor(progress=True) as executor:
             list(executor.map(calls.square, range(7)))
         self.assertIn("7/7", shown.getvalue())
-
-
-class Scripts(unittest.TestCase):
-    def test_only_what_is_needed_of_a_script_is_sent(self):
-        source = """from __future__ import annotations
-import os, json
-from rc_node import *
-
-LIMIT = 3
-TABLE = {}
-TABLE["a"] = LIMIT
-
-@decorated
-def needed():
-    return TABLE, json
-
-def other(): pass
-
-if os.name == "posix":
-    def decorated(f): return f
-
-client = Client()
-client.run(["true"])
-for line in client.logs("last"):
-    needed()
-
-if __name__ == "__main__":
-    needed()
-"""
-        kept = _serialize.definitions(source, {"needed"})
-        # Tracebacks name the lines of the script.
-        self.assertEqual(len(kept.split("\n")), len(source.split("\n")))
-        left = [line for line in source.split("\n") if line not in kept.split("\n")]
-        dropped = ["def other(): pass", "client = Client()", 'client.run(["true"])', 'for line in client.logs("last"):']
-        self.assertEqual(left, [*dropped, "    needed()", 'if __name__ == "__main__":', "    needed()"])
 
 
 if __name__ == "__main__":

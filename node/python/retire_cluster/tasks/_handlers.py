@@ -49,16 +49,12 @@ class TaskRegistry:
         if task.task_type not in self._handlers:
             return request
         # Slow to load, and only needed here.
-        from rc_node import _serialize
+        from rc_node._job import single_call
 
         handler, limits = self._handlers[task.task_type]
-        call = (_serialize.dumps(handler), _serialize.dumps(((task.payload,), {})))
-        data, has_bytecode = _serialize.job([call], 0, is_task=True)
-        names = _serialize.reachable(handler) | ({"cloudpickle"} if has_bytecode else set())
-        modules = client.put_blob(_serialize.pack(names)) if names else ""
         for part, values in limits.items():
             request[part] = {**values, **request.get(part, {})}
-        payload = _serialize.payload(client, "python3", data, modules)
+        payload = single_call(client, handler, [task.payload], {}, is_keyed=bool(request.get("idempotency_key")))
         return {"name": task.task_type, **request, "task_type": "command", "payload": payload}
 
 

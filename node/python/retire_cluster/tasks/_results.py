@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import pickle
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
 import rc_node
-from rc_node._remote import HEADER
+from rc_node._worker.output import HEADER
 
 from ._model import TaskStatus
 
@@ -56,16 +55,13 @@ class TaskResult:
         if not end.stdout.startswith(HEADER):
             return result
         # The result of a handler in Python.
-        from rc_node import _serialize
+        from rc_node._job import read_call
 
-        for kind, *_, data in _serialize.reports(client, end):
-            if kind == "value":
-                result.result_data = pickle.loads(data)
-            elif kind == "error":
-                result.result_data, result.error_message = None, data[1]
-            elif kind == "unfit":
-                result.result_data, result.status = None, TaskStatus.FAILED
-                result.error_message = f"{end.device} cannot run this: no module {data!r}"
+        result.result_data, error = read_call(client, end) or (result.result_data, None)
+        if error is not None:
+            result.error_message = (
+                str(error) if isinstance(error, rc_node.Error) else f"{type(error).__name__}: {error}"
+            )
         return result
 
 

@@ -1,0 +1,294 @@
+"""The futures of an executor, and the task that runs several of them in one process."""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from concurrent.futures import Future
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from . import _calls, _command, _packages, _project, _reports
+from ._errors import ConnectionLost, Error, NoDevice, RequestRefused
+from ._job import PreparedCall
+from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
+from ._results import Json, TaskOutcome
+from ._wire import PAUSE_SECONDS, ReconnectBudget
+
+if TYPE_CHECKING:
+    from ._executor import Executor
+
+#: What devices lack for a call, by their ids: the name of each, and the kind and the name of what it lacks.
+Unfit = dict[str, tuple[str, str, str]]
+
+# A task that ends in this time needs no connection for its log.
+_QUICK_SECONDS = 0.05
+# Starting a process rarely takes longer.
+_START_SECONDS = 0.5
+_WANTS_MAX = 64
+
+
+class CallFuture(Future[Any]):
+    """A future that can be cancelled until its result is there."""
+
+    def __init__(self, prepared: PreparedCall | None, kind: str, is_mapped: bool) -> None:
+        super().__init__()
+        self.prepared, self.is_mapped = prepared, is_mapped
+        #: Calls of one kind are expected to take equally long.
+        self.kind = kind
+        self.batch: CallBatch | None = None
+        self.unfit: Unfit = {}
+        self.described: Any = None
+        self.was_lost = False
+        self.wants: list[str] = []
+        self._end = threading.RLock()
+
+    def running(self) -> bool:
+        batch = self.batch
+        return batch is not None and not self.done() and batch.current() is self
+
+    def cancel(self) -> bool:
+        with self._end:
+            is_new = not self.done()
+            if not super().cancel():
+                return False
+            if is_new:
+                # Tells those who wait for several futures.
+                self.set_running_or_notify_cancel()
+        batch, self.batch, self.prepared = self.batch, None, None
+        if batch is not None:
+            batch.cancel_if_unwanted()
+        return True
+
+    def settle(self, value: Any = None, error: BaseException | None = None) -> None:
+        with self._end:
+            if self.done() or super().running():
+                return
+            self.set_running_or_notify_cancel()
+        self.batch = self.prepared = self.described = None
+        if error is None:
+            self.set_result(value)
+        else:
+            self.set_exception(error)
+
+
+class CallBatch:
+    """Calls that go to a device together."""
+
+    def __init__(self, executor: Executor, calls: list[tuple[CallFuture, PreparedCall]], mean: float) -> None:
+        self._executor, self._client, self._mean = executor, executor._client, mean
+        #: The calls that the process has yet to answer, by their numbers.
+        self.open = dict(enumerate(calls))
+        self.unfit: Unfit = dict(calls[0][0].unfit)
+        self._count, self._start = len(calls), time.monotonic()
+        self._id: str | None = None
+        self._reader = ReportReader()
+        self._held: list[Report] = []
+        self._is_cancelled = self._is_stopped = False
+        #: The task has stored blobs that only its calls need.
+        self._has_blobs = False
+
+    def futures(self) -> list[CallFuture]:
+        return [future for future, _ in list(self.open.values())]
+
+    def current(self) -> CallFuture | None:
+        return next(iter(self.futures()), None) if self._id is not None else None
+
+    def left(self) -> float:
+        """How many calls are probably still to do."""
+        done = max(time.monotonic() - self._start - _START_SECONDS, 0.0) / self._mean if self._mean > 0 else 0.0
+        return min(max(self._count - done, 0.0), len(self.open))
+
+    def cancel_if_unwanted(self, is_forced: bool = False) -> None:
+        """Takes no lock, because the handler of a signal calls it."""
+        futures = self.futures()
+        self._is_cancelled |= is_forced or (bool(futures) and all(future.cancelled() for future in reversed(futures)))
+        if self._is_cancelled and self._id is not None:
+            # If the node is away, the result is ignored.
+            with suppress(Error):
+                self._client.cancel(self._id)
+
+    def _put_back(self, numbers: list[int]) -> None:
+        self._executor._put_back([self.open.pop(number)[0] for number in numbers if number in self.open])
+
+    # Sending.
+
+    def run(self) -> None:
+        """Returns when each call is settled or back in the queue."""
+        try:
+            outcome, is_kept = self._submit()
+        except (NoDevice, RequestRefused) as error:
+            if not self.unfit or (isinstance(error, RequestRefused) and "device" not in str(error)):
+                raise
+            for future in self.futures():
+                future.settle(error=self._nowhere(future))
+            return
+        if not outcome.ended or outcome.truncated:
+            self._follow(outcome.task_id)
+            outcome = outcome if outcome.ended else self._client.wait(outcome.task_id)
+        value = outcome.value if isinstance(outcome.value, dict) else {}
+        try:
+            reports, is_lost = self._reader.finish(self._client, outcome), False
+        except RequestRefused as error:
+            if error.code != "blob_missing" or any(future.was_lost for future in self.futures()):
+                raise
+            # Long results were only on a device that is gone.
+            reports, is_lost = self._reader.finish(self._client, replace(outcome, value=None)), True
+        if is_kept:
+            self._executor._kept.append(outcome.task_id)
+        elif self._has_blobs or outcome.truncated or value.get("files"):
+            self._executor._remove_files([outcome.task_id], outcome)
+        reports, self._held = [*self._held, *reports], []
+        reports.reverse()
+        while reports:
+            self._handle(reports.pop(), outcome)
+        self._end(outcome, value.get("return_code"), is_lost)
+
+    def _submit(self) -> tuple[TaskOutcome, bool]:
+        """Returns how the task stands, and whether its files must stay for later ones."""
+        executor = self._executor
+        if executor._is_nowhere(self.unfit):
+            raise NoDevice("no device is left")
+        for is_last in (False, True):
+            job = executor._packer.pack([call for _, call in self.open.values()], self._limits(), executor._uses_data)
+            self._put_back(list(self.open)[job.count :])
+            request = self._request(job.payload)
+            call = _calls.submit_to_follow(request)
+            call = replace(call, path=call.path + _calls.query(wait=_QUICK_SECONDS))
+            try:
+                outcome = TaskOutcome.read(self._client._call(call, _QUICK_SECONDS))
+                break
+            except RequestRefused as error:
+                if error.code != "blob_missing" or is_last:
+                    raise
+                executor._packer.forget_blobs()
+        self._id, self._has_blobs = outcome.task_id, job.has_own_blobs
+        if not outcome.ended:
+            self.cancel_if_unwanted()
+        if not outcome.ended and outcome.raw.get("reason"):
+            try:
+                self._client._take(_command.check_device(outcome.task_id))
+            except NoDevice:
+                self._client._cancel_quietly(outcome.task_id)
+                raise
+        return outcome, job.is_first_use
+
+    def _limits(self) -> Json:
+        patience = max(0.25, 4 * self._mean) if self._executor._max_workers > 1 else 3600.0
+        return {"seconds": self._executor._seconds, "patience": patience}
+
+    def _request(self, payload: Json) -> Json:
+        fields = {"name": "python", **self._executor._fields}
+        if self.unfit:
+            wanted = dict(fields.get("requirements") or {})
+            fields["requirements"] = {**wanted, "exclude_devices": [*wanted.get("exclude_devices", []), *self.unfit]}
+        return _calls.task("command", payload, **_command.awaited(payload, fields))
+
+    def _follow(self, task_id: str) -> None:
+        patience = ReconnectBudget(self._client._wire.address.patience)
+        while True:
+            try:
+                for line in self._client.logs(task_id):
+                    for report in self._reader.add(line):
+                        # The last answer waits for the end of the task, so that the next call finds its process free.
+                        if self._held or len(self.open) == 1 or report[0] not in ("value", "error", "returns"):
+                            self._held.append(report)
+                        else:
+                            self._handle(report, None)
+                            self.cancel_if_unwanted()
+                return
+            except ConnectionLost:
+                if not patience.again():
+                    raise
+                time.sleep(PAUSE_SECONDS)
+
+    # Reading reports.
+
+    def _handle(self, report: Report, outcome: TaskOutcome | None) -> None:
+        kind, number, *details = report
+        if kind == "returns":
+            self._put_back([later for later in self.open if later >= number])
+            return
+        self._is_stopped |= kind in ("wants", "broken") or (kind == "unfit" and details[2])
+        if number not in self.open:
+            return
+        future, call = self.open[number]
+        try:
+            if kind in ("value", "error"):
+                self._executor._took(future.kind, details[0])
+                del self.open[number]
+                if not future.cancelled():
+                    _project.write(details[2])
+                    if kind == "value":
+                        future.settle(_reports.loads(details[1]))
+                    else:
+                        future.settle(error=_reports.raised(details[1], self._reader.device))
+            elif kind == "broken":
+                self._break(_reports.raised(details[0], self._reader.device))
+            elif kind == "wants":
+                self._grant(future, call, *details)
+                self._put_back([number])
+            elif outcome is not None:
+                self._send_elsewhere(number, outcome, *details)
+        except Exception as error:
+            self.open.pop(number, None)
+            future.settle(error=error)
+
+    def _grant(self, future: CallFuture, call: PreparedCall, path: str, is_shared: bool, printed: int) -> None:
+        if future.wants.count(path) > 1 or len(future.wants) >= _WANTS_MAX:
+            raise call.setting.project.refusal(path, "the call needs too many further files")
+        self._executor._packer.grant(call, path, is_shared)
+        if not is_shared and not self._executor._repeats:
+            raise call.setting.project.refusal(path, "the call has begun, and must not be repeated")
+        future.wants.append(path)
+        call.printed = max(call.printed, printed)
+
+    def _send_elsewhere(self, number: int, outcome: TaskOutcome, kind: str, what: str, *details: Any) -> None:
+        (future, call), (is_shared, printed, described) = self.open[number], details
+        if kind == "import" and not _packages.remedy(what):
+            # The function would fail here, too.
+            error = _reports.raised(described, outcome.device)
+            if is_shared:
+                self._break(error)
+            raise error if isinstance(error, Exception) else RuntimeError(described[1])
+        lack = {str(outcome.raw.get("device_id") or outcome.device): (str(outcome.device), kind, what)}
+        future.unfit, future.described, call.printed = {**future.unfit, **lack}, described, max(call.printed, printed)
+        if is_shared:
+            self._executor._avoid(call, lack)
+        if kind == "import" and not is_shared and not self._executor._repeats:
+            raise self._nowhere(future)
+        self._put_back([number])
+
+    def _nowhere(self, future: CallFuture) -> Error:
+        lacks = {name: (kind, what) for name, kind, what in {**self.unfit, **future.unfit}.values()}
+        return _reports.unfit_error(lacks, future.described)
+
+    def _break(self, cause: BaseException) -> None:
+        logging.getLogger("concurrent.futures").critical("Exception in initializer:", exc_info=cause)
+        error = BrokenProcessPool(f"the initializer has failed, so the executor cannot be used any more: {cause!r}")
+        error.__cause__ = cause
+        self._executor._fail(error)
+
+    def _end(self, outcome: TaskOutcome, code: int | None, is_lost: bool) -> None:
+        """Deals with the calls that the process has not answered."""
+        if not self.open:
+            return
+        first = next(iter(self.open))
+        text = f"the process on {outcome.device} ended during the call: {outcome.error_message or outcome.status}"
+        said = self._reader.last_words.decode(errors="replace").strip()
+        failure = ProcessDied(f"{text}\n{said}".strip(), code=outcome.error_class or outcome.status, result=outcome)
+        if is_lost and self._executor._repeats:
+            for future in self.futures():
+                future.was_lost = True
+        elif code in (126, 127) and not outcome.stdout:
+            for number in list(self.open):
+                self._send_elsewhere(number, outcome, "program", self._executor._python, True, 0, None)
+        elif code is None or is_lost or not outcome.stdout:
+            for future in self.futures():
+                future.settle(error=failure)
+        elif not self._is_stopped and not outcome.stdout.endswith(b"\n"):
+            # The others may do better without the call that has ended the process.
+            self.open.pop(first)[0].settle(error=failure)
+        self._put_back(list(self.open))

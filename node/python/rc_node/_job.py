@@ -1,0 +1,332 @@
+"""Turns calls into the payload of a command. ``_worker/main.py`` reads it on the device."""
+
+from __future__ import annotations
+
+import base64
+import os
+import pickle
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Callable
+
+from . import _inputs, _packages, _project, _reports, _settings
+from ._client import Client
+from ._errors import RemoteError
+from ._files import log
+from ._paths import AnyPath
+from ._project import ProjectFiles
+from ._results import Json, TaskOutcome
+from ._snapshot import PickledValue, Plan, Snapshot, words_in
+from ._worker.files import DATA, LINK
+from ._worker.main import RAW
+from ._worker.output import RESULTS
+from ._worker.rebuild import BYTECODE, PACKAGES
+from ._worker.reduce import is_definition
+
+_LOADER = f"import sys,os;sys.path[:1]=map(os.path.abspath,sys.argv[1:]);from {PACKAGES[1]}.main import serve;serve()"
+# Longer input travels as a blob, which takes one more request.
+_TEXT_BYTES_MAX = 32 * 1024
+# A longer part that many jobs share is a blob of its own.
+_PART_BYTES_MAX = 12 * 1024
+# A command takes 48 files.
+_PARTS_MAX, LARGE_FILES_MAX = 16, 24
+# Files whose names a job merely mentions travel up to this size.
+_MENTIONED_BYTES_MAX = 64 << 20
+
+
+@dataclass
+class JobOptions:
+    """The arguments of an executor that concern the process on the device."""
+
+    python: str = "python3"
+    software: Iterable[str] = ()
+    packages: Iterable[str] = ()
+    data: Iterable[AnyPath] = ()
+    env: Mapping[str, str] = field(default_factory=dict)
+    initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
+    warm: str | None = None
+    is_keyed: bool = False
+
+
+@dataclass
+class CallSetting:
+    """The state of the program that some calls see. A process serves the calls of one."""
+
+    snapshot: Snapshot
+    project: ProjectFiles
+    settings: _settings.InterpreterSettings
+    initializer: tuple[PickledValue, Plan] | None = None
+    #: Keeps the warm processes of other settings and programs apart.
+    token: str = field(default_factory=lambda: os.urandom(8).hex())
+    #: The files of earlier jobs. A warm process serves only jobs with the same ones.
+    attached: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass
+class PreparedCall:
+    setting: CallSetting
+    function: PickledValue
+    function_plan: Plan
+    args: PickledValue
+    args_plan: Plan
+    #: The large files that it has touched.
+    files: list[str] = field(default_factory=list)
+    #: The amount of output that an earlier try has shown.
+    printed: int = 0
+
+
+@dataclass
+class PackedJob:
+    payload: Json
+    #: The number of calls that it holds; the others need too many files.
+    count: int
+    #: It names a large blob for the first time, which lives as long as a task has it.
+    is_first_use: bool = False
+    has_own_blobs: bool = False
+
+
+def _names(given: Any) -> list[Any]:
+    return [given] if isinstance(given, (str, os.PathLike)) else list(given)
+
+
+class JobPacker:
+    """May be used by several threads at once."""
+
+    def __init__(self, client: Client, options: JobOptions) -> None:
+        self.client, self._options = client, options
+        self._software, local = _packages.pinned(_names(options.software))
+        chosen = {"packages": (tuple(_names(options.packages)), True), "local": (tuple(local), False)}
+        self._archives = {name: _packages.archive(*which) for name, which in chosen.items() if which[0]}
+        self._named = [os.path.abspath(path) for path in _names(options.data)]
+        for path in self._named:
+            os.stat(path)
+        self._setting: CallSetting | None = None
+        self._warned: set[str] = set()
+        self.reset_locks()
+        self._blobs: dict[object, str] = {}
+        self._directories: dict[str, Json] = {}
+        self._wanted: set[str] = set()
+
+    def reset_locks(self) -> None:
+        self._pickling, self._packing = threading.RLock(), threading.RLock()
+
+    def close(self) -> None:
+        """Lets go of the program's variables."""
+        self._setting = None
+
+    # Pickling, in the thread that submits.
+
+    def _renew(self, is_for_lambda: bool = False) -> CallSetting:
+        old = self._setting
+        is_same = old is not None and old.project.cwd == os.getcwd() and is_for_lambda
+        project = old.project if old and is_same else ProjectFiles(self._named, self._options.is_keyed)
+        setting = CallSetting(Snapshot(project.roots), project, _settings.InterpreterSettings())
+        if not is_for_lambda:
+            setting.snapshot.take_early()
+        if self._options.initializer:
+            pickled = setting.snapshot.dumps(self._options.initializer)
+            setting.initializer = (pickled, setting.snapshot.plan(pickled.needs))
+        self._setting = setting
+        return setting
+
+    def _pickled(self, setting: CallSetting, value: object) -> tuple[PickledValue, Plan]:
+        pickled, assigned = setting.snapshot.dumps(value), []
+        if not pickled.needs:
+            return pickled, ()
+        if setting.initializer:
+            parts = [setting.initializer[0], *(setting.snapshot.segments[key] for key, _ in setting.initializer[1])]
+            assigned = [key for part in parts for key in part.assigns]
+        return pickled, setting.snapshot.plan(pickled.needs, assigned)
+
+    def _is_outdated(self, setting: CallSetting, pickled: PickledValue, plan: Plan) -> bool:
+        """The standard pool keeps the variables of its first call. A lambda, which it cannot send, expects the current
+        ones; so does a function that was defined anew."""
+        rebound = setting.snapshot.rebound(plan)
+        if any(is_definition(value) for _, value in rebound):
+            return True
+        if pickled.has_lambda:
+            return not setting.snapshot.is_current(plan)
+        for name in {name for (_, name), _ in rebound} - self._warned:
+            self._warned.add(name)
+            advice = "as with ProcessPoolExecutor; pass the new value as an argument, or use a new executor"
+            log.warning("functions see %s as it was at the executor's first call, %s", name, advice)
+        return False
+
+    def prepare(self, function: object, calls: Sequence[object]) -> list[PreparedCall | Exception]:
+        """Pickles a function with each of some pairs of arguments and keywords."""
+        prepared: list[PreparedCall | Exception] = []
+        head: tuple[CallSetting, PickledValue, Plan] | None = None
+        with self._pickling:
+            for call in calls:
+                try:
+                    is_new = self._setting is None
+                    setting = self._setting or self._renew()
+                    parts = [] if head and head[0] is setting else [self._pickled(setting, function)]
+                    parts.append(self._pickled(setting, call))
+                    if not is_new and any(plan and self._is_outdated(setting, made, plan) for made, plan in parts):
+                        setting = self._renew(any(made.has_lambda for made, _ in parts))
+                        parts = [self._pickled(setting, function), self._pickled(setting, call)]
+                    head = head if head and len(parts) == 1 else (setting, *parts[0])
+                    prepared.append(PreparedCall(*head, *parts[-1]))
+                except Exception as error:
+                    prepared.append(error)
+        return prepared
+
+    # Packing, in the threads that send.
+
+    def forget_blobs(self) -> None:
+        """Stores everything again: the node drops blobs that no open task needs."""
+        with self._packing:
+            self._blobs.clear()
+            self._directories.clear()
+
+    def grant(self, call: PreparedCall, path: str, is_shared: bool) -> None:
+        """Sends a path with the next try of a call, or raises. A file that two calls have needed goes with all."""
+        with self._packing:
+            project = call.setting.project
+            is_for_all = (is_shared or path in self._wanted) and len(project.large) < LARGE_FILES_MAX // 2
+            self._wanted.add(path)
+            if not project.grant(path, is_for_all):
+                if len(call.files) + len(project.large) >= LARGE_FILES_MAX:
+                    raise project.refusal(os.path.dirname(path), "the call reads too many large files")
+                call.files.append(path)
+
+    def _attach(self, job: PackedJob, files: dict[str, str], source: bytes | str) -> str:
+        """Stores bytes or a file once, and returns the name that the process finds it under."""
+        about = os.stat(source) if isinstance(source, str) else None
+        # Python remembers the hash of an object, which is cheaper for each job than a digest.
+        key = (source, about.st_ctime_ns, about.st_size) if about else (len(source), hash(source), source[:64])
+        if key not in self._blobs:
+            self._blobs[key] = self.client.put_blob(source)
+            job.is_first_use |= (about.st_size if about else len(source)) > 1 << 20
+        name = f"{DATA}-{self._blobs[key][:20]}"
+        files[name] = self._blobs[key]
+        return name
+
+    def _choose_files(self, calls: Sequence[PreparedCall], words: set[str]) -> tuple[list[str], int]:
+        """The files beyond the project's archive that some calls get, and how many of the calls that serves."""
+        project = calls[0].setting.project
+        chosen, room = dict.fromkeys(project.large), [LARGE_FILES_MAX - len(project.large), _MENTIONED_BYTES_MAX]
+        for number, call in enumerate(calls):
+            if not project.stubs and not call.files:
+                continue
+            names = {*words_in(call.args.data), *(() if number else words)} & project.stubs.keys()
+            for path in [*call.files, *(path for name in sorted(names) for path in project.stubs[name])]:
+                size = (project.entries[path][1] if path not in call.files else 0) if path not in chosen else None
+                is_large = path in call.files or (size or 0) > _project.SMALL_BYTES_MAX
+                if size is not None and is_large <= room[0] and size <= room[1]:
+                    chosen[path], room = None, [room[0] - is_large, room[1] - size]
+                elif size is not None and number and size <= _MENTIONED_BYTES_MAX:
+                    return list(chosen), number
+        return list(chosen), len(calls)
+
+    def pack(self, calls: Sequence[PreparedCall], limits: Json, uses_data: bool) -> PackedJob:
+        """``limits`` are further fields of the job. ``uses_data`` says that all devices can keep read-only data."""
+        setting, warm = calls[0].setting, self._options.warm
+        snapshot, project, settings = setting.snapshot, setting.project, setting.settings
+        job = PackedJob({}, len(calls))
+        plans: dict[Plan, int] = {}
+        functions: dict[bytes, int] = {}
+        first = setting.initializer and (plans.setdefault(setting.initializer[1], 0), setting.initializer[0].data)
+        rows = [
+            (
+                (
+                    plans.setdefault(call.function_plan, len(plans)),
+                    functions.setdefault(call.function.data, len(functions)),
+                ),
+                plans.setdefault(call.args_plan, len(plans)),
+                call.args.data,
+                call.printed,
+            )
+            for call in calls
+        ]
+        segments = {key: snapshot.segments[key] for plan in plans for key, _ in plan}
+        given = {id(call.function): call.function for call in calls}.values()
+        given_too = [*given, *(setting.initializer or ())[:1]]
+        words = set[str]().union(*(each.words for each in [*segments.values(), *given_too, *(c.args for c in calls)]))
+        words.update(*(words_in(each.data) for each in given_too))
+        with self._packing:
+            files = setting.attached if warm and len(setting.attached) < _PARTS_MAX else {}
+
+            def part(data: bytes) -> bytes | str:
+                is_short = len(data) <= _PART_BYTES_MAX or len(files) >= _PARTS_MAX
+                return data if is_short else self._attach(job, files, data)
+
+            archives = [self._attach(job, files, data) for data in (*self._archives.values(), _packages.runtime())]
+            archive, changes = project.packed(dict(snapshot.sources), (256 if warm else 16) * 1024)
+            fields = {
+                "project": archive if len(archive) <= _PART_BYTES_MAX else self._attach(job, files, archive),
+                "segments": {key: (part(made.data), made.kind, made.refusal) for key, made in segments.items()},
+                "functions": [data if warm else part(data) for data in functions],
+                "initializer": first and (first[0], part(first[1])),
+            }
+            chosen, job.count = self._choose_files(calls, words)
+            files, changes = dict(files), dict(changes)
+            for path in filter(os.path.isfile, chosen):
+                changes[path] = project.small(path) or (LINK, self._attach(job, files, path))
+            directories = self._named_directories(changes)
+        words |= settings.named_in(b"".join(call.args.data[:1024] for call in calls))
+        with self._pickling:
+            variables = {**settings.variables(words), **self._options.env}
+            fields["variables"] = snapshot.dumps(variables).data
+            fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
+        fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
+        fields.update(calls=rows[: job.count], loggers=_settings.loggers(), **limits)
+        env = {**settings.at_start, **self._options.env}
+        if warm:
+            env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
+        entries = [{"path": name, "blob": blob} for name, blob in sorted(files.items())]
+        job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives], "out": [RESULTS]}
+        more = {"env": env, "with": self._software, "in": [] if uses_data else entries}
+        more["data"] = [*(entries if uses_data else []), *directories]
+        job.payload.update({name: value for name, value in more.items() if value})
+        self._add_input(job, pickle.dumps(fields, 4))
+        return job
+
+    def _named_directories(self, changes: dict[str, _project.Entry]) -> list[Json]:
+        for number, path in enumerate(self._named):
+            if os.path.isdir(path):
+                if path not in self._directories:
+                    options = _inputs.StoreOptions(self.client._wire.address.data, True, is_data=True)
+                    self._directories[path] = self.client._take(_inputs.store(Path(path), f"{DATA}{number}", options))[
+                        0
+                    ]
+                changes[path] = (LINK, self._directories[path]["path"])
+        return list(self._directories.values())
+
+    def _add_input(self, job: PackedJob, data: bytes) -> None:
+        if len(data) * 4 // 3 <= _TEXT_BYTES_MAX:
+            job.payload["stdin"] = base64.b64encode(data).decode()
+        else:
+            job.has_own_blobs = True
+            job.payload["stdin_blob"] = self.client.put_blob(
+                base64.b64encode(data) if self._options.warm else RAW + data
+            )
+
+
+def single_call(
+    client: Client, function: object, args: Sequence[Any], kwargs: Mapping[str, Any], **options: Any
+) -> Json:
+    """The payload of a command that makes one call, and fails if it raises. ``options`` are those of ``JobOptions``."""
+    packer = JobPacker(client, JobOptions(**options))
+    [call] = packer.prepare(function, [(tuple(args), dict(kwargs))])
+    if isinstance(call, Exception):
+        raise call
+    return packer.pack([call], {"seconds": 0.0, "patience": 0.0, "is_task": True}, uses_data=False).payload
+
+
+def read_call(client: Client, outcome: TaskOutcome) -> tuple[Any, BaseException | None] | None:
+    """The value or the exception of a ``single_call``; ``None`` if the task is none, or its process has not answered."""
+    reader = _reports.ReportReader(is_shown=False)
+    for kind, _, *details in reader.finish(client, outcome):
+        if kind == "value":
+            return _reports.loads(details[1]), None
+        if kind == "wants":
+            text = f"the call needs {details[0]}, which was not sent to the device"
+            return None, RemoteError(text, code="input_failed", hint="put it beside a module of the function")
+        if kind == "unfit":
+            return None, _reports.unfit_error({str(outcome.device): (details[0], details[1])}, details[-1])
+        return None, _reports.raised(details[0 if kind == "broken" else 1], outcome.device)
+    return None

@@ -1,0 +1,200 @@
+"""Sorts this program's modules: installed ones, which a device must have; the user's own, which a device imports from
+the project; and those that travel by value, because importing them would do something else."""
+
+from __future__ import annotations
+
+import dis
+import hashlib
+import importlib.machinery
+import importlib.util
+import linecache
+import marshal
+import os
+import re
+import site
+import sys
+import sysconfig
+import zlib
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache, cached_property, lru_cache
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
+
+from ._worker import rebuild
+
+OWN_PACKAGES = ("rc_node", "retire_cluster")
+_READS = {"LOAD_GLOBAL", "LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS"}
+_WRITES = {"STORE_GLOBAL", "DELETE_GLOBAL"}
+_FUTURE_ANNOTATIONS = 0x1000000
+_WORD = re.compile(r"[\w.-]+")
+
+
+@cache
+def is_installed(directory: str) -> bool:
+    """Whether a directory belongs to Python or holds installed distributions."""
+    places = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")]
+    places += [site.getusersitepackages(), *site.getsitepackages()]
+    real = os.path.realpath(directory) + os.sep
+    if any(real.startswith(os.path.realpath(place) + os.sep) for place in places):
+        return True
+    return bool({"site-packages", "dist-packages"} & set(real.split(os.sep)))
+
+
+def locations(module: Any) -> list[str]:
+    """A module's file, or the directories of a package without ``__init__.py``."""
+    # Any other way to its attributes would load a lazy module.
+    variables = object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
+    with suppress(TypeError, KeyError, AttributeError):
+        return [os.path.abspath(path) for path in filter(None, [variables.get("__file__")])] or [
+            os.path.abspath(path) for path in variables["__path__"]
+        ]
+    return []
+
+
+def root_of(name: str, location: str) -> str | None:
+    """The directory from which a module can be imported under its name."""
+    directory, file = os.path.split(location)
+    path = directory if file.startswith("__init__.") else os.path.join(directory, file.partition(".")[0])
+    tail = os.sep + name.replace(".", os.sep)
+    return path.removesuffix(tail) or os.sep if path.endswith(tail) else None
+
+
+def own_modules() -> dict[str, ModuleType]:
+    """The loaded modules that have a file, and are not installed."""
+    return {name: module for name, module in list(sys.modules.items()) if is_own(name)}
+
+
+def is_own(name: str) -> bool:
+    return _is_own(name, *locations(sys.modules.get(name))[:1])
+
+
+@lru_cache(16384)
+def _is_own(name: str, location: str = "") -> bool:
+    if not location or name.partition(".")[0] in ("__main__", "__mp_main__", *OWN_PACKAGES):
+        return False
+    return not is_installed(os.path.dirname(location)) and os.path.exists(location)
+
+
+def words(code: CodeType) -> set[str]:
+    """The names and the words of the strings in some code: these may be modules, files or environment variables."""
+    found: set[str] = set()
+    for part in rebuild.codes(code):
+        found.update(part.co_names)
+        texts = [item for value in part.co_consts for item in (value if type(value) in (tuple, frozenset) else [value])]
+        found.update(word for text in texts if type(text) is str and len(text) < 512 for word in _WORD.findall(text))
+    return found
+
+
+@lru_cache(4096)
+def usage(code: CodeType) -> tuple[list[str], set[str], set[str]]:
+    """The globals that a function uses, those that it assigns, and its words."""
+    steps = [step for part in rebuild.codes(code) for step in dis.get_instructions(part)]
+    written = {step.argval for step in steps if step.opname in _WRITES}
+    return sorted(written | {step.argval for step in steps if step.opname in _READS}), written, words(code)
+
+
+def bytecode(code: CodeType) -> bytes:
+    """The content of a ``.pyc`` that is not compared with its source. It saves devices with this Python the compiling."""
+    # Version 2 of the format does not depend on reference counts.
+    return importlib.util.MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8) + marshal.dumps(code, 2)
+
+
+@dataclass(frozen=True)
+class SourceFile:
+    """The text of a module or of a notebook's cell, and the code that it compiles to."""
+
+    file: str
+    data: bytes
+    text: str
+    codes: list[CodeType]
+
+    @cached_property
+    def packed(self) -> bytes:
+        return zlib.compress(self.text.encode())
+
+    @cached_property
+    def bytecode(self) -> bytes:
+        return bytecode(self.codes[0])
+
+    @cached_property
+    def key(self) -> str:
+        return f"{self.file}#{hashlib.sha256(self.packed).hexdigest()[:16]}"
+
+    @cached_property
+    def words(self) -> set[str]:
+        return words(self.codes[0])
+
+    @cached_property
+    def _by_place(self) -> dict[tuple[str, int], list[CodeType]]:
+        places: dict[tuple[str, int], list[CodeType]] = {}
+        for code in self.codes:
+            places.setdefault((code.co_name, code.co_firstlineno), []).append(code)
+        return places
+
+    def alike(self, code: CodeType) -> list[CodeType]:
+        return self._by_place.get((code.co_name, code.co_firstlineno), [])
+
+
+def source_file(file: str) -> SourceFile | None:
+    """A file as it is now."""
+    try:
+        about = os.stat(file)
+    except (OSError, ValueError):
+        return None
+    return _read(file, about.st_mtime_ns, about.st_ctime_ns, about.st_size)
+
+
+@lru_cache(1024)
+def _read(file: str, *_stamp: int) -> SourceFile | None:
+    try:
+        with open(file, "rb") as opened:
+            data = opened.read()
+        text = importlib.util.decode_source(data)
+        return SourceFile(file, data, text, rebuild.compiled(text, file))
+    except (OSError, SyntaxError, ValueError):
+        return None
+
+
+@lru_cache(4096)
+def place(code: CodeType, file: str) -> tuple[SourceFile, tuple[Any, ...]] | None:
+    """Finds a function in its source, for ``rebuild.make_code``. A file that was edited since is not its source."""
+    source, flags = source_file(file), code.co_flags & _FUTURE_ANNOTATIONS
+    cached: Any = linecache.cache.get(file, ())
+    # Notebooks leave their cells in this cache, without a date. They compile each statement alone, to other bytecode.
+    is_cell = len(cached) == 4 and cached[1] is None and file != "<string>"
+    if is_cell:
+        text = "".join(cached[2])
+        with suppress(SyntaxError, ValueError):
+            source = SourceFile(file, b"", text, rebuild.compiled(text, file, flags))
+    alike = source.alike(code) if source else []
+    if source is None or (code not in alike and not (is_cell and len(alike) == 1)):
+        return None
+    rank = alike.index(code) if code in alike else 0
+    return source, (source.key, flags, code.co_firstlineno, rank, len(alike), sorted(code.co_names))
+
+
+def imports_as_loaded(name: str, module: ModuleType) -> bool:
+    """Whether importing one of the user's modules now would give the functions that it has."""
+    location = locations(module)[0]
+    if root_of(name, location) is None:
+        return False
+    if type(getattr(module, "__loader__", None)) is not importlib.machinery.SourceFileLoader:
+        return True
+    source = source_file(location)
+    if source is None:
+        return False
+    values = list(vars(module).values())
+    classes = [value for value in values if issubclass(type(value), type) and value.__module__ == name]
+    for value in [*values, *(part for kind in classes for part in vars(kind).values())]:
+        for _ in range(8):
+            if type(value) in (staticmethod, classmethod, property):
+                value = value.fget if type(value) is property else value.__func__
+            if type(value) is FunctionType and value.__globals__ is vars(module):
+                code = value.__code__
+                if code.co_filename == module.__file__ and code not in source.alike(code):
+                    return False
+            if type(value).__module__ not in ("builtins", "functools") or not callable(value):
+                break
+            value = getattr(value, "__wrapped__", None)
+    return True

@@ -1,0 +1,256 @@
+"""The files that functions find on a device, and those that they have written there.
+
+The small files of the script's directory travel at once. Everything else travels when a call names it or touches it,
+so the script may lie in a home directory or beside any amount of data. Hidden and ignored files never travel unasked.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import pickle
+import stat
+import sys
+import tempfile
+import time
+from collections import deque
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from . import _modules, _packages
+from ._errors import RemoteError
+from ._ignore import IgnoreRules
+from ._worker.files import APPEND, CLOSED, DIRECTORY, FILE, GONE, HIDDEN, LINK, STUB
+
+Entry = tuple[Any, ...]
+
+#: A larger file is a blob of its own, which stays on the devices.
+SMALL_BYTES_MAX = 256 * 1024
+# Each process writes this many entries and bytes, unless a call has needed more.
+_ENTRIES, _BYTES = 200, 1 << 20
+_GROWTH_MAX = 64
+_WANTED_BYTES_MAX = 1 << 30
+# File systems round dates, so a path that is this young may change again without a new date.
+_SETTLED_NS = 50_000_000
+
+
+def _stamp(path: str) -> tuple[int, ...]:
+    try:
+        about = os.stat(path)
+    except OSError:
+        return (0,)
+    return about.st_ctime_ns, about.st_mtime_ns, about.st_size
+
+
+def _parents(path: str) -> list[str]:
+    parent = os.path.dirname(path)
+    return [] if parent == os.path.dirname(parent) else [parent, *_parents(parent)]
+
+
+def _is_crowded(directory: str) -> bool:
+    """Whether a directory holds much that has nothing to do with a script in it."""
+    places = (os.path.expanduser("~"), tempfile.gettempdir())
+    return any((place + "/").startswith(directory.rstrip("/") + "/") for place in places)
+
+
+def import_path() -> list[str]:
+    """The directories from which the user's own modules are imported."""
+    listed = [os.path.abspath(path) for path in sys.path if isinstance(path, str)]
+    modules = _modules.own_modules().items()
+    found = [_modules.root_of(name, path) for name, module in modules for path in _modules.locations(module)]
+    paths = dict.fromkeys([*listed, *filter(None, found)])
+    return [path for path in paths if os.path.isdir(path) and not _modules.is_installed(path)]
+
+
+class ProjectFiles:
+    """Not for several threads at once. ``named`` are paths that travel although they are large, hidden or ignored. A
+    project that ``is_minimal`` has only the needed modules, and no dates: it is the same in each run."""
+
+    def __init__(self, named: Iterable[str], is_minimal: bool = False) -> None:
+        self.cwd, self.named, self._is_minimal = os.getcwd(), list(named), is_minimal
+        script = _modules.locations(sys.modules["__main__"])
+        self._home = os.path.dirname(script[0]) if script else self.cwd
+        if _modules.is_installed(self._home) or os.path.basename(self._home) in ("bin", "Scripts"):
+            self._home = self.cwd
+        self.path = import_path()
+        marked = [
+            parent
+            for parent in _parents(self._home)
+            if not _is_crowded(parent)
+            and any(os.path.exists(f"{parent}/{mark}") for mark in (".git", "pyproject.toml"))
+        ]
+        #: Absolute paths below these directories lead into the copy.
+        self.roots = list(dict.fromkeys([self._home, self.cwd, *self.path, *marked[:1], *self.named]))
+        self.entries: dict[str, Entry] = {}
+        #: The large files that all calls get.
+        self.large = [path for path in self.named if not os.path.isdir(path)]
+        #: The stubs that may travel, by their names.
+        self.stubs: dict[str, list[str]] = {}
+        self._wanted: list[str] = []
+        self._sources: dict[str, _modules.SourceFile] = {}
+        self._stamps: dict[str, tuple[int, ...]] | None = None
+        self._rules, self._tops = IgnoreRules(), set[str]()
+        self._base: tuple[dict[str, Entry], bytes] = ({}, b"")
+        self._changes: dict[str, Entry] = {}
+
+    def packed(self, sources: Mapping[str, _modules.SourceFile], room: int) -> tuple[bytes, dict[str, Entry]]:
+        """An archive of the project, and the entries that have changed since; these take at most ``room`` bytes."""
+        is_known = all(self._sources.get(file) is source for file, source in sources.items())
+        if is_known and self._stamps is not None and all(_stamp(path) == was for path, was in self._stamps.items()):
+            return self._base[1], self._changes
+        if not is_known:
+            self._sources.update(sources)
+            self.path = import_path()
+        self._scan()
+        base = self._base[0]
+        paths = {*base, *self.entries, *self._changes}
+        now = {path: self.entries.get(path, (GONE,)) for path in sorted(paths)}
+        self._changes = {path: entry for path, entry in now.items() if path in self._changes or base.get(path) != entry}
+        if not self._base[1] or len(pickle.dumps(self._changes, 4)) > room:
+            self._base, self._changes = (self.entries, pickle.dumps(dict(sorted(self.entries.items())), 4)), {}
+        return self._base[1], self._changes
+
+    def _scan(self) -> None:
+        began = time.time_ns()
+        self.entries, self.stubs, self._rules = {}, {}, IgnoreRules()
+        stamps: dict[str, tuple[int, ...]] = {}
+        self._stamps = stamps
+        packages = [os.path.dirname(file) for file in self._sources if os.path.dirname(file) not in self.path]
+        wanted = [path if os.path.isdir(path) else os.path.dirname(path) for path in reversed(self._wanted)]
+        self._tops = {self._home, self.cwd, *self.path, *packages}
+        for directory in self._tops | {os.path.dirname(path) for path in self.named}:
+            self.entries.update({path: (CLOSED,) for path in [directory, *_parents(directory)] if path != "/"})
+        filled = [*(os.path.dirname(path) for path in self._wanted if os.path.isfile(path)), *packages]
+        filled = [path for path in [*filled, *([] if self._is_minimal else [self._home])] if not _is_crowded(path)]
+        growth = min(4 ** len(self._wanted), _GROWTH_MAX)
+        self._room = [_ENTRIES * growth, _BYTES * min(growth, 32)]
+        todo, seen = deque([*wanted, *filled]), set()
+        while todo:
+            directory = todo.popleft()
+            if directory not in seen and directory not in self.named:
+                seen.add(directory)
+                is_filled = any((directory + "/").startswith(top + "/") for top in filled)
+                todo += self._list(directory, is_filled, directory in wanted or directory in packages)
+        for directory in [] if self._is_minimal else self.path:
+            if self.entries.get(directory) != (DIRECTORY,):
+                for name in self._names(directory):
+                    if name.removesuffix(".py").isidentifier() and (name.endswith(".py") or "." not in name):
+                        self._add(os.path.join(directory, name), False)
+        self.entries.update({path: entry for path in self._wanted if (entry := self.small(path))})
+        for file, source in self._sources.items():
+            compiled = os.path.basename(importlib.util.cache_from_source(file))
+            cache = os.path.join(os.path.dirname(file), "__pycache__")
+            self.entries.update({file: (FILE, source.data, 0o644, 0), cache: (DIRECTORY,)})
+            self.entries[f"{cache}/{compiled}"] = (FILE, source.bytecode, 0o644, 0)
+        inside = tuple(path + "/" for path in self.named)
+        self.entries = {path: entry for path, entry in self.entries.items() if not (path + "/").startswith(inside)}
+        stamps.update({path: _stamp(path) for path in self._rules.files})
+        if any(0 <= began - stamp[0] < _SETTLED_NS or began < stamp[0] < time.time_ns() for stamp in stamps.values()):
+            self._stamps = None
+
+    def _names(self, directory: str) -> list[str]:
+        assert self._stamps is not None
+        self._stamps[directory] = _stamp(directory)
+        try:
+            names = os.listdir(directory)
+        except OSError:
+            return []
+        is_ours = directory == os.path.dirname(_packages.HERE)
+        return sorted(set(names) - {"__pycache__", *(_modules.OWN_PACKAGES if is_ours else ())})
+
+    def _list(self, directory: str, is_filled: bool, is_needed: bool) -> list[str]:
+        """Adds the entries of a directory if they fit; returns the directories in it that are worth listing."""
+        names = self._names(directory)
+        if not is_needed and (len(names) > self._room[0] or "pyvenv.cfg" in names or "conda-meta" in names):
+            return []
+        self._room[0] -= len(names)
+        self.entries.update({path: (CLOSED,) for path in _parents(directory) if path not in self.entries})
+        self.entries[directory] = (DIRECTORY,)
+        return [path for name in names if self._add(path := os.path.join(directory, name), is_filled)]
+
+    def _is_hidden(self, path: str, is_directory: bool) -> bool:
+        return os.path.basename(path).startswith(".") and self._rules.verdict(path, is_directory) is not False
+
+    def _add(self, path: str, is_filled: bool) -> bool:
+        """Adds one entry; returns whether it is a directory to fill."""
+        assert self._stamps is not None
+        try:
+            about = os.stat(path)
+        except OSError:
+            return False
+        is_directory = stat.S_ISDIR(about.st_mode)
+        if self._is_hidden(path, is_directory):
+            self.entries.setdefault(path, (HIDDEN,))
+            return False
+        is_ignored = self._rules.is_ignored(path, is_directory, self._tops)
+        is_filled = is_filled and not is_ignored and not os.path.islink(path)
+        if is_directory:
+            self.entries.setdefault(path, (CLOSED,))
+            # Otherwise the import would take it for a package without that file.
+            if self.entries[path] == (CLOSED,) and os.path.isfile(f"{path}/__init__.py"):
+                self.entries.setdefault(f"{path}/__init__.py", (STUB, 0, 0o644, 0))
+            return is_filled
+        if stat.S_ISREG(about.st_mode):
+            self._stamps[path] = about.st_ctime_ns, about.st_mtime_ns, about.st_size
+            entry = self.small(path) if is_filled and about.st_size <= self._room[1] else None
+            self._room[1] -= about.st_size if entry else 0
+            date = 0 if self._is_minimal else about.st_mtime_ns
+            self.entries[path] = entry or (STUB, about.st_size, about.st_mode & 0o777, date)
+            if entry is None and not is_ignored:
+                self.stubs.setdefault(os.path.basename(path), []).append(path)
+        return False
+
+    def small(self, path: str) -> Entry | None:
+        """The entry of a small file."""
+        with suppress(OSError):
+            about = os.stat(path)
+            if stat.S_ISREG(about.st_mode) and about.st_size <= SMALL_BYTES_MAX:
+                with open(path, "rb") as file:
+                    return FILE, file.read(), about.st_mode & 0o777, 0 if self._is_minimal else about.st_mtime_ns
+        return None
+
+    def grant(self, path: str, is_for_all: bool) -> bool:
+        """Adds a path that a call has touched, or raises. Returns false for a large file that only this call gets."""
+        is_directory = os.path.isdir(path)
+        if self._is_hidden(path, is_directory) and self.entries.get(path) != (CLOSED,):
+            raise self.refusal(path, "it is hidden")
+        if not is_directory and os.path.exists(path):
+            if not path.endswith(".py") and self._rules.is_ignored(path, False, self._tops):
+                raise self.refusal(path, ".gitignore or .rcignore names it")
+            if os.path.getsize(path) > _WANTED_BYTES_MAX:
+                raise self.refusal(path, f"it has more than {_WANTED_BYTES_MAX >> 30} GiB")
+            # Raises the error that the function would get here.
+            open(path, "rb").close()
+            if os.path.getsize(path) > SMALL_BYTES_MAX:
+                self.large += [path] if is_for_all and path not in self.large else []
+                return is_for_all
+        self._wanted += [] if path in self._wanted else [path]
+        self._stamps = None
+        return True
+
+    @staticmethod
+    def refusal(path: str, why: str) -> RemoteError:
+        text = f"the call needs {path}, which was not sent to the device: {why}"
+        return RemoteError(text, code="input_failed", hint=f"to send it: Executor(data=[{path!r}])")
+
+
+def write(changes: Iterable[Entry]) -> None:
+    """Does here what a call has done to its copy of the project."""
+    for path, kind, *details in changes:
+        if kind == DIRECTORY:
+            os.makedirs(path, exist_ok=True)
+        elif kind == GONE and os.path.isdir(path) and not os.path.islink(path):
+            # Hidden files in it were not on the device.
+            with suppress(OSError):
+                os.rmdir(path)
+        elif kind in (GONE, LINK):
+            with suppress(FileNotFoundError):
+                os.remove(path)
+            if kind == LINK:
+                os.symlink(details[0], path)
+        else:
+            with open(path, "ab" if kind == APPEND else "wb") as file:
+                file.write(details[0])
+            if details[1]:
+                os.chmod(path, os.stat(path).st_mode | details[1])

@@ -1,0 +1,85 @@
+"""The settings of this interpreter that a forked process would inherit, and that change what functions do."""
+
+from __future__ import annotations
+
+import locale
+import logging
+import os
+import re
+import sys
+import warnings
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+# These describe this machine, and would mislead programs on another one.
+_MACHINE = re.compile(r"PATH|HOME|PWD|OLDPWD|TMP|TEMP|TMPDIR|SHELL|LANG|_|(RC|RCNODE|LD|DYLD|XDG|LC)_.*|PYTHON.*")
+_SECRET = re.compile("KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|URL|URI|DSN", re.IGNORECASE)
+_AT_IMPORT = dict(os.environ)
+
+
+@cache
+def _inherited() -> dict[str, str]:
+    with suppress(OSError), open("/proc/self/environ", "rb") as file:
+        return {
+            name: value for name, _, value in (os.fsdecode(part).partition("=") for part in file.read().split(b"\0"))
+        }
+    return _AT_IMPORT
+
+
+class InterpreterSettings:
+    """The settings at one moment."""
+
+    def __init__(self) -> None:
+        self._variables = {name: value for name, value in os.environ.items() if not _MACHINE.fullmatch(name)}
+        changed = {name for name, value in self._variables.items() if _inherited().get(name) != value}
+        self._always = {"TZ", *(name for name in changed if not _SECRET.search(name))}
+        self.argv = list(sys.argv)
+        self.flags = ["-" + "O" * sys.flags.optimize] if sys.flags.optimize else []
+        self.at_start = {name: os.environ[name] for name in ["PYTHONHASHSEED"] if name in os.environ}
+        #: Functions of the standard library to call on the device, each with its module and its arguments.
+        self.calls: list[tuple[str, str, tuple[Any, ...]]] = [
+            ("sys", "setrecursionlimit", (sys.getrecursionlimit(),)),
+            ("time", "tzset", ()),
+        ]
+        if hasattr(sys, "get_int_max_str_digits"):
+            self.calls.append(("sys", "set_int_max_str_digits", (sys.get_int_max_str_digits(),)))
+        for category in (locale.LC_COLLATE, locale.LC_MONETARY, locale.LC_NUMERIC, locale.LC_TIME):
+            if not locale.setlocale(category).startswith("C"):
+                self.calls.append(("locale", "setlocale", (category, locale.setlocale(category))))
+        if "decimal" in sys.modules:
+            context = sys.modules["decimal"].getcontext()
+            if repr(context).partition("flags")[::2] != repr(sys.modules["decimal"].Context()).partition("flags")[::2]:
+                self.calls.append(("decimal", "setcontext", (context.copy(),)))
+        if "csv" in sys.modules and sys.modules["csv"].field_size_limit() != 128 * 1024:
+            self.calls.append(("_csv", "field_size_limit", (sys.modules["csv"].field_size_limit(),)))
+        filters = [each for each in reversed(warnings.filters) if each[2].__module__ == "builtins"]
+        # Python begins with filters for these categories only.
+        quiet = (DeprecationWarning, PendingDeprecationWarning, ImportWarning, ResourceWarning)
+        for action, message, category, module, line in filters:
+            if category not in quiet or action not in ("ignore", "default"):
+                texts = [getattr(part, "pattern", part) or "" for part in (message, module)]
+                self.calls.append(("warnings", "filterwarnings", (action, texts[0], category, texts[1], line)))
+
+    def named_in(self, data: bytes) -> set[str]:
+        """The environment variables whose names are strings in a pickle."""
+        return {name for name in self._variables if b"%c%s\x94" % (len(name) & 255, os.fsencode(name)) in data}
+
+    def variables(self, words: Iterable[str]) -> dict[str, str]:
+        """The environment variables that code names, and those that the program has set, unless they look secret."""
+        return {name: self._variables[name] for name in sorted(self._variables.keys() & {*words, *self._always})}
+
+
+def loggers() -> list[tuple[str, int, bool, bool]]:
+    """The loggers that were set up: name, level, whether it propagates, and whether it has handlers."""
+    known = [each for each in list(logging.root.manager.loggerDict.values()) if isinstance(each, logging.Logger)]
+    described = [("", logging.root.level, True, bool(logging.root.handlers))]
+    described += [(each.name, each.level, each.propagate, bool(each.handlers)) for each in known]
+    changed = [each for each in described if each[1:] != (0 if each[0] else logging.WARNING, True, False)]
+    # A library's `NullHandler` is no reason to load `logging` on the device.
+    handlers = [handler for each in changed for handler in logging.getLogger(each[0]).handlers]
+    is_plain = all(type(handler) is logging.NullHandler for handler in handlers) and not any(
+        each[1] for each in changed
+    )
+    return [] if is_plain else changed

@@ -1,0 +1,476 @@
+"""The state of this program that functions see on a device, as they would in a forked process.
+
+Each variable is pickled once, as a *segment*, and only the segments that a call can reach travel with it. A segment
+refers to the objects of earlier ones, so two variables that share an object here do so there. ``_worker/state.py``
+reads them.
+"""
+
+from __future__ import annotations
+
+import abc
+import argparse
+import io
+import os
+import pickle
+import re
+import sys
+import threading
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Iterable
+from concurrent.futures import Executor, Future
+from contextlib import suppress
+from dataclasses import dataclass, field
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
+from typing import Any
+
+from . import _modules
+from ._client import Client
+from ._worker import rebuild
+from ._worker.reduce import ValuePickler, is_definition, is_named
+from ._worker.state import IMPORT, MAKE, SOURCE
+
+#: A module and the name of a variable; or ``IMPORT``, ``MAKE`` or ``SOURCE`` and what it applies to.
+Key = tuple[str, str]
+#: Segments in the order in which they are read, and whether the call cannot do without each.
+Plan = tuple[tuple[Key, bool], ...]
+
+#: Objects of these types stay as the import of the user's module makes them on the device.
+IMPORTED_TYPES: list[type] = []
+_NEVER_SENT = (Client, Executor, Future, threading.Thread)
+# Code with one of these words may use any variable of its module.
+_DYNAMIC = {"globals", "eval", "exec", "modules", "__main__", "__subclasses__", "get_type_hints", "f_globals"}
+_CONTAINERS = (dict, list, set, OrderedDict, defaultdict, Counter)
+_UNSHARED = (str, bytes, tuple, frozenset, ModuleType, CodeType, BuiltinFunctionType)
+_MODULE_ATTRIBUTES = ("__file__", "__package__", "__doc__", "__path__")
+_NO_VARIABLES = {*_MODULE_ATTRIBUTES, "__name__", "__spec__", "__loader__", "__builtins__", "__warningregistry__"}
+# A larger variable is taken when a call first needs it, not in advance.
+_EARLY_BYTES_MAX = 1 << 20
+_WORDS_BYTES_MAX = 1 << 16
+_WORD = re.compile(rb"[\w.-]+")
+
+
+def words_in(data: bytes) -> set[str]:
+    """The words of the strings in a pickle, among others."""
+    return {word.decode() for word in _WORD.findall(data[:_WORDS_BYTES_MAX])}
+
+
+@dataclass
+class PickledValue:
+    """A segment, a function or arguments."""
+
+    data: bytes = b""
+    #: The segments that it refers to, and whether it cannot do without each.
+    needs: dict[Key, bool] = field(default_factory=dict)
+    words: set[str] = field(default_factory=set)
+    #: The variables that its functions assign.
+    assigns: set[Key] = field(default_factory=set)
+    #: The objects that must live as long as it is used.
+    kept: list[Any] = field(default_factory=list)
+    #: It has a function that the standard pool could not send, and that uses variables.
+    has_lambda: bool = False
+    #: The name of a variable's type; empty if the device's import may give the variable any other.
+    kind: str = ""
+    #: Why a variable cannot travel.
+    refusal: str = ""
+
+
+class _TooLong(Exception):
+    pass
+
+
+class _LimitedBuffer(io.BytesIO):
+    def write(self, data: Any) -> int:
+        if self.tell() + len(data) > _EARLY_BYTES_MAX:
+            raise _TooLong
+        return super().write(data)
+
+
+class _CallPickler(ValuePickler):
+    """Pickles a function or arguments as the standard pool does, and notes the segments that they need."""
+
+    def __init__(self, file: io.BytesIO, snapshot: Snapshot) -> None:
+        super().__init__(file)
+        self.snapshot, self.made = snapshot, PickledValue(kept=self.classes)
+
+    def is_importable(self, thing: Any) -> bool:
+        if not is_named(thing):
+            return False
+        self.made.needs.update(self.snapshot.module_needs(thing.__module__))
+        if self.snapshot.is_by_value(thing.__module__):
+            self.made.needs[thing.__module__, thing.__qualname__.partition(".")[0]] = True
+        return True
+
+    def module_of(self, function: FunctionType) -> Any:
+        name, module = self.snapshot.namespace(function.__globals__)
+        used, assigned, words = _modules.usage(function.__code__)
+        self.made.words |= words
+        variables = vars(module)
+        self.made.has_lambda |= self.snapshot.is_own(name) and any(each in variables for each in used)
+        if self.snapshot.is_by_value(name):
+            if words & _DYNAMIC:
+                self.made.needs.update(
+                    {(name, each): False for each in variables if (name, each) not in self.made.needs}
+                )
+            self.made.needs.update({(name, each): True for each in used})
+            self.made.assigns.update((name, each) for each in assigned)
+        # `import a.b` binds only `a`.
+        values = [variables.get(each) for each in used] + [_content(cell) for cell in function.__closure__ or ()]
+        packages = [value.__name__ for value in values if type(value) is ModuleType]
+        for package in packages:
+            below = [f"{package}.{word}" for word in sorted(words) if f"{package}.{word}" in sys.modules]
+            packages += below
+            self.made.needs.update({(IMPORT, each): False for each in below if not self.snapshot.is_by_value(each)})
+        return module
+
+    def module(self, module: ModuleType) -> Any:
+        name = self.snapshot.namespace(vars(module), module)[0]
+        self.made.needs.update(self.snapshot.module_needs(name))
+        return (rebuild.made_module if self.snapshot.is_by_value(name) else rebuild.imported), (name,)
+
+    def place(self, code: CodeType) -> tuple[Any, ...] | None:
+        found = _modules.place(code, code.co_filename)
+        if found is None:
+            return None
+        self.snapshot.segments.setdefault((SOURCE, found[0].key), PickledValue(found[0].packed))
+        self.made.needs[SOURCE, found[0].key] = False
+        return found[1]
+
+    def instance(self, thing: Any) -> Any:
+        if issubclass(type(thing), _NEVER_SENT):
+            raise pickle.PicklingError(f"cannot pickle {type(thing).__name__!r} object")
+        holder = self.snapshot.holder(thing)
+        if holder is None:
+            return NotImplemented
+        self.made.needs.update(self.snapshot.module_needs(holder[0]))
+        return rebuild.imported, holder
+
+
+class _PathPickler(_CallPickler):
+    """Also marks the paths into the project. That is slower, because it looks at each object."""
+
+    def persistent_id(self, thing: Any) -> Any:
+        if type(thing) is str and (thing + "/").startswith(self.snapshot.roots):
+            return "path", thing.encode("utf-8", "surrogatepass")
+        return None
+
+
+class _SegmentPickler(_PathPickler):
+    """Pickles a variable."""
+
+    _globals: Any = None
+
+    def is_importable(self, thing: Any) -> bool:
+        return not self.snapshot.is_by_value(getattr(thing, "__module__", "")) and super().is_importable(thing)
+
+    def module(self, module: ModuleType) -> Any:
+        reduced = super().module(module)
+        if reduced[0] is rebuild.made_module and module is not self._globals:
+            self.made.needs.update({(reduced[1][0], each): False for each in vars(module)} | self.made.needs)
+        return reduced
+
+    def module_of(self, function: FunctionType) -> Any:
+        self._globals = super().module_of(function)
+        return self._globals
+
+    def persistent_id(self, thing: Any) -> Any:
+        number = id(thing)
+        if number in self.snapshot.shared:
+            key, index = self.snapshot.shared[number]
+            self.made.needs.setdefault(key, False)
+            return "shared", *key, index
+        if number in self.snapshot.held and not self.snapshot.is_by_value(self.snapshot.held[number][0][0]):
+            key = self.snapshot.held[number][0]
+            self.made.needs.update(self.snapshot.module_needs(key[0]))
+            return "held", *key, type(thing)
+        return super().persistent_id(thing) if type(thing) is str else None
+
+
+class Snapshot:
+    """Not for several threads at once. ``roots`` are the directories of the project."""
+
+    def __init__(self, roots: Iterable[str]) -> None:
+        self.roots = tuple(root + "/" for root in roots if root != "/")
+        self._marks = [os.fsencode(root[:-1]) for root in self.roots]
+        self.segments: dict[Key, PickledValue] = {}
+        #: The objects of the segments, by their ids.
+        self.shared: dict[int, tuple[Key, int]] = {}
+        #: The objects of the user's modules that a device fills in place, by their ids.
+        self.held: dict[int, tuple[Key, Any]] = {}
+        #: The files of the user's modules, as they were when a call first needed them.
+        self.sources: dict[str, _modules.SourceFile] = {}
+        self._values: dict[Key, Any] = {}
+        self._own: dict[str, ModuleType] = {}
+        self._by_value: dict[str, bool] = {}
+        self._unnamed: dict[int, tuple[str, Any]] = {}
+        self._bound: dict[int, Key] = {}
+        self._libraries: dict[str, dict[int, str]] = {}
+        self._plans: dict[frozenset[tuple[Key, bool]], Plan] = {}
+        self._loaded = 0
+
+    # Modules.
+
+    def _look_at_modules(self) -> None:
+        if self._loaded == len(sys.modules):
+            return
+        self._loaded = len(sys.modules)
+        for name, module in _modules.own_modules().items():
+            if name in self._own:
+                continue
+            self._own[name] = module
+            for variable, value in _variables(module):
+                self._bound.setdefault(id(value), (name, variable))
+                if _is_filled_in_place(value) and id(value) not in self.shared:
+                    self.held.setdefault(id(value), ((name, variable), value))
+
+    def is_own(self, name: str) -> bool:
+        return name in self._own or self.is_by_value(name)
+
+    def is_by_value(self, name: str) -> bool:
+        if name not in self._by_value:
+            module = sys.modules.get(name)
+            if name in self._own:
+                self._by_value[name] = not _modules.imports_as_loaded(name, self._own[name])
+            else:
+                is_made = module is not None and not _modules.locations(module) and not getattr(module, "__spec__", 1)
+                self._by_value[name] = name in ("__main__", "__mp_main__") or (is_made and "." not in name)
+        return self._by_value[name]
+
+    def namespace(self, variables: dict[str, Any], module: Any = None) -> tuple[str, Any]:
+        """The name and the module of some globals; ``exec`` and ``runpy`` make some that belong to no module."""
+        name = str(variables.get("__name__"))
+        if getattr(sys.modules.get(name), "__dict__", None) is variables:
+            return name, sys.modules[name]
+        if id(variables) not in self._unnamed:
+            name = f"{name}#{len(self._unnamed)}"
+            self._unnamed[id(variables)] = (name, module or _UnnamedModule(variables))
+            self._by_value[name] = True
+        return self._unnamed[id(variables)]
+
+    def _module(self, name: str) -> Any:
+        return sys.modules.get(name) or next((module for each, module in self._unnamed.values() if each == name), None)
+
+    def module_needs(self, name: str) -> dict[Key, bool]:
+        if self.is_by_value(name):
+            return {(MAKE, name): True}
+        return {(IMPORT, name): False} if name in self._own else {}
+
+    def holder(self, thing: Any) -> Key | None:
+        """The variable under which a device has its own instance, such as ``os.environ`` or the state of ``random``."""
+        if issubclass(type(thing), tuple(IMPORTED_TYPES)):
+            key = self._bound.get(id(thing))
+            return None if key is None or self.is_by_value(key[0]) else key
+        name = type(thing).__module__
+        if name not in self._libraries:
+            is_library = name != "builtins" and name in sys.modules and not self.is_own(name)
+            variables = list(vars(sys.modules[name]).items()) if is_library else []
+            self._libraries[name] = {id(value): variable for variable, value in reversed(variables)}
+        variable = self._libraries[name].get(id(thing))
+        return (name, variable) if variable and vars(sys.modules[name]).get(variable) is thing else None
+
+    # Pickling.
+
+    def dumps(self, value: Any) -> PickledValue:
+        """Pickles a function or arguments."""
+        self._look_at_modules()
+        made = self._dumped(_CallPickler, value)[0]
+        return self._dumped(_PathPickler, value)[0] if any(mark in made.data for mark in self._marks) else made
+
+    def _dumped(self, kind: type[_CallPickler], value: Any, is_early: bool = False) -> tuple[PickledValue, Any]:
+        file = _LimitedBuffer() if is_early else io.BytesIO()
+        pickler = kind(file, self)
+        pickler.dump(value)
+        made = pickler.made
+        made.data = file.getvalue()
+        if made.words:
+            made.needs = self._mentioned(made.words) | made.needs
+        return made, pickler
+
+    def _mentioned(self, words: set[str]) -> dict[Key, bool]:
+        """The user's loaded modules that some code may import."""
+        tops = {word.partition(".")[0] for word in words}
+        names = [name for name in self._own if name.partition(".")[0] in tops]
+        return {(MAKE if self.is_by_value(name) else IMPORT, name): False for name in names}
+
+    def take_early(self) -> None:
+        """Takes the small variables that the script's functions use, so that later calls see the same moment."""
+        self._look_at_modules()
+        variables = list(_variables(sys.modules["__main__"]))
+        todo = [("__main__", name) for name, value in variables if is_definition(value) and is_named(value)]
+        todo = [key for key in todo if vars(sys.modules["__main__"])[key[1]].__module__ == "__main__"]
+        for key in todo:
+            if key not in self.segments and key[0] == "__main__":
+                with suppress(_TooLong):
+                    todo += [each for each, is_required in self._take(key, is_early=True).needs.items() if is_required]
+
+    def _take(self, key: Key, is_early: bool = False) -> PickledValue:
+        if key in self.segments:
+            return self.segments[key]
+        if key[0] in (IMPORT, MAKE):
+            made = self.segments[key] = self._take_module(*key)
+            return made
+        variables = getattr(self._module(key[0]), "__dict__", {})
+        if key[1] not in variables or key[1] in _NO_VARIABLES:
+            return PickledValue()
+        value = self._values[key] = variables[key[1]]
+        try:
+            made, pickler = self._dumped(_SegmentPickler, self._parts(key, value), is_early)
+        except _TooLong:
+            del self._values[key]
+            raise
+        except Exception as error:
+            made = self._instead(key, value, error)
+        else:
+            for number, (index, thing) in pickler.memo.copy().items():
+                if not issubclass(type(thing), _UNSHARED) and not self._is_imported(thing):
+                    self.shared[number] = (key, index)
+                    made.kept.append(thing)
+        made.words |= words_in(made.data) if not is_definition(value) else set()
+        made.needs.update(self.module_needs(key[0]))
+        made.kind = "" if is_definition(value) or issubclass(type(value), ModuleType) else type(value).__name__
+        self.segments[key] = made
+        return made
+
+    def _is_imported(self, thing: Any) -> bool:
+        if is_definition(thing):
+            return is_named(thing) and not self.is_by_value(thing.__module__)
+        return self.holder(thing) is not None
+
+    def _instead(self, key: Key, value: Any, error: Exception) -> PickledValue:
+        """The segment of a variable that cannot be pickled; the import of a module may make it."""
+        holder = self._bound.get(id(value), key)
+        if holder != key and not self.is_by_value(holder[0]):
+            made = self._dumped(_CallPickler, (_ImportedValue(holder), None, None))[0]
+            made.needs.update(self.module_needs(holder[0]))
+            return made
+        return PickledValue(refusal=f"the variable {key[1]} cannot be sent to another device: {error}")
+
+    def _parts(self, key: Key, value: Any) -> tuple[Any, Any, Any]:
+        """A variable's value; and the content and the attributes to put into it, if the device's import makes it."""
+        if self.held.get(id(value), [None])[0] == key and not self.is_by_value(key[0]):
+            if type(value) not in _CONTAINERS:
+                return value, None, dict(getattr(value, "__dict__", {}))
+            factory = {"default_factory": value.default_factory} if type(value) is defaultdict else None
+            return value, dict(value) if isinstance(value, dict) else list(value), factory
+        if self.is_by_value(key[0]) or not is_definition(value) or value.__module__ != key[0]:
+            return value, None, None
+        if isinstance(value, type) and not is_named(value):
+            return _ImportedValue(key), None, None
+        return value, None, self._data_attributes(value) if is_named(value) else None
+
+    def _data_attributes(self, definition: Any) -> dict[str, Any]:
+        """The attributes of an imported class or function that the program may have changed."""
+        if type(definition) not in (type, abc.ABCMeta, FunctionType):
+            return {}
+        return {
+            name: value
+            for name, value in vars(definition).items()
+            if not name.startswith(("__", "_abc_"))
+            if (type(value) is FunctionType and self.is_by_value(value.__module__))
+            or not (callable(value) or hasattr(type(value), "__get__") or type(value).__name__ == "mappingproxy")
+        }
+
+    def _take_module(self, step: str, name: str) -> PickledValue:
+        module = self._module(name)
+        if step == MAKE:
+            attributes = {each: vars(module)[each] for each in _MODULE_ATTRIBUTES if each in vars(module)}
+            made = self._dumped(_PathPickler, attributes)[0]
+            if name in self._own:
+                made.needs.update({(name, each): False for each, _ in _variables(module)})
+            return made
+        if name not in self._own:
+            return PickledValue()
+        source = _modules.source_file(_modules.locations(module)[0])
+        made = PickledValue(words=set(source.words) if source else set())
+        if source:
+            self.sources[source.file] = source
+        made.needs = self._mentioned(made.words | {name})
+        for variable, value in _variables(module):
+            is_module = type(value) is ModuleType
+            if (is_module or is_definition(value)) and variable in str(value.__name__).split("."):
+                # The import binds it, too. Only a definition of this module has something to add.
+                home = value.__name__ if is_module else value.__module__
+                is_plain = is_module or (is_named(value) and (home != name or not self._data_attributes(value)))
+                if is_plain and not self.is_by_value(home):
+                    made.needs.update(self.module_needs(home))
+                    continue
+            made.needs[name, variable] = False
+        return made
+
+    # Plans.
+
+    def plan(self, needs: dict[Key, bool], assigned: Iterable[Key] = ()) -> Plan:
+        """All segments that a pickle needs. Raises if one that it cannot do without cannot travel, unless a function or
+        the initializer assigns that variable."""
+        asked = frozenset(needs.items())
+        if asked not in self._plans:
+            reached: dict[Key, bool] = {}
+            todo = list(needs.items())
+            for key, is_required in todo:
+                if reached.get(key) not in (True, is_required):
+                    reached[key] = is_required
+                    todo += [(each, is_required and is_hard) for each, is_hard in self._take(key).needs.items()]
+            keys = [key for key in self.segments if key in reached]
+            replaced = {*assigned, *(each for key in keys for each in self.segments[key].assigns)}
+            for key in keys:
+                if self.segments[key].refusal and reached[key] and key not in replaced:
+                    remedy = "create it in the function, in an `initializer=`, or at the top of a module of its own"
+                    raise pickle.PicklingError(f"{self.segments[key].refusal}; {remedy}")
+            self._plans[asked] = tuple((key, reached[key] and not self.segments[key].refusal) for key in keys)
+        return self._plans[asked]
+
+    def rebound(self, plan: Plan) -> list[tuple[Key, Any]]:
+        """The variables of a plan that the program has since given other objects, and these objects."""
+        taken = [(key, self._values[key]) for key, _ in plan if key in self._values]
+        now = [(key, old, getattr(self._module(key[0]), "__dict__", {}).get(key[1], old)) for key, old in taken]
+        return [(key, new) for key, old, new in now if new is not old]
+
+    def is_current(self, plan: Plan) -> bool:
+        """Whether the variables of a plan would pickle as they did."""
+        other = Snapshot(root[:-1] for root in self.roots)
+        other._own, other._by_value, other._unnamed = self._own, self._by_value, self._unnamed
+        other._bound, other.held, other._libraries = self._bound, self.held, self._libraries
+        return all(other._take(key).data == self.segments[key].data for key, _ in plan if key in self._values)
+
+
+class _UnnamedModule(ModuleType):
+    """Presents a dictionary of globals as a module."""
+
+    def __init__(self, variables: dict[str, Any]) -> None:
+        self._variables = variables
+
+    @property
+    def __dict__(self) -> dict[str, Any]:  # type: ignore[override]
+        return self._variables
+
+
+class _ImportedValue:
+    """Pickles as the variable of a module."""
+
+    def __init__(self, key: Key) -> None:
+        self._key = key
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return rebuild.imported, self._key
+
+
+def _variables(module: ModuleType) -> list[tuple[str, Any]]:
+    return [(name, value) for name, value in list(vars(module).items()) if not name.startswith(("__", "@"))]
+
+
+def _content(cell: Any) -> Any:
+    try:
+        return cell.cell_contents
+    except ValueError:
+        return None
+
+
+def _is_filled_in_place(value: Any) -> bool:
+    kind: Any = type(value)
+    if kind in (*_CONTAINERS, object, SimpleNamespace, argparse.Namespace):
+        return True
+    is_custom = kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not object.__reduce__
+    if is_custom or hasattr(kind, "__setstate__") or issubclass(kind, tuple(IMPORTED_TYPES)):
+        return False
+    bases = [base for base in kind.__mro__[:-1] if base.__module__ not in ("abc", "typing")]
+    is_own = all(_modules.is_own(base.__module__) and not vars(base).get("__slots__") for base in bases)
+    return is_own and kind.__new__ is object.__new__

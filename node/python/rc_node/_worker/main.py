@@ -1,0 +1,284 @@
+"""Reads one job from each line of standard input, and runs its calls.
+
+A report is a kind, the number of a call and details:
+
+- ``value``, ``error``: the seconds, the pickle or the description of the exception, and the changed files
+- ``unfit``: this device cannot run the call; why, and whether that holds for all calls of the function
+- ``wants``: the call has touched a path that was not sent, and was stopped
+- ``broken``: the initializer has failed
+- ``returns``: this call and all later ones will not begin here
+"""
+
+import _thread
+import binascii
+import io
+import os
+import pickle
+import sys
+import time
+import types
+
+from . import rebuild
+from .files import PREFIX, ProjectCopy
+from .output import CallerChannel
+from .state import ModuleState
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+#: Begins a job that is not base64; all further input belongs to it.
+RAW = b"raw\n"
+# After a call of this length, a look for files that compiled code has written costs next to nothing.
+_LOOK_SECONDS = 0.25
+
+
+def dumps(value: object, prefix: str) -> bytes:
+    """Pickles a result, with the caller's paths in place of those of the copy."""
+    try:
+        data = pickle.dumps(value, 4)
+        if sys.version_info < (3, 8) or (PREFIX.encode() not in data and b"pathlib" not in data):
+            return data
+    except Exception:
+        if sys.version_info < (3, 8):
+            raise
+    from .reduce import ValuePickler
+
+    class ResultPickler(ValuePickler):
+        def persistent_id(self, thing: object) -> "bytes | None":
+            if type(thing) is str and prefix in thing:
+                return (thing.replace(prefix, "") or "/").encode("utf-8", "surrogatepass")
+            return None
+
+    file = io.BytesIO()
+    ResultPickler(file).dump(value)
+    return file.getvalue()
+
+
+class CallRunner:
+    def __init__(self) -> None:
+        self.files = ProjectCopy(self.stop_for)
+        self.channel = CallerChannel(self.files.prefix)
+        self.state = ModuleState(self.files.prefix)
+        self.job: dict[str, Any] = {}
+        self.has_failed = self.is_initialized = False
+        self._lock = _thread.allocate_lock()
+        #: The call that runs, since when, and the first one that must not begin.
+        self._number, self._since, self._limit = 0, 0.0, 0
+        self._is_shared = True
+        self._forwarder: Any = None
+        self._variables: set[str] = set()
+        sys.modules["__main__"] = types.ModuleType("__main__")
+        sys.dont_write_bytecode = True
+
+    def part(self, part: "bytes | str") -> bytes:
+        """Long parts of a job are files."""
+        if isinstance(part, bytes):
+            return part
+        with open(os.path.join(self.files.home, part), "rb") as file:
+            return file.read()
+
+    def run(self, job: "dict[str, Any]") -> None:
+        self.channel.begin()
+        base = {} if self.job else pickle.loads(self.part(job["project"]))
+        self.files.update({**base, **job["changes"]})
+        sys.path[:0] = [path for path in (self.files.prefix + path for path in job["path"]) if path not in sys.path]
+        variables = self.state.loads(job["variables"])
+        # The initializer may have changed those of earlier jobs.
+        os.environ.update({name: variables[name] for name in set(variables) - self._variables})
+        self._variables.update(variables)
+        if not self.job:
+            self._adopt(job)
+        self.job, self._number, self._limit = job, 0, len(job["calls"])
+        self._since, end = time.monotonic(), time.monotonic() + job["seconds"]
+        functions: dict[tuple[int, int], Any] = {}
+        done = _thread.allocate_lock()
+        done.acquire()
+        if self._limit > 1:
+            _thread.start_new_thread(self._watch, (done,))
+        for number, call in enumerate(job["calls"]):
+            with self._lock:
+                if number >= self._limit:
+                    break
+                self._number, self._since = number, time.monotonic()
+            report = self._call(functions, *call)
+            with self._lock:
+                if time.monotonic() > end:
+                    self._limit = number + 1
+                is_last = number + 1 >= self._limit
+            self._report(report, is_last)
+        with self._lock:
+            self._limit = 0
+        done.release()
+        self.channel.end()
+
+    def _adopt(self, job: "dict[str, Any]") -> None:
+        """Takes over the settings of the caller's interpreter."""
+        os.chdir(self.files.prefix + job["cwd"])
+        sys.argv, settings = self.state.loads(job["settings"])
+        for module, name, args in settings:
+            try:
+                rebuild.imported(module, name)(*args)
+            except AttributeError:
+                # An older Python lacks some.
+                continue
+
+    def _watch(self, done: "Any") -> None:
+        """Returns the waiting calls when one takes much longer than expected."""
+        patience = self.job["patience"]
+        while not done.acquire(timeout=patience / 2):
+            with self._lock:
+                if self._number + 1 < self._limit and time.monotonic() - self._since > patience:
+                    self._limit = self._number + 1
+                    self.channel.report("returns", self._limit)
+
+    def _load(self, plan: int, data: "bytes | str") -> "Any":
+        segments = self.job["segments"]
+        # The caller has seen what its modules print when they are imported.
+        self.channel.is_muted = True
+        try:
+            self.state.restore(self.job["plans"][plan], lambda key: (self.part(segments[key][0]), *segments[key][1:]))
+            self._forward_logs()
+            return self.state.loads(self.part(data))
+        finally:
+            self.channel.flush()
+            self.channel.is_muted = False
+
+    def _call(self, functions: "Any", function: "Any", plan: int, args: bytes, skipped: int) -> "tuple[Any, ...]":
+        self.channel.printed, self.channel.skipped = 0, skipped
+        stage, start = "load", time.monotonic()
+        self._is_shared = True
+        try:
+            if function not in functions:
+                functions[function] = self._load(function[0], self.job["functions"][function[1]])
+            if not self.is_initialized and self.job["initializer"]:
+                initializer, initargs = self._load(*self.job["initializer"])
+                stage = "initializer"
+                initializer(*initargs)
+                stage = "load"
+            self.is_initialized, self._is_shared = True, False
+            words, named = self._load(plan, args) if self.job["plans"][plan] else self.state.loads(args)
+            stage, start = "call", time.monotonic()
+            self._since = start
+            value = functions[function](*words, **named)
+            return "value", time.monotonic() - start, dumps(value, self.files.prefix)
+        except BaseException as error:
+            return self._failure(error, stage, time.monotonic() - start)
+
+    def _failure(self, error: BaseException, stage: str, seconds: float) -> "tuple[Any, ...]":
+        unsent = self.files.unsent(str(error)) if isinstance(error, Exception) and _has_text(error) else ""
+        if unsent:
+            self.stop_for(unsent)
+        self.has_failed = True
+        described = self._described(error)
+        missing = error.name if isinstance(error, ModuleNotFoundError) else None
+        if stage == "load" and not missing and isinstance(error, Exception) and self.job["version"] != rebuild.BYTECODE:
+            return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, described
+        if stage == "load" and missing:
+            return "unfit", "module", missing, self._is_shared, 0, described
+        if missing:
+            return "unfit", "import", missing, self._is_shared, self.channel.printed, described
+        return ("broken", described) if stage == "initializer" else ("error", seconds, described)
+
+    def _described(self, error: BaseException) -> "tuple[bytes | None, str, str]":
+        """An exception's pickle if it has one, its last line, and its traceback."""
+        # Importing these takes as long as starting Python.
+        import linecache
+        import traceback
+
+        for key in rebuild.sources:
+            file = key.rpartition("#")[0]
+            linecache.cache[file] = (0, None, rebuild.source_text(key).splitlines(True), file)
+        trace = error.__traceback__ and error.__traceback__.tb_next
+        text = "".join(traceback.format_exception(type(error), error, trace)).replace(self.files.prefix, "")
+        short = f"{type(error).__name__}: {error if _has_text(error) else '?'}".replace(self.files.prefix, "")
+        try:
+            return dumps(error, self.files.prefix), short, text
+        except Exception:
+            return None, short, text
+
+    def _report(self, report: "tuple[Any, ...]", is_last: bool) -> None:
+        self.channel.flush()
+        kind, details = report[0], report[1:]
+        if kind in ("value", "error"):
+            try:
+                is_due = is_last or self.files.is_changed or details[0] > _LOOK_SECONDS
+                details += (self.files.changes() if is_due else [],)
+            except OSError as error:
+                kind, details, self.has_failed = "error", (details[0], self._described(error), []), True
+        self.channel.report(kind, self._number, *details)
+        if kind == "broken" or (kind == "unfit" and details[0] == "import" and not self.is_initialized):
+            self.exit()
+
+    def stop_for(self, path: str) -> None:
+        """Ends the process, because a function could catch an exception."""
+        self.channel.flush()
+        self.channel.report("wants", self._number, path, self._is_shared, self.channel.printed)
+        self.has_failed = True
+        self.exit()
+
+    def exit(self) -> None:
+        # Threads that a function has left must not hold the result back.
+        os._exit(1 if self.has_failed and self.job.get("is_task") else 0)
+
+    def _forward_logs(self) -> None:
+        """Gives the loggers the caller's levels, and sends records to the caller's handlers."""
+        if not self.job["loggers"]:
+            return
+        import logging
+
+        runner = self
+
+        class RecordForwarder(logging.Handler):
+            def __init__(self, logger: str) -> None:
+                super().__init__()
+                self.logger = logger
+
+            def emit(self, record: logging.LogRecord) -> None:
+                try:
+                    runner.channel.log(pickle.dumps((self.logger, runner.plain_record(record)), 4))
+                except Exception:
+                    self.handleError(record)
+
+        if self._forwarder == (self.job["loggers"], len(sys.modules)):
+            return
+        self._forwarder = (self.job["loggers"], len(sys.modules))
+        for name, level, propagates, has_handlers in self.job["loggers"]:
+            logger = logging.getLogger(name)
+            logger.setLevel(level)
+            logger.propagate = propagates
+            if has_handlers:
+                logger.handlers = [RecordForwarder(name)]
+
+    def plain_record(self, record: "Any") -> "dict[str, Any]":
+        """The fields of a log record. Each has a pickle of its own, because the caller may be unable to read one."""
+        fields = {**vars(record), "msg": record.getMessage(), "args": None, "exc_info": None}
+        if record.exc_info and not record.exc_text:
+            fields["exc_text"] = sys.modules["logging"].Formatter().formatException(record.exc_info)
+        for name, value in fields.items():
+            if isinstance(value, str):
+                fields[name] = value.replace(self.files.prefix, "")
+            elif not isinstance(value, (int, float, type(None))):
+                try:
+                    fields[name] = (str(value), dumps(value, self.files.prefix))
+                except Exception:
+                    fields[name] = str(value)
+        return fields
+
+
+def _has_text(error: BaseException) -> bool:
+    try:
+        str(error)
+    except Exception:
+        return False
+    return True
+
+
+def serve() -> None:
+    jobs = os.fdopen(os.dup(0), "rb")
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    runner = CallRunner()
+    for line in jobs:
+        if line.strip():
+            runner.run(pickle.loads(jobs.read() if line == RAW else binascii.a2b_base64(line)))
+    runner.exit()

@@ -1,0 +1,246 @@
+"""Rebuilds the functions and classes that ``reduce`` has pickled by value, also in another version of Python."""
+
+import io
+import marshal
+import pickle
+import sys
+import types
+from _weakref import ref
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, Callable
+
+#: The names of this package in the caller and on a device.
+PACKAGES = ("rc_node._worker", "_rc_worker")
+#: Bytecode runs only where this is equal.
+BYTECODE = "{} {}.{}".format(sys.implementation.name.replace("cpython", "Python"), *sys.version_info[:2])
+
+#: Compressed source texts by their keys.
+sources: "dict[str, bytes]" = {}
+#: Classes that travelled by value, by their tokens. An instance that comes back gets its original class.
+classes: "dict[str, Callable[[], Any]]" = {}
+#: The classes among them that were rebuilt in this process.
+copies: "dict[int, tuple[str, type]]" = {}
+_compiled: "dict[str, list[types.CodeType]]" = {}
+
+
+class OtherPython(Exception):
+    """The code has no source, and its bytecode belongs to another version of Python."""
+
+
+class ValueUnpickler(pickle.Unpickler):
+    """Reads the pickles of the other side."""
+
+    def find_class(self, module: str, name: str) -> "Any":
+        package, _, last = module.rpartition(".")
+        return super().find_class(f"{__package__}.{last}" if package in PACKAGES else module, name)
+
+
+def loads(data: bytes) -> "Any":
+    return ValueUnpickler(io.BytesIO(data)).load()
+
+
+def imported(module: str, *names: str) -> "Any":
+    if module not in sys.modules:
+        __import__(module)
+    found = sys.modules[module]
+    for name in names:
+        found = getattr(found, name)
+    return found
+
+
+def made_module(name: str) -> types.ModuleType:
+    """The module that receives variables which travel by value."""
+    if name not in sys.modules:
+        parent, _, last = name.rpartition(".")
+        module = sys.modules[name] = types.ModuleType(name.partition("#")[0])
+        if parent and "#" not in name:
+            try:
+                setattr(imported(parent), last, module)
+            except ImportError:
+                setattr(made_module(parent), last, module)
+    return sys.modules[name]
+
+
+def codes(code: types.CodeType) -> "list[types.CodeType]":
+    """A code object and all that are nested in it."""
+    return [code, *(inner for part in code.co_consts if isinstance(part, types.CodeType) for inner in codes(part))]
+
+
+def compiled(source: str, file: str, flags: int = 0) -> "list[types.CodeType]":
+    """Compiles a text without running it. It may be the cell of a notebook, with ``await`` at its top level."""
+    import _ast
+    import warnings
+
+    flags |= getattr(_ast, "PyCF_ALLOW_TOP_LEVEL_AWAIT", 0)
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        return codes(compile(source, file, "exec", flags, dont_inherit=True))
+
+
+def source_text(key: str) -> str:
+    return str(imported("zlib").decompress(sources[key]).decode())
+
+
+def make_code(version: str, bytecode: bytes, name: str, file: str, place: "tuple[Any, ...] | None") -> "Any":
+    """``place`` finds the function in its source: the source's key, the line, and its rank among its like there."""
+    if version == BYTECODE:
+        return marshal.loads(bytecode)
+    if place is None:
+        raise OtherPython(f"the source of {name} in {file} is not available")
+    key, flags, line, rank, count, names = place
+    if key not in _compiled:
+        try:
+            _compiled[key] = compiled(source_text(key), file, flags)
+        except (SyntaxError, ValueError) as error:
+            raise OtherPython(f"it cannot compile {file}: {error}") from None
+    alike = [code for code in _compiled[key] if (code.co_name, code.co_firstlineno) == (name, line)]
+    if len(alike) != count or (count > 1 and sorted(alike[rank].co_names) != names):
+        raise OtherPython(f"line {line} of {file} has several functions that it cannot tell apart")
+    return alike[rank]
+
+
+def make_cell() -> "Any":
+    content: object
+    if False:
+        content = None  # type: ignore[unreachable,unused-ignore]
+    return (lambda: content).__closure__[0]  # type: ignore[index]
+
+
+def fill_cell(cell: "Any", state: "tuple[object]") -> None:
+    content: object = None
+
+    def store(value: object) -> None:
+        nonlocal content
+        content = value
+
+    # Python 3.6 cannot assign to `cell_contents`.
+    types.FunctionType(store.__code__, {}, "store", None, (cell,))(state[0])
+
+
+def make_function(code: types.CodeType, module: types.ModuleType, cells: "dict[str, Any]") -> "Any":
+    vars(module).setdefault("__builtins__", imported("builtins"))
+    closure = tuple(cells[name] if name in cells else make_cell() for name in code.co_freevars)
+    return types.FunctionType(code, vars(module), None, None, closure)
+
+
+def set_attributes(target: object, attributes: "dict[str, Any]") -> None:
+    for name, value in attributes.items():
+        setattr(target, name, value)
+
+
+def make_cached(function: "Any", maxsize: "int | None", typed: bool) -> "Any":
+    return imported("functools").lru_cache(maxsize, typed)(function)
+
+
+def fill_dispatcher(dispatcher: "Any", registry: "dict[type, Any]") -> None:
+    for kind, function in registry.items():
+        dispatcher.register(kind, function)
+
+
+def call(module: str, name: str, args: "tuple[Any, ...]", keywords: "dict[str, Any]") -> "Any":
+    return imported(module, name)(*args, **keywords)
+
+
+def known_class(token: str) -> "Any":
+    found = classes[token]() if token in classes else None
+    if found is None:
+        raise pickle.UnpicklingError(f"the class {token.partition('#')[0]} does not exist in this process")
+    return found
+
+
+def make_class(token: str, make: "Callable[..., type]", *args: "Any") -> "Any":
+    """A class without its attributes, which may refer to it."""
+    kind = classes[token]() if token in classes else None
+    if kind is None:
+        # The caller has run these hooks, and their effects travel with the variables.
+        bases = {base for direct in args[2] for base in direct.__mro__[:-1]}
+        hooks = {base: vars(base).get("__init_subclass__") for base in bases}
+        hooks = {base: hook for base, hook in hooks.items() if isinstance(hook, classmethod)}
+        for base in hooks:
+            type.__setattr__(base, "__init_subclass__", classmethod(lambda *_, **__: None))
+        try:
+            kind = make(*args)
+        finally:
+            for base, hook in hooks.items():
+                type.__setattr__(base, "__init_subclass__", hook)
+        classes[token], copies[id(kind)] = ref(kind), (token, kind)
+    return kind
+
+
+def plain_class(meta: "Any", name: str, bases: "tuple[type, ...]", body: "dict[str, Any]") -> "Any":
+    # Skips metaclasses that are written in Python, for the same reason as the hooks.
+    abstract = imported("abc").ABCMeta
+    native = next(kind for kind in meta.__mro__ if isinstance(vars(kind).get("__new__"), types.BuiltinFunctionType))
+    if native is not type:
+        return meta(name, bases, body)
+    return (abstract if issubclass(meta, abstract) else type).__new__(meta, name, bases, body)
+
+
+def tuple_class(_meta: type, name: str, _bases: "tuple[type, ...]", fields: "Any", defaults: "Any") -> "Any":
+    kind = imported("collections").namedtuple(name, fields, rename=True)
+    kind.__new__.__defaults__ = defaults
+    return kind
+
+
+def enum_class(
+    meta: "Any", name: str, bases: "tuple[type, ...]", mixin: "Any", members: "Any", options: "Any"
+) -> "Any":
+    def new(kind: type, raw: "tuple[Any, ...]", value: object) -> object:
+        member = mixin.__new__(kind, *raw)
+        member._value_ = value
+        return member
+
+    body = meta.__prepare__(name, bases)
+    if members:
+        body["__new__"], body["__init__"] = new, lambda *_: None
+    for member, raw_and_value in members.items():
+        body[member] = raw_and_value
+    if options and sys.version_info >= (3, 11):
+        options = {"boundary": imported("enum").FlagBoundary(options)}
+    else:
+        options = {}
+    kind = meta(name, bases, body, **options)
+    if members:
+        type.__delattr__(kind, "__init__")
+    return kind
+
+
+def fill_class(kind: "Any", state: "dict[str, Any]") -> None:
+    if id(kind) not in copies:
+        return
+    if "dataclass" in state:
+        _generate_methods(kind, *state["dataclass"])
+    for name, value in state["attributes"].items():
+        type.__setattr__(kind, name, value)
+    for name, attributes in state.get("members", {}).items():
+        vars(kind[name]).update(attributes)
+    for subclass in state.get("registered", ()):
+        imported("abc").ABCMeta.register(kind, subclass)
+
+
+def _generate_methods(kind: "Any", options: "Any", fields: "Any", has_post_init: bool) -> None:
+    """Makes a dataclass again, because its generated methods have no source."""
+    dataclasses = imported("dataclasses")
+    markers = {"_FIELD_CLASSVAR": imported("typing").ClassVar, "_FIELD_INITVAR": dataclasses.InitVar}
+    temporary = {"__annotations__": {name: markers.get(role, object) for name, role, _, _ in fields}}
+    for name, role, _, keywords in fields:
+        if role == "_FIELD" and not keywords["init"] and "default" in keywords and hasattr(kind, "__slots__"):
+            keywords["default_factory"] = lambda value=keywords.pop("default"): value
+        temporary[name] = dataclasses.field(**keywords)
+    if has_post_init:
+        temporary["__post_init__"] = {}
+    before = dict(vars(kind))
+    for name, value in temporary.items():
+        type.__setattr__(kind, name, value)
+    # Without a text, `dataclass` writes one from the signature, which is slow.
+    type.__setattr__(kind, "__doc__", kind.__name__)
+    dataclasses.dataclass(**options)(kind)
+    for name in temporary:
+        if name in before:
+            type.__setattr__(kind, name, before[name])
+        elif name in vars(kind):
+            type.__delattr__(kind, name)
+    for name, _, annotation, _ in fields:
+        kind.__dataclass_fields__[name].type = annotation

@@ -1,0 +1,148 @@
+"""Gives the modules on a device the variables that they have in the caller. Reads the segments of a ``Snapshot``."""
+
+import io
+import sys
+import types
+
+from . import rebuild
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, Callable
+
+    Key = tuple[str, str]
+
+#: Stand in a key where a variable has its module: a module to import or to make, and a source text.
+IMPORT, MAKE, SOURCE = "<import>", "<make>", "<source>"
+
+
+class UnsentValue:
+    """Stands for a value that could not travel; any use of it raises."""
+
+    def __init__(self, why: str) -> None:
+        object.__setattr__(self, "why", why)
+
+    def refuse(self, *_: object, **__: object) -> "Any":
+        raise RuntimeError(object.__getattribute__(self, "why"))
+
+    __getattribute__ = __setattr__ = __call__ = __bool__ = __eq__ = __hash__ = __repr__ = __format__ = refuse
+    __iter__ = __len__ = __getitem__ = __setitem__ = __contains__ = __enter__ = __exit__ = __next__ = refuse
+
+
+class StateUnpickler(rebuild.ValueUnpickler):
+    def __init__(self, data: bytes, state: "ModuleState") -> None:
+        super().__init__(io.BytesIO(data))
+        self._state = state
+
+    def persistent_load(self, reference: "Any") -> "Any":
+        return getattr(self._state, reference[0])(*reference[1:])
+
+
+class ModuleState:
+    """The segments that this process has read."""
+
+    def __init__(self, prefix: str) -> None:
+        self._prefix = prefix
+        self._objects: dict[Key, dict[int, Any]] = {}
+        self._failures: dict[Key, BaseException] = {}
+        self._held: dict[Key, Any] = {}
+        self._claimed: set[int] = set()
+        self._made: set[str] = set()
+
+    def loads(self, data: bytes) -> "Any":
+        return StateUnpickler(data, self).load()
+
+    # The three kinds of persistent references.
+
+    def path(self, path: bytes) -> str:
+        return self._prefix + path.decode("utf-8", "surrogatepass")
+
+    def shared(self, module: str, name: str, number: int) -> "Any":
+        """An object of an earlier segment."""
+        if (module, name) in self._failures:
+            raise self._failures[module, name]
+        return self._objects[module, name][number]
+
+    def held(self, module: str, name: str, kind: "Any") -> "Any":
+        """The object that the import has bound to a name. It is filled in place, because default arguments and closures
+        may refer to it."""
+        if (module, name) not in self._held:
+            found = vars(rebuild.imported(module)).get(name)
+            if type(found) is not kind or id(found) in self._claimed:
+                found = kind.__new__(kind)
+            self._held[module, name] = found
+            self._claimed.add(id(found))
+        return self._held[module, name]
+
+    def restore(self, plan: "list[tuple[Key, bool]]", read: "Callable[[Key], tuple[bytes, str, str]]") -> None:
+        """Reads the segments of a plan, and raises if a required one fails. All imports come first, because they change
+        the variables of other modules."""
+        todo = [key for key, _ in plan if key not in self._objects and key not in self._failures]
+        for step in (SOURCE, MAKE, IMPORT):
+            for key in todo:
+                if key[0] == step:
+                    self._prepare(key, read(key)[0])
+        todo = [key for key in todo if key[0] not in (SOURCE, MAKE, IMPORT)]
+        values: dict[Key, Any] = {}
+        failed: list[Key] = []
+        # A value may need a later variable while it is read, for example in its `__hash__`.
+        while todo:
+            failed = [key for key in todo if not self._read(key, read(key), values)]
+            is_late = any(isinstance(self._failures[key], NameError) for key in failed)
+            todo = failed if is_late and len(failed) < len(todo) else []
+        for key in failed:
+            self._fall_back(key, read(key)[1])
+        # A module that has done without an optional import keeps the flags that say so.
+        lacking = {key[0] for key in failed if isinstance(self._failures[key], ImportError)} - self._made
+        for (module, name), flag in values.items():
+            if module not in lacking:
+                vars(sys.modules[module])[name] = flag
+        for key, is_required in plan:
+            if is_required and key in self._failures:
+                raise self._failures[key]
+
+    def _prepare(self, key: "Key", data: bytes) -> None:
+        step, name = key
+        self._objects[key] = {}
+        try:
+            if step == SOURCE:
+                rebuild.sources[name] = data
+            elif step == MAKE:
+                self._made.add(name)
+                vars(rebuild.made_module(name)).update(self.loads(data))
+            else:
+                rebuild.imported(name)
+        except Exception as error:
+            self._failures[key] = error
+
+    def _read(self, key: "Key", segment: "tuple[bytes, str, str]", flags: "dict[Key, Any]") -> bool:
+        (module, name), (data, _, refusal) = key, segment
+        try:
+            if refusal:
+                raise RuntimeError(refusal)
+            if (IMPORT, module) in self._failures:
+                raise self._failures[IMPORT, module]
+            reader = StateUnpickler(data, self)
+            value, content, attributes = reader.load()
+            if content is not None:
+                value.clear()
+                (value.extend if isinstance(value, list) else value.update)(content)
+            for attribute, part in (attributes or {}).items():
+                (type if isinstance(value, type) else object).__setattr__(value, attribute, part)
+        except Exception as error:
+            self._failures[key] = error
+            return False
+        self._failures.pop(key, None)
+        self._objects[key] = reader.memo.copy()  # type: ignore[attr-defined,unused-ignore]
+        if isinstance(value, bool) and module not in self._made:
+            flags[key] = value
+        else:
+            vars(sys.modules[module])[name] = value
+        return True
+
+    def _fall_back(self, key: "Key", kind: str) -> None:
+        """Keeps what the import has made of a variable, if that is of the caller's type."""
+        module, name = key
+        variables = vars(sys.modules.get(module, types.ModuleType(module)))
+        if name not in variables or kind not in ("", type(variables[name]).__name__):
+            variables[name] = UnsentValue(f"{module}.{name} is not on this device: {self._failures[key]}")
