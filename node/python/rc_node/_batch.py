@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _calls, _command, _packages, _project, _reports
 from ._errors import ConnectionLost, Error, NoDevice, RequestRefused
-from ._job import PreparedCall
+from ._job import PackedJob, PreparedCall
 from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
 from ._results import Json, TaskOutcome
 from ._wire import PAUSE_SECONDS, ReconnectBudget
@@ -27,7 +27,7 @@ Unfit = dict[str, tuple[str, str, str]]
 _QUICK_SECONDS = 0.05
 # Starting a process rarely takes longer.
 _START_SECONDS = 0.5
-_WANTS_MAX = 64
+_WANTS_MAX, _LOSSES_MAX = 64, 5
 
 
 class CallFuture(Future[Any]):
@@ -41,7 +41,7 @@ class CallFuture(Future[Any]):
         self.batch: CallBatch | None = None
         self.unfit: Unfit = {}
         self.described: Any = None
-        self.was_lost = False
+        self.losses = 0
         self.wants: list[str] = []
         self._end = threading.RLock()
 
@@ -87,8 +87,6 @@ class CallBatch:
         self._reader = ReportReader()
         self._held: list[Report] = []
         self._is_cancelled = self._is_stopped = False
-        #: The task has stored blobs that only its calls need.
-        self._has_blobs = False
 
     def futures(self) -> list[CallFuture]:
         return [future for future, _ in list(self.open.values())]
@@ -118,7 +116,7 @@ class CallBatch:
     def run(self) -> None:
         """Returns when each call is settled or back in the queue."""
         try:
-            outcome, is_kept = self._submit()
+            outcome, job = self._submit()
         except (NoDevice, RequestRefused) as error:
             if not self.unfit or (isinstance(error, RequestRefused) and "device" not in str(error)):
                 raise
@@ -132,26 +130,22 @@ class CallBatch:
         try:
             reports, is_lost = self._reader.finish(self._client, outcome), False
         except RequestRefused as error:
-            if error.code != "blob_missing" or any(future.was_lost for future in self.futures()):
+            if error.code != "blob_missing" or not self._may_lose():
                 raise
             # Long results were only on a device that is gone.
             reports, is_lost = self._reader.finish(self._client, replace(outcome, value=None)), True
-        if is_kept:
-            self._executor._kept.append(outcome.task_id)
-        elif self._has_blobs or outcome.truncated or value.get("files"):
-            self._executor._remove_files([outcome.task_id], outcome)
+        self._executor._free(outcome, job)
         reports, self._held = [*self._held, *reports], []
         reports.reverse()
         while reports:
             self._handle(reports.pop(), outcome)
         self._end(outcome, value.get("return_code"), is_lost)
 
-    def _submit(self) -> tuple[TaskOutcome, bool]:
-        """Returns how the task stands, and whether its files must stay for later ones."""
+    def _submit(self) -> tuple[TaskOutcome, PackedJob]:
         executor = self._executor
         if executor._is_nowhere(self.unfit):
             raise NoDevice("no device is left")
-        for is_last in (False, True):
+        for tries in range(_LOSSES_MAX, -1, -1):
             job = executor._packer.pack([call for _, call in self.open.values()], self._limits(), executor._uses_data)
             self._put_back(list(self.open)[job.count :])
             request = self._request(job.payload)
@@ -161,10 +155,10 @@ class CallBatch:
                 outcome = TaskOutcome.read(self._client._call(call, _QUICK_SECONDS))
                 break
             except RequestRefused as error:
-                if error.code != "blob_missing" or is_last:
+                if error.code != "blob_missing" or tries == 0:
                     raise
                 executor._packer.forget_blobs()
-        self._id, self._has_blobs = outcome.task_id, job.has_own_blobs
+        self._id, job.payload = outcome.task_id, {}
         if not outcome.ended:
             self.cancel_if_unwanted()
         if not outcome.ended and outcome.raw.get("reason"):
@@ -173,7 +167,10 @@ class CallBatch:
             except NoDevice:
                 self._client._cancel_quietly(outcome.task_id)
                 raise
-        return outcome, job.is_first_use
+        return outcome, job
+
+    def _may_lose(self) -> bool:
+        return all(future.losses < _LOSSES_MAX for future in self.futures())
 
     def _limits(self) -> Json:
         patience = max(0.25, 4 * self._mean) if self._executor._max_workers > 1 else 3600.0
@@ -279,9 +276,12 @@ class CallBatch:
         text = f"the process on {outcome.device} ended during the call: {outcome.error_message or outcome.status}"
         said = self._reader.last_words.decode(errors="replace").strip()
         failure = ProcessDied(f"{text}\n{said}".strip(), code=outcome.error_class or outcome.status, result=outcome)
-        if is_lost and self._executor._repeats:
+        # Another program, or `rc-node blob prune`, may remove the inputs before the task has begun.
+        lacks_input = code is None and "data is lost" in outcome.error_message and self._may_lose()
+        if lacks_input or (is_lost and self._executor._repeats):
+            self._executor._packer.forget_blobs()
             for future in self.futures():
-                future.was_lost = True
+                future.losses += 1
         elif code in (126, 127) and not outcome.stdout:
             for number in list(self.open):
                 self._send_elsewhere(number, outcome, "program", self._executor._python, True, 0, None)

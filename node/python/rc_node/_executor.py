@@ -22,7 +22,7 @@ from . import _command, _lifetime
 from ._batch import CallBatch, CallFuture, Unfit
 from ._client import Client
 from ._errors import Error
-from ._job import JobOptions, JobPacker, PreparedCall
+from ._job import JobOptions, JobPacker, PackedJob, PreparedCall
 from ._paths import AnyPath
 from ._results import TaskOutcome
 
@@ -39,7 +39,7 @@ _LANES_MAX = 64
 _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
-_KINDS_MAX = 1_000
+_KINDS_MAX, _REMOVED_MAX = 1_000, 10_000
 _AT_WORK = ("idle", "working")
 
 
@@ -116,7 +116,7 @@ class Executor(BaseExecutor):
         self._queue: deque[CallFuture] = deque()
         self._lanes = 0
         self._batches: set[CallBatch] = set()
-        #: The tasks that keep the large blobs which all calls share.
+        #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
         self._packer.reset_locks()
 
@@ -223,15 +223,22 @@ class Executor(BaseExecutor):
         if self._bar is not None:
             self._bar.close()
 
-    def _remove_files(self, tasks: list[str], outcome: TaskOutcome | None = None) -> None:
-        if not tasks or self._fields.get("keep_files") or self._fields.get("idempotency_key"):
+    def _free(self, outcome: TaskOutcome, job: PackedJob) -> None:
+        """Frees the blobs of an ended task. Removing takes its shared blobs along, so large ones delay or prevent it."""
+        if self._fields.get("keep_files") or self._fields.get("idempotency_key"):
             return
-        try:
-            self._client.remove_files(tasks)
-        except Error:
-            # An older node drops them later.
-            if outcome is not None:
-                self._client._take(_command.release(outcome))
+        self._client._take(_command.release(outcome))
+        if job.has_large_state and not job.has_large_files:
+            self._kept.append(outcome.task_id)
+        elif (job.has_own_blob or outcome.truncated) and not job.has_large_files:
+            self._remove_files([outcome.task_id])
+
+    def _remove_files(self, tasks: list[str]) -> None:
+        # An older node drops them later.
+        with suppress(Error):
+            for start in range(0, len(tasks), _REMOVED_MAX):
+                self._client.remove_files(tasks[start : start + _REMOVED_MAX])
+                self._packer.forget_blobs()
 
     # Sending calls.
 

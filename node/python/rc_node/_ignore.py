@@ -1,5 +1,5 @@
-"""``.gitignore`` and ``.rcignore``, read as for a directory of ``--in``. The program ``rc-node`` cannot be asked: it would
-read the whole directory first, and a client with a URL may lack it."""
+"""``.gitignore`` and ``.rcignore``, read as for a directory of ``--in``. The program ``rc-node`` cannot be asked: it
+would read the whole directory first, and a client with a URL may lack it."""
 
 from __future__ import annotations
 

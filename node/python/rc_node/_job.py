@@ -47,6 +47,8 @@ class JobOptions:
     env: Mapping[str, str] = field(default_factory=dict)
     initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
     warm: str | None = None
+    #: The job is one call in a task that nobody sends again; it fails if the call raises.
+    is_task: bool = False
     is_keyed: bool = False
 
 
@@ -82,9 +84,11 @@ class PackedJob:
     payload: Json
     #: The number of calls that it holds; the others need too many files.
     count: int
-    #: It names a large blob for the first time, which lives as long as a task has it.
-    is_first_use: bool = False
-    has_own_blobs: bool = False
+    #: Its input is a blob, which no other job needs.
+    has_own_blob: bool = False
+    #: It has large variables, which later jobs need too; and large files, which later programs may need.
+    has_large_state: bool = False
+    has_large_files: bool = False
 
 
 def _names(given: Any) -> list[Any]:
@@ -97,8 +101,9 @@ class JobPacker:
     def __init__(self, client: Client, options: JobOptions) -> None:
         self.client, self._options = client, options
         self._software, local = _packages.pinned(_names(options.software))
-        chosen = {"packages": (tuple(_names(options.packages)), True), "local": (tuple(local), False)}
-        self._archives = {name: _packages.archive(*which) for name, which in chosen.items() if which[0]}
+        chosen = [(tuple(_names(options.packages)), True), (tuple(local), False)]
+        self._archives = [_packages.archive(*which) for which in chosen if which[0]]
+        self._archives.append(_packages.runtime(options.is_task))
         self._named = [os.path.abspath(path) for path in _names(options.data)]
         for path in self._named:
             os.stat(path)
@@ -200,7 +205,8 @@ class JobPacker:
         key = (source, about.st_ctime_ns, about.st_size) if about else (len(source), hash(source), source[:64])
         if key not in self._blobs:
             self._blobs[key] = self.client.put_blob(source)
-            job.is_first_use |= (about.st_size if about else len(source)) > 1 << 20
+        job.has_large_files |= about is not None
+        job.has_large_state |= about is None and len(source) > 1 << 20
         name = f"{DATA}-{self._blobs[key][:20]}"
         files[name] = self._blobs[key]
         return name
@@ -254,9 +260,9 @@ class JobPacker:
                 is_short = len(data) <= _PART_BYTES_MAX or len(files) >= _PARTS_MAX
                 return data if is_short else self._attach(job, files, data)
 
-            archives = [self._attach(job, files, data) for data in (*self._archives.values(), _packages.runtime())]
+            archives = [self._attach(job, files, data) for data in self._archives]
             archive, changes = project.packed(dict(snapshot.sources), (256 if warm else 16) * 1024)
-            fields = {
+            fields: Json = {
                 "project": archive if len(archive) <= _PART_BYTES_MAX else self._attach(job, files, archive),
                 "segments": {key: (part(made.data), made.kind, made.refusal) for key, made in segments.items()},
                 "functions": [data if warm else part(data) for data in functions],
@@ -267,13 +273,14 @@ class JobPacker:
             for path in filter(os.path.isfile, chosen):
                 changes[path] = project.small(path) or (LINK, self._attach(job, files, path))
             directories = self._named_directories(changes)
+            job.has_large_files |= bool(directories)
         words |= settings.named_in(b"".join(call.args.data[:1024] for call in calls))
         with self._pickling:
             variables = {**settings.variables(words), **self._options.env}
             fields["variables"] = snapshot.dumps(variables).data
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
-        fields.update(calls=rows[: job.count], loggers=_settings.loggers(), **limits)
+        fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
         env = {**settings.at_start, **self._options.env}
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
@@ -300,7 +307,7 @@ class JobPacker:
         if len(data) * 4 // 3 <= _TEXT_BYTES_MAX:
             job.payload["stdin"] = base64.b64encode(data).decode()
         else:
-            job.has_own_blobs = True
+            job.has_own_blob = True
             job.payload["stdin_blob"] = self.client.put_blob(
                 base64.b64encode(data) if self._options.warm else RAW + data
             )
@@ -310,15 +317,15 @@ def single_call(
     client: Client, function: object, args: Sequence[Any], kwargs: Mapping[str, Any], **options: Any
 ) -> Json:
     """The payload of a command that makes one call, and fails if it raises. ``options`` are those of ``JobOptions``."""
-    packer = JobPacker(client, JobOptions(**options))
+    packer = JobPacker(client, JobOptions(is_task=True, **options))
     [call] = packer.prepare(function, [(tuple(args), dict(kwargs))])
     if isinstance(call, Exception):
         raise call
-    return packer.pack([call], {"seconds": 0.0, "patience": 0.0, "is_task": True}, uses_data=False).payload
+    return packer.pack([call], {"seconds": 0.0, "patience": 0.0}, uses_data=False).payload
 
 
 def read_call(client: Client, outcome: TaskOutcome) -> tuple[Any, BaseException | None] | None:
-    """The value or the exception of a ``single_call``; ``None`` if the task is none, or its process has not answered."""
+    """The value or the exception of a ``single_call``; ``None`` for other tasks, and without an answer."""
     reader = _reports.ReportReader(is_shown=False)
     for kind, _, *details in reader.finish(client, outcome):
         if kind == "value":

@@ -95,7 +95,7 @@ def usage(code: CodeType) -> tuple[list[str], set[str], set[str]]:
 
 
 def bytecode(code: CodeType) -> bytes:
-    """The content of a ``.pyc`` that is not compared with its source. It saves devices with this Python the compiling."""
+    """A ``.pyc`` that is not compared with its source. Devices with this Python need not compile."""
     # Version 2 of the format does not depend on reference counts.
     return importlib.util.MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8) + marshal.dumps(code, 2)
 

@@ -97,12 +97,13 @@ def _tree(directory: Path, name: str) -> Iterator[tuple[str, str]]:
 
 
 @cache
-def runtime() -> bytes:
+def runtime(is_for_task: bool) -> bytes:
     """An archive of the worker, and of this package for the modules that import it."""
     files = dict(_tree(Path(HERE, "_worker"), PACKAGES[1]))
     for name in _modules.OWN_PACKAGES:
         files.update(_tree(Path(HERE).with_name(name), name))
-    return _archive(files)
+    # An executor removes its blobs, and sends a task again that has lost them. Other tasks get a blob of their own.
+    return b"task" * is_for_task + _archive(files)
 
 
 @cache

@@ -28,7 +28,7 @@ _FRAME = re.compile(b"%s(.)([^\x1e\x1f]*)%s" % (output.FRAME_START, output.FRAME
 _FRAME_BYTES_MAX = 4096
 
 try:
-    from concurrent.futures.process import BrokenProcessPool
+    from concurrent.futures.process import BrokenProcessPool as BrokenProcessPool
 except ImportError:
     # Android may lack `multiprocessing`.
     BrokenProcessPool = BrokenExecutor  # type: ignore[misc,assignment]

@@ -45,16 +45,18 @@ class InterpreterSettings:
         ]
         if hasattr(sys, "get_int_max_str_digits"):
             self.calls.append(("sys", "set_int_max_str_digits", (sys.get_int_max_str_digits(),)))
-        for category in (locale.LC_COLLATE, locale.LC_MONETARY, locale.LC_NUMERIC, locale.LC_TIME):
-            if not locale.setlocale(category).startswith("C"):
-                self.calls.append(("locale", "setlocale", (category, locale.setlocale(category))))
+        for aspect in (locale.LC_COLLATE, locale.LC_MONETARY, locale.LC_NUMERIC, locale.LC_TIME):
+            if not locale.setlocale(aspect).startswith("C"):
+                self.calls.append(("locale", "setlocale", (aspect, locale.setlocale(aspect))))
         if "decimal" in sys.modules:
             context = sys.modules["decimal"].getcontext()
             if repr(context).partition("flags")[::2] != repr(sys.modules["decimal"].Context()).partition("flags")[::2]:
                 self.calls.append(("decimal", "setcontext", (context.copy(),)))
         if "csv" in sys.modules and sys.modules["csv"].field_size_limit() != 128 * 1024:
             self.calls.append(("_csv", "field_size_limit", (sys.modules["csv"].field_size_limit(),)))
-        filters = [each for each in reversed(warnings.filters) if each[2].__module__ == "builtins"]
+        filters: list[Any] = [
+            each for each in reversed(warnings.filters) if getattr(each[2], "__module__", "") == "builtins"
+        ]
         # Python begins with filters for these categories only.
         quiet = (DeprecationWarning, PendingDeprecationWarning, ImportWarning, ResourceWarning)
         for action, message, category, module, line in filters:

@@ -31,16 +31,17 @@ if TYPE_CHECKING:
 RAW = b"raw\n"
 # After a call of this length, a look for files that compiled code has written costs next to nothing.
 _LOOK_SECONDS = 0.25
+_CAN_REDUCE = sys.version_info >= (3, 8)
 
 
 def dumps(value: object, prefix: str) -> bytes:
     """Pickles a result, with the caller's paths in place of those of the copy."""
     try:
         data = pickle.dumps(value, 4)
-        if sys.version_info < (3, 8) or (PREFIX.encode() not in data and b"pathlib" not in data):
+        if not _CAN_REDUCE or (PREFIX.encode() not in data and b"pathlib" not in data):
             return data
     except Exception:
-        if sys.version_info < (3, 8):
+        if not _CAN_REDUCE:
             raise
     from .reduce import ValuePickler
 
@@ -137,7 +138,9 @@ class CallRunner:
         # The caller has seen what its modules print when they are imported.
         self.channel.is_muted = True
         try:
-            self.state.restore(self.job["plans"][plan], lambda key: (self.part(segments[key][0]), *segments[key][1:]))
+            self.state.restore(
+                self.job["plans"][plan], lambda key: (self.part(segments[key][0]), segments[key][1], segments[key][2])
+            )
             self._forward_logs()
             return self.state.loads(self.part(data))
         finally:

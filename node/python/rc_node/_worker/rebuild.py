@@ -227,7 +227,7 @@ def _generate_methods(kind: "Any", options: "Any", fields: "Any", has_post_init:
     temporary = {"__annotations__": {name: markers.get(role, object) for name, role, _, _ in fields}}
     for name, role, _, keywords in fields:
         if role == "_FIELD" and not keywords["init"] and "default" in keywords and hasattr(kind, "__slots__"):
-            keywords["default_factory"] = lambda value=keywords.pop("default"): value
+            keywords["default_factory"] = imported("itertools").repeat(keywords.pop("default")).__next__
         temporary[name] = dataclasses.field(**keywords)
     if has_post_init:
         temporary["__post_init__"] = {}

@@ -18,7 +18,6 @@ import struct
 import sys
 import threading
 import types
-import typing
 import weakref
 from contextlib import suppress
 from pathlib import PurePath
@@ -29,7 +28,7 @@ from . import rebuild
 PROTOCOL = 4
 _CO_NESTED = 0x10
 _CACHED = type(functools.lru_cache(None)(abs))
-_DISPATCHER = functools.singledispatch(abs).__code__
+_DISPATCHER = rebuild.imported("functools").singledispatch(abs).__code__
 _BUILT_IN = {kind: name for name, kind in vars(types).items() if isinstance(kind, type)}
 _SINGLETONS = {type(value): value for value in (None, Ellipsis, NotImplemented)}
 # Python makes these anew for each class.
@@ -254,7 +253,7 @@ _REDUCERS: dict[type, Callable[[Any], Any]] = {
     threading.local: lambda local: (*_new("_thread", "_local")(local), dict(vars(local))),
 }
 _TYPING: dict[str, Callable[[Any], tuple[Any, Any]]] = {
-    typing.TypeVar.__name__: lambda variable: (
+    "TypeVar": lambda variable: (
         (variable.__name__, *variable.__constraints__),
         {name: getattr(variable, f"__{name}__") for name in ("bound", "covariant", "contravariant")},
     ),
