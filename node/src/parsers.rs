@@ -22,6 +22,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("store_request", store_request),
     ("software_call", software_call),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
+    ("notification_ledger", rc_node_notify::fuzz_exchange),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
     ("software_sources", rc_node_software::fuzz_sources),

@@ -26,6 +26,7 @@ mod members;
 mod metrics;
 mod name;
 mod name_lists;
+mod notify;
 mod open;
 mod peers;
 mod plan;
@@ -227,6 +228,8 @@ If several devices are equally good, `submit` may choose another one of them.")]
     Template(TemplateArgs),
     /// Run something at certain times, whichever devices are online then
     Schedule(ScheduleArgs),
+    /// Get a message when a job fails or a device is in trouble: by ntfy, in a chat, or at a webhook
+    Notify(notify::NotifyArgs),
     /// Show cluster events, and events of the tasks that this device has a record of
     Events(EventsArgs),
     /// Summarise recent tasks
@@ -320,6 +323,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Rm(args)) => block(stores::rm(&place?, args)),
         Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
         Some(CliVerb::Template(args)) => block(template::template(&place?, args)),
+        Some(CliVerb::Notify(args)) => block(notify::notify(&place?, args)),
         Some(CliVerb::Events(args)) => block(events::events(&place?, args)),
         Some(CliVerb::Stats(args)) => block(stats::stats(&place?, args)),
         Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),

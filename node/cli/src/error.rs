@@ -200,6 +200,8 @@ impl From<ApiProblem> for CliError {
                 | ErrorCode::NoDevice,
             ) => ExitKind::NotFound,
             Some(ErrorCode::Unauthorized | ErrorCode::Forbidden) => ExitKind::NotAllowed,
+            None if &*problem.code == rc_node_model::problem::TARGET_NOT_FOUND => ExitKind::NotFound,
+            None if &*problem.code == rc_node_model::problem::MAY_NOT_NOTIFY => ExitKind::NotAllowed,
             Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,
             Some(ErrorCode::Stopping) => ExitKind::NoDaemon,
             Some(ErrorCode::Timeout) => ExitKind::WaitTimedOut,

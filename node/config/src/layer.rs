@@ -165,10 +165,17 @@ settings! {
     internet_probe: Vec<String> = "RC_NODE_INTERNET_PROBE"
         => |to, texts| to.node.internet_probe = values::internet_probe(texts)?,
 
-    /// Send an alert as JSON to this URL when a task has failed and will not be retried
+    /// Send JSON to this URL for each task that has failed for good, and for other troubles; `rc-node notify add` sets a
+    /// target for the whole cluster
     #[arg(long, value_name = "URL")]
     alert_webhook: String = "RC_NODE_ALERT_WEBHOOK"
         => |to, url| to.node.alert_webhook = Some(values::webhook(url)?),
+
+    /// Neither store the addresses of `rc-node notify` on this device nor send to them
+    #[arg(long, num_args = 0, default_missing_value = "true", value_name = "BOOL")]
+    #[serde(deserialize_with = "switch")]
+    no_notify: bool = "RC_NODE_NO_NOTIFY"
+        => |to, is_off| to.node.notify = !is_off,
 
     /// Maximum number of tasks at once
     #[arg(long, value_name = "N", shown_default = defaults::max_concurrent_tasks())]

@@ -115,6 +115,8 @@ pub struct NodeConfig {
     /// An `http` or `https` address that receives an event as JSON when this device decides that a task has failed for
     /// good.
     pub alert_webhook: Option<String>,
+    /// Store the addresses of the cluster's notifications, and send to them.
+    pub notify: bool,
     /// Further task types; they need not be in `allow`.
     pub handlers: Vec<Arc<dyn TaskHandler>>,
     /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
@@ -190,6 +192,7 @@ impl NodeConfig {
             queue_max: rc_scheduler::QUEUE_MAX as usize,
             internet_probe: INTERNET_PROBE_DEFAULT.to_vec(),
             alert_webhook: None,
+            notify: true,
             handlers: Vec::new(),
             scripts: BTreeMap::new(),
             warm_scripts: BTreeMap::new(),

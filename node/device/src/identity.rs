@@ -19,6 +19,8 @@ use std::path::{Path, PathBuf};
 pub const IDENTITY_FILE: &str = "identity";
 /// The cluster's secret, 32 bytes.
 pub const CLUSTER_FILE: &str = "cluster";
+/// The targets of notifications and the recent troubles, sealed to the device's key.
+pub const NOTIFICATIONS_FILE: &str = "notifications";
 /// The directory of the log.
 pub const LOG_DIR: &str = "log";
 /// The directory of the blobs.

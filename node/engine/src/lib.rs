@@ -4,13 +4,13 @@
 
 #![forbid(unsafe_code)]
 
-mod alerts;
 pub mod aliases;
 pub mod downloads;
 pub mod driver;
 pub mod events;
 pub mod metrics;
 pub mod node;
+mod notifications;
 mod secrets;
 pub mod service;
 pub mod software;

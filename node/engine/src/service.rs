@@ -26,6 +26,7 @@ mod software;
 mod stores;
 mod submit;
 mod task_list;
+mod troubles;
 mod unfit;
 
 pub use members::MemberChange;
@@ -74,10 +75,13 @@ impl<N: NodeApi> ClusterService<N> {
     }
 }
 
-/// Starts running schedules, large batches and the work on software, until the result is dropped. The runners do not keep the node alive.
+/// Starts running schedules, large batches, notifications and the work on software, until the result is dropped. The runners do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
     let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
     runners.spawn(service.clone().run_schedules());
+    runners.spawn(service.clone().watch_jobs());
+    runners.spawn(service.clone().watch_devices());
+    runners.spawn(handle.notifier().clone().deliver(handle.detached()));
     runners.spawn(service.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));

@@ -13,6 +13,7 @@ mod forecast;
 mod log;
 mod log_place;
 mod names;
+mod notify;
 mod outcome;
 mod policy;
 mod schedule;
@@ -58,6 +59,7 @@ pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, Ta
 pub use log::{LogLines, LogView};
 pub use log_place::LogPlace;
 pub use names::{distinct, matching};
+pub use notify::{NotifyTargetRequest, NotifyTargetView};
 pub use outcome::{ErrorView, ResultView, UsageView};
 pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
 pub use schedule::{NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleTrouble, ScheduleView, ScheduledWork};

@@ -152,6 +152,19 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
     permissions.into_iter().filter(is_granted).cloned().collect()
 }
 
+/// The label that the tasks of one `map` command share, so that their failures are one notification.
+#[doc(hidden)]
+pub const MAP_LABEL: &str = "map";
+/// The label that says whether the failure of a task is notified.
+#[doc(hidden)]
+pub const NOTIFY_LABEL: &str = "notify";
+/// Its value for never.
+#[doc(hidden)]
+pub const NOTIFY_OFF: &str = "off";
+/// Its value for a command that somebody watches at first.
+#[doc(hidden)]
+pub const NOTIFY_IF_LONG: &str = "if-long";
+
 /// Whether the submitter of a task has announced that it follows the output.
 #[must_use]
 pub fn is_followed(spec: &TaskSpec) -> bool {

@@ -117,6 +117,10 @@ pub const SOFTWARE_NOT_FOUND: &str = "software_not_found";
 pub const SECRET_NOT_FOUND: &str = "secret_not_found";
 /// The code for software whose versions no device can choose now.
 pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
+/// The code for a name that no target of notifications has.
+pub const TARGET_NOT_FOUND: &str = "target_not_found";
+/// The code for a device that has no part in the cluster's notifications.
+pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
 
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -176,6 +180,19 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn software_unavailable(detail: String) -> Self {
         Self::new(ErrorCode::Busy, detail).named(SOFTWARE_UNAVAILABLE, "the cluster cannot get the software")
+    }
+
+    /// No target of notifications has the name.
+    #[doc(hidden)]
+    pub fn target_not_found() -> Self {
+        Self::new(ErrorCode::NotFound, "").named(TARGET_NOT_FOUND, "there is no such target")
+    }
+
+    /// This device is a guest, or its owner has switched notifications off.
+    #[doc(hidden)]
+    pub fn may_not_notify() -> Self {
+        let problem = Self::new(ErrorCode::MayNotSubmit, "it is a guest, or runs with --no-notify");
+        problem.named(MAY_NOT_NOTIFY, "this device has no part in the cluster's notifications")
     }
 
     fn named(self, code: &str, title: &str) -> Self {

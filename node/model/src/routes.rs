@@ -6,6 +6,7 @@ mod cluster;
 mod legacy;
 mod members;
 mod monitoring;
+mod notify;
 mod page;
 mod schedules;
 mod secrets;
@@ -19,6 +20,7 @@ pub use cluster::*;
 pub use legacy::*;
 pub use members::*;
 pub use monitoring::*;
+pub use notify::*;
 pub use page::*;
 pub use schedules::*;
 pub use secrets::*;
@@ -36,6 +38,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         legacy::descriptions,
         members::descriptions,
         monitoring::descriptions,
+        notify::descriptions,
         page::descriptions,
         schedules::descriptions,
         secrets::descriptions,

@@ -15,6 +15,7 @@ mod logs;
 mod members;
 mod metrics;
 mod name;
+mod notify;
 mod page;
 mod plan;
 mod policy;
@@ -69,6 +70,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         members::register,
         metrics::register,
         name::register,
+        notify::register,
         page::register,
         plan::register,
         policy::register,

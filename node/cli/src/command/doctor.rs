@@ -7,6 +7,7 @@ mod facts;
 mod finding;
 mod here;
 mod network;
+mod notify;
 mod schedules;
 mod software;
 mod stores;
@@ -25,7 +26,7 @@ use finding::DoctorFinding;
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_model::api::{ClusterView, PeerView};
-use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SCHEDULES, SOFTWARE, STORES, StoresQuery};
+use rc_node_model::routes::{CHECKUP, CLUSTER, NOTIFY_TARGETS, PEERS, SCHEDULES, SOFTWARE, STORES, StoresQuery};
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -79,6 +80,7 @@ fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
             software::check(facts),
             schedules::check(facts),
             devices::check(facts),
+            notify::check(facts),
         ]
         .concat(),
     }
@@ -94,8 +96,9 @@ async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
+    let targets = session.client.call(NOTIFY_TARGETS.call()).await.unwrap_or_default();
     let schedules = session.client.call(SCHEDULES.call()).await.unwrap_or_default();
-    Ok(DoctorInputs { status, peers, checkup, stores, software, schedules, firewall: FirewallKind::find() })
+    Ok(DoctorInputs { targets, status, peers, checkup, stores, software, schedules, firewall: FirewallKind::find() })
 }
 
 fn stopped(place: &NodePaths) -> DoctorFinding {

@@ -22,6 +22,7 @@ use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, Wat
 use choice::{InterruptChoice, ask};
 use rc_node_model::api::{AcceptedView, ResultView};
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
 use rc_node_model::removal::files_removed;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::CANCEL;
@@ -111,6 +112,9 @@ fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
     let mut task = awaited_command(&payload);
     task.keep_files = (is_attended(args) && !files.is_empty()).then_some(false);
+    if is_attended(args) && std::io::stderr().is_terminal() {
+        task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
+    }
     if args.all {
         // Each task is called by this and its device: `df-attic`.
         let program = args.argv.first().and_then(|word| word.rsplit('/').next());

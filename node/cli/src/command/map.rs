@@ -29,7 +29,7 @@ use names::NameSource;
 use rc_node_map::groups::NameGroup;
 use rc_node_map::{journal, layout, presence, template, turns};
 use rc_node_model::api::PeerView;
-use rc_node_model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
+use rc_node_model::routes::{BLOBS, CANCEL, MAP_COMPLETED, MapCompletedQuery, NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
 use rc_scheduler::Reason;
 use report::MapReport;
@@ -108,7 +108,15 @@ impl MapRun {
         let ended = self.run(session, &mut interrupt).await;
         self.work.uploads.release_common(&mut session.client).await;
         match ended {
-            Ok(true) => Ok(self.report.end()),
+            Ok(true) => {
+                let code = self.report.end();
+                if code == 0 {
+                    // The files are done, whether the node knows the route or not.
+                    let query = MapCompletedQuery { map: self.work.command.label.clone() };
+                    drop(session.client.call(MAP_COMPLETED.call().query(&query)).await);
+                }
+                Ok(code)
+            }
             Ok(false) => {
                 self.cancel(session).await;
                 self.report.end();

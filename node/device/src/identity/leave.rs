@@ -1,6 +1,6 @@
 //! Removes the membership of a device that has left its cluster, with everything that it stored there.
 
-use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR};
+use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE};
 use rc_node_store::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
 use std::io;
@@ -47,7 +47,7 @@ pub fn leave(data_dir: &Path) -> Result<(), LeaveError> {
 
 fn remove_files(data_dir: &Path) -> Result<(), IdentityError> {
     // The secret first: without it, a device that was interrupted here does not come back to the cluster.
-    for file in [CLUSTER_FILE, IDENTITY_FILE] {
+    for file in [CLUSTER_FILE, IDENTITY_FILE, NOTIFICATIONS_FILE] {
         remove(data_dir.join(file), |path| fs::remove_file(path))?;
     }
     remove(data_dir.join(BLOBS_DIR), |path| fs::remove_dir_all(path))

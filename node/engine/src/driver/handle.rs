@@ -12,6 +12,7 @@ use crate::node::checkup::Checkup;
 use crate::node::invitations::InvitationService;
 use crate::node::membership::MembershipRegistrar;
 use crate::node::subsystems::NodeServices;
+use crate::notifications::NotifyService;
 use crate::software::SoftwareService;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
@@ -19,6 +20,7 @@ use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_model::reports::DriverError;
 use rc_node_model::trace::TraceIds;
+use rc_node_notify::Notifier;
 use rc_node_runner::live::LiveService;
 use rc_node_sandbox::SandboxReport;
 use rc_node_store::blobs::BlobService;
@@ -117,6 +119,17 @@ impl NodeHandle {
     /// The secrets of this device, and its private key.
     pub(crate) fn secrets(&self) -> &crate::secrets::SecretService {
         &self.services.secrets
+    }
+
+    /// Raises and ends troubles, and keeps the targets that are told of them.
+    #[doc(hidden)]
+    pub const fn notifier(&self) -> &Notifier {
+        &self.services.notify.notifier
+    }
+
+    /// The notifier with its file.
+    pub(crate) const fn notify_service(&self) -> &NotifyService {
+        &self.services.notify
     }
 
     /// The owner's policy of this device.

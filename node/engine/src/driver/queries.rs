@@ -7,7 +7,6 @@ use super::pending::why_not;
 use super::report::{self, DependencyEnds};
 use super::schedules::LocalSchedules;
 use super::task_data::sizes_here;
-use super::telemetry::ALERT_CELL;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::clock;
 use rc_node_model::catalog::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
@@ -221,12 +220,6 @@ impl NodeHandle {
     pub async fn invite(&self) -> Result<String, DriverError> {
         let invitations = self.invitations().clone();
         self.query(move |_| invitations.ticket().to_string()).await
-    }
-
-    /// An alert was sent, or given up.
-    pub(crate) async fn alert_over(&self, name: String) {
-        // If the node stops now, the alert is sent again after the next start.
-        let _ = self.query(move |driver| driver.disk.delete_cell(&format!("{ALERT_CELL}{name}"))).await;
     }
 }
 

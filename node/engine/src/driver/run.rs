@@ -152,6 +152,7 @@ impl Driver {
                 self.telemetry.notice_long_run(task, epoch, now, self.core.view());
             }
             self.cancel_overdue();
+            self.telemetry.notifier().tick();
         }
     }
 

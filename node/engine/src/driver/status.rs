@@ -76,7 +76,7 @@ fn metrics(driver: &Driver, name: String) -> MetricsReport {
         dropped: view.counters(),
         bad_messages: driver.links.bad_messages(),
         spans_dropped: driver.telemetry.spans().map_or(0, SpanExporter::dropped),
-        alerts_unsent: driver.telemetry.alerts_unsent(),
+        alerts_unsent: driver.telemetry.notifier().dropped(),
         gossip: [network.gossip_out, network.gossip_in, network.gossip_dropped],
         turned_away: [network.not_members, network.handshakes_failed],
     }

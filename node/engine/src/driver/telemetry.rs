@@ -4,18 +4,16 @@ use super::disk::DiskWriter;
 use super::event_rows::{TWINS, attempt_row, event_row};
 use super::local_attempts::LocalAttempts;
 use super::log_fields::{name_of, trace_id};
-use crate::alerts::{AlertQueue, FailureAlert};
 use crate::events::EventLog;
 use crate::metrics::MetricCounts;
 use crate::telemetry::otlp::{self, SpanExporter};
 use rc_node_base::clock;
 use rc_node_model::event::{EventKind, EventRow};
+use rc_node_notify::Notifier;
 use rc_scheduler::{ClockTimes, DeviceId, Epoch, Fact, MonoTime, SchedulerEvent, SchedulerView, TaskId};
 use std::collections::BTreeSet;
 use tokio::sync::broadcast;
 
-/// Prefix of the cells with alerts that have not been sent yet.
-pub(crate) const ALERT_CELL: &str = "alert/";
 /// Events buffered for a slow watcher; after that it misses the oldest.
 const NEWS_MAX: usize = 1024;
 
@@ -25,16 +23,16 @@ pub(crate) struct DriverTelemetry {
     log: EventLog,
     counts: MetricCounts,
     spans: Option<SpanExporter>,
-    alerts: Option<AlertQueue>,
+    notifier: Notifier,
     /// Devices that came online and have not said their names yet.
     nameless: BTreeSet<DeviceId>,
 }
 
 impl DriverTelemetry {
-    /// `spans` and `alerts` are set if the owner has configured receivers for them.
-    pub(crate) fn new(view: SchedulerView<'_>, spans: Option<SpanExporter>, alerts: Option<AlertQueue>) -> Self {
+    /// `spans` is set if the owner has configured a receiver for them.
+    pub(crate) fn new(view: SchedulerView<'_>, spans: Option<SpanExporter>, notifier: Notifier) -> Self {
         let (news, log) = (broadcast::Sender::new(NEWS_MAX), EventLog::new(view.incarnation().boots));
-        Self { news, log, counts: MetricCounts::default(), spans, alerts, nameless: BTreeSet::new() }
+        Self { news, log, counts: MetricCounts::default(), spans, notifier, nameless: BTreeSet::new() }
     }
 
     pub(super) const fn news(&self) -> &broadcast::Sender<SchedulerEvent> {
@@ -53,8 +51,8 @@ impl DriverTelemetry {
         self.spans.as_ref()
     }
 
-    pub(super) fn alerts_unsent(&self) -> u64 {
-        self.alerts.as_ref().map_or(0, AlertQueue::unsent)
+    pub(super) const fn notifier(&self) -> &Notifier {
+        &self.notifier
     }
 
     /// Writes an event to the program's log.
@@ -131,7 +129,7 @@ impl DriverTelemetry {
         attempts: &LocalAttempts,
         disk: &mut DiskWriter,
     ) {
-        self.raise(&event, disk);
+        super::troubles::note(&self.notifier, &event, view, disk);
         self.meter(&event, view, attempts);
         self.trace_end(&event, view);
         self.log.offer(at.mono, || event_row(view, &event, at.wall_ms));
@@ -194,18 +192,6 @@ impl DriverTelemetry {
         let (Some(spans), SchedulerEvent::Settled { task }) = (&self.spans, event) else { return };
         if let Some(record) = view.record(*task) {
             spans.take(otlp::of_task(view.me(), *task, record, view.spec(*task), clock::now().wall_ms));
-        }
-    }
-
-    /// Queues an alert for a task that has failed for good, if alerts are configured. It is saved before the task's
-    /// end, so that a restart between the two cannot lose it.
-    fn raise(&self, event: &SchedulerEvent, disk: &mut DiskWriter) {
-        let Some(outbox) = &self.alerts else { return };
-        if let Some(alert) = FailureAlert::of(event, clock::now().wall_ms) {
-            let (name, value) = (format!("{ALERT_CELL}{}", alert.name()), alert.to_bytes());
-            if outbox.take(alert) {
-                disk.put_cell(&name, &value);
-            }
         }
     }
 }

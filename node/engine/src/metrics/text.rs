@@ -147,7 +147,7 @@ pub fn render(report: &MetricsReport, blobs: Option<BlobStats>) -> String {
 
     page.count("rcnode_spans_dropped_total", "Spans that could not be sent to the collector.", report.spans_dropped);
 
-    let text = "Alerts that could not be sent to the webhook, or were dropped from a full queue.";
+    let text = "Notifications that were dropped because too many were waiting.";
     page.count("rcnode_alerts_unsent_total", text, report.alerts_unsent);
 
     let healthy = u8::from(status.storage_healthy);

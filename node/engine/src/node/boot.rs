@@ -1,7 +1,6 @@
 //! Reads the node's state from disk at the start, and records the start before anything is sent.
 
 use super::error::NodeError;
-use crate::alerts::FailureAlert;
 use crate::aliases::AliasIndex;
 use crate::driver::ports::PORTS_CELL;
 use crate::driver::{
@@ -41,8 +40,8 @@ pub(crate) struct RestoredNode {
     /// The blobs of the tasks that have any.
     pub(crate) blobs: Vec<(TaskId, TaskBlobs)>,
     pub(crate) aliases: AliasIndex,
-    /// Alerts that were not sent yet, the oldest first.
-    pub(crate) alerts: Vec<FailureAlert>,
+    /// The ends of tasks that the notifier has not dealt with, by name.
+    pub(crate) alerts: Vec<(String, Vec<u8>)>,
     /// Cut and damaged places of the log, as text.
     pub(crate) disk_found: Vec<String>,
     /// The running time, over all starts, at which the last task ended. The scheduler saves its own count rarely.
@@ -61,8 +60,8 @@ pub(crate) struct BootState {
     pub(crate) versions: BTreeMap<DeviceId, String>,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) ports: Option<Vec<u8>>,
-    /// Alerts that were not sent yet, the oldest first.
-    pub(crate) alerts: Vec<FailureAlert>,
+    /// The ends of tasks that the notifier has not dealt with, by name.
+    pub(crate) alerts: Vec<(String, Vec<u8>)>,
     /// Cut and damaged places of the log, as text.
     pub(crate) disk_found: Vec<String>,
 }
@@ -149,8 +148,8 @@ fn read(data_dir: &Path) -> Result<BootState, NodeError> {
             versions.extend(decode_version(name, value));
         } else if name.starts_with(DEVICE_CELL) {
             durable.devices.extend(wire::decode_record(value));
-        } else if name.starts_with(ALERT_CELL) {
-            alerts.extend(FailureAlert::from_bytes(value));
+        } else if let Some(name) = name.strip_prefix(ALERT_CELL) {
+            alerts.push((name.to_owned(), value.to_vec()));
         }
     }
     if let Some((ran_s, series)) = storage.cell(CLOCK_CELL).and_then(decode_clock) {
@@ -164,7 +163,6 @@ fn read(data_dir: &Path) -> Result<BootState, NodeError> {
     durable.belongs = statements.as_ref().map(belongs);
     let seeds = storage.cell(SEEDS_CELL).map(decode_addresses).unwrap_or_default();
     let ports = storage.cell(PORTS_CELL).map(<[u8]>::to_vec);
-    alerts.sort_by(FailureAlert::by_time);
     Ok(BootState { storage, durable, statements, promised, known, versions, seeds, ports, alerts, disk_found })
 }
 

@@ -8,7 +8,6 @@ use super::local_device::LocalDevice;
 use super::membership::MembershipRegistrar;
 use super::subsystems::NodeServices;
 use super::{multicast, streams};
-use crate::alerts::{self, AlertQueue, FailureAlert};
 use crate::aliases::AliasFinder;
 use crate::downloads::DownloadService;
 use crate::driver::ports::ListenPorts;
@@ -16,18 +15,17 @@ use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
     OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
+use crate::notifications::NotifyService;
 use crate::secrets::SecretService;
 use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_base::network::{PeerNetwork, device_id};
-use rc_node_base::outgoing::PostSender;
 use rc_node_base::{boxed, clock};
 use rc_node_config::NodeConfig;
 use rc_node_device::identity;
 use rc_node_device::policy::OrderSender;
-use rc_node_model::trace::TaskTrace;
 use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
 use rc_node_runner::live::LiveService;
 use rc_node_store::blobs::{BlobService, TaskBlobs};
@@ -71,7 +69,7 @@ struct StartedNetwork {
 
 /// Starts everything but the driver.
 pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, NodeError> {
-    let poster = poster(config)?;
+    check_webhook(config).map_err(|why| NodeError::AlertWebhook { why })?;
     let mut boot = boot::open(&config.data_dir).await?;
     let secret = identity::load_or_create_cluster(&config.data_dir)?;
     let keypair = identity::load_or_create(&config.data_dir)?;
@@ -93,20 +91,22 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     let listening = network.listening.subscribe();
     let services = start_services(config, &device, &network, &mut stored).await?;
 
-    let (outbox, queued) = AlertQueue::new();
-    let unsent = take(&mut stored.alerts);
+    let (notifier, mut useless) = (services.notify.notifier.clone(), take(&mut stored.alerts));
+    useless.retain(|(name, end)| !notifier.restore_end(name, end));
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
-    let telemetry = DriverTelemetry::new(stored.core.view(), spans, poster.is_some().then(|| outbox.clone()));
+    let telemetry = DriverTelemetry::new(stored.core.view(), spans, notifier);
     let incoming = network.client.take_incoming();
     let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
     let (driver, handle) = DriverLoop::new(driver, sources, services.clone());
     if let Some(incoming) = incoming {
         boxed::spawn(streams::serve(incoming, services, handle.detached()));
     }
-    match poster {
-        Some(poster) => send_alerts(poster, unsent, (&outbox, queued), id, &handle),
-        None => drop_alerts(unsent, handle.clone()),
-    }
+    let node = handle.detached();
+    boxed::spawn(async move {
+        for (name, _) in useless {
+            node.delete_task_end(name).await;
+        }
+    });
     Ok(AssembledNode { id, driver, handle, listening })
 }
 
@@ -190,6 +190,7 @@ async fn start_services(
         policy: device.policy.clone(),
         orders: OrderSender::new(Arc::clone(&shared)),
         aliases: AliasFinder::new(take(&mut stored.aliases), Arc::clone(&shared)),
+        notify: NotifyService::open(config, device.monitor.secrets.identity().clone(), Arc::clone(&shared)),
         counter: StatsCollector::new(id, shared),
         invitations: InvitationService::new(
             client.clone(),
@@ -270,54 +271,13 @@ fn executor_limits(config: &NodeConfig) -> ExecutorLimits {
     limits
 }
 
-/// The sender for alerts, if an address is configured.
-#[cfg(feature = "http")]
-fn poster(config: &NodeConfig) -> Result<Option<rc_node_runner::handlers::http::HttpPoster>, NodeError> {
-    let alerts = |why| NodeError::AlertWebhook { why };
-    config.alert_webhook.as_deref().map(rc_node_runner::handlers::http::HttpPoster::new).transpose().map_err(alerts)
-}
-
-/// This program was built without HTTP and cannot send alerts.
-#[cfg(not(feature = "http"))]
-fn poster(config: &NodeConfig) -> Result<Option<rc_node_base::outgoing::NoPostSender>, NodeError> {
-    match config.alert_webhook {
-        Some(_) => Err(NodeError::AlertWebhook {
-            why: "this rc-node was built without HTTP and cannot send alerts".to_owned(),
-        }),
-        None => Ok(None),
+/// Refuses an address for alerts to which this program cannot post.
+fn check_webhook(config: &NodeConfig) -> Result<(), String> {
+    match &config.alert_webhook {
+        #[cfg(feature = "http")]
+        Some(url) => rc_node_runner::handlers::http::HttpPoster::new(url).map(drop),
+        #[cfg(not(feature = "http"))]
+        Some(_) => Err("this rc-node was built without HTTP and cannot send alerts".to_owned()),
+        None => Ok(()),
     }
-}
-
-/// Sends the alerts that earlier runs left, and then those that the driver queues. Does not keep the node alive.
-fn send_alerts(
-    poster: impl PostSender + 'static,
-    unsent: Vec<FailureAlert>,
-    (outbox, queued): (&AlertQueue, mpsc::Receiver<FailureAlert>),
-    id: DeviceId,
-    handle: &NodeHandle,
-) {
-    let asked = handle.detached();
-    let over = move |alert: FailureAlert| {
-        let asked = asked.clone();
-        async move { asked.alert_over(alert.name()).await }
-    };
-    let asked = handle.detached();
-    let trace_id = move |task| {
-        let asked = asked.clone();
-        async move {
-            let spec = asked.task(task).await.ok().and_then(|report| report.spec);
-            TaskTrace::of(task, spec.as_ref()).id.to_string()
-        }
-    };
-    let told_by = (handle.name().clone(), id.to_string(), outbox.count());
-    boxed::spawn(alerts::serve(poster, unsent, queued, told_by, trace_id, over));
-}
-
-/// Drops the alerts of earlier runs, because alerts are switched off now.
-fn drop_alerts(unsent: Vec<FailureAlert>, handle: NodeHandle) {
-    boxed::spawn(async move {
-        for alert in unsent {
-            handle.alert_over(alert.name()).await;
-        }
-    });
 }

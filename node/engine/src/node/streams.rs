@@ -41,13 +41,13 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
                 matches!(services.registrar.roles().get(&device), Some((Some(MembershipRole::WorkerOnly), _)));
             services.downloads.serve(device, Box::new(stream), !only_runs).await;
         }
+        Some(StreamKind::Notifications) => node.notifier().serve(&node, device, Box::new(stream)).await,
         Some(StreamKind::Stores) => services.stores.serve(device, Box::new(stream)).await,
         Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
-        Some(StreamKind::Secrets) => drop(stream),
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
-        Some(StreamKind::Checkpoints | StreamKind::WorkDirs | StreamKind::Terminal | StreamKind::Notifications) => {}
+        Some(StreamKind::Checkpoints | StreamKind::WorkDirs | StreamKind::Terminal) => {}
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.

@@ -5,6 +5,7 @@ use super::invitations::InvitationService;
 use super::membership::MembershipRegistrar;
 use crate::aliases::AliasFinder;
 use crate::downloads::DownloadService;
+use crate::notifications::NotifyService;
 use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
@@ -29,6 +30,7 @@ pub(crate) struct NodeServices {
     pub(crate) orders: OrderSender,
     pub(crate) counter: StatsCollector,
     pub(crate) aliases: AliasFinder,
+    pub(crate) notify: NotifyService,
     pub(crate) registrar: MembershipRegistrar,
     pub(crate) invitations: InvitationService,
     pub(crate) checkup: Checkup,

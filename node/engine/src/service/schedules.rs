@@ -146,7 +146,11 @@ impl<N: NodeApi> ClusterService<N> {
         let schedule = self.schedule_entry(name).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id);
         let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
+        let key = rc_node_notify::TaskJob::key_of_schedule(&schedule.metadata.id);
         self.catalog().remove(schedule).await?;
+        if let Some(node) = self.node().driver_handle() {
+            node.notifier().end_job(&key, "was removed");
+        }
         self.schedule_trouble_seen(&view.name, None);
         self.catalog().remove_versions(log.unwrap_or_default().stored_as).await?;
         Ok(view)
@@ -175,23 +179,18 @@ impl<N: NodeApi> ClusterService<N> {
             }
             make_way(self, &mut runs, spec.overlap()).await?;
         }
-        let run = submit(self, &schedule.name, &work, None).await?.run(None);
+        // Notifications know the schedule of a task by its key.
+        let key = format!("schedule/{}/{}", spec.id, new_id());
+        let run = submit(self, &schedule.name, &work, Some(&key)).await?.run(None);
         log.store(self, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
         Ok(SeenRun::of(self, spec, run).await.view)
     }
 
-    /// The name of the schedule that has a task or a batch among its latest runs.
-    pub(crate) async fn schedule_of(&self, id: &str) -> Option<String> {
-        let has_it =
-            |log: &ScheduleLog| log.runs.iter().any(|run| run.task.as_deref().or(run.batch.as_deref()) == Some(id));
-        let (schedule, _) = logs(self).await.ok()?.into_iter().find(|(_, log)| has_it(log))?;
-        let all = self.catalog().list::<ScheduleKind>().await.ok()?;
-        all.into_values().find(|entry| entry.metadata.id == schedule).map(|entry| entry.name)
-    }
-
     /// This device has looked at a schedule, and found it in this trouble or in none.
     fn schedule_trouble_seen(&self, name: &str, trouble: Option<&ScheduleTrouble>) {
-        tracing::debug!(schedule = name, trouble = trouble.map(|trouble| &trouble.detail), "looked at a schedule");
+        if let Some(node) = self.node().driver_handle() {
+            node.notifier().schedule_seen(name, trouble);
+        }
     }
 
     async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {

@@ -80,7 +80,8 @@ impl StoreExchange {
         Ok(is_saved == Some(true) || records.are_saved(tasks).await? == Some(true))
     }
 
-    fn summary(&self) -> StoreView {
+    /// The use of this device's store.
+    pub(crate) fn summary(&self) -> StoreView {
         let (usage, by_use) = (self.blobs.stats().usage, self.blobs.bytes_by_use());
         let sum = |counts: fn(BlobUse) -> bool| -> u64 {
             by_use.iter().filter(|(used_as, _)| counts(**used_as)).map(|(_, bytes)| bytes).sum()

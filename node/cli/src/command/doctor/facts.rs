@@ -1,6 +1,6 @@
 //! The state of this device and its cluster, from which the checks draw their findings.
 
-use rc_node_model::api::{ClusterView, PeerView, ScheduleView, SoftwareList, StoresView};
+use rc_node_model::api::{ClusterView, NotifyTargetView, PeerView, ScheduleView, SoftwareList, StoresView};
 use rc_node_model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
@@ -9,6 +9,7 @@ pub(super) struct DoctorInputs {
     pub(super) status: ClusterView,
     pub(super) peers: Vec<PeerView>,
     pub(super) checkup: CheckupView,
+    pub(super) targets: Vec<NotifyTargetView>,
     pub(super) stores: StoresView,
     pub(super) software: SoftwareList,
     pub(super) schedules: Vec<ScheduleView>,

@@ -20,6 +20,7 @@ use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::MAP_LABEL;
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use std::cell::{Cell, RefCell};
@@ -51,6 +52,8 @@ pub(super) struct FileCommand {
     pub(super) watches: bool,
     /// The parts that make two runs the same: directory, command, and the flags that change what it does.
     pub(super) identity: Vec<Vec<u8>>,
+    /// The label `map` of its tasks: the beginning of the command, and a hash of its identity.
+    pub(super) label: String,
     /// Notices about the command as a whole.
     pub(super) differences: Vec<PendingNotice>,
 }
@@ -147,8 +150,10 @@ impl FileCommand {
         let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
         let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
         let data = files.data.iter().map(|word| [b"--data=", word.as_encoded_bytes()].concat());
-        let identity =
+        let identity: Vec<_> =
             identity.map(<[u8]>::to_vec).chain(data).chain((group_size == 0).then(|| b"-N0".to_vec())).collect();
+        let hash = String::from(ShortHash::of(&identity.join(&0)));
+        let label = format!("{} #{}", &line[..line.floor_char_boundary(NAME_CHARS_MAX)], &hash[..6]);
 
         let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
         let unfilled = files.env.iter().filter(|text| is_in(text));
@@ -206,6 +211,7 @@ impl FileCommand {
             backs_up,
             watches,
             identity,
+            label,
             differences,
         };
         command.check().map(|()| command)
@@ -282,6 +288,8 @@ impl FileCommand {
         task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
         // Only `watch` needs the cluster to keep the files: `map` has them, and fetches the results at once.
         task.keep_files = (!self.watches).then_some(false);
+        // The tasks of `watch` have keys, and must stay the same in every version.
+        task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
         let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.

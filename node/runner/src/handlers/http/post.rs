@@ -1,13 +1,13 @@
-//! Posts JSON to a URL that the owner of the device configured, for alerts or traces. Private addresses are allowed,
-//! and redirects are not followed.
+//! Posts to a URL that the owner of the device or a member configured, for notifications or traces. Private addresses are
+//! allowed, and redirects are not followed.
 
 use super::address::AllowedTarget;
 use super::dial::HttpDialler;
 use super::exchange::ask;
 use bytes::Bytes;
 use hyper::Method;
-use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
-use rc_node_base::outgoing::{PostResponse, PostSender};
+use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use rc_node_base::outgoing::PostResponse;
 use rc_node_model::task_types::http::check_url;
 use std::sync::Arc;
 use url::Url;
@@ -37,18 +37,20 @@ impl HttpPoster {
 impl HttpPoster {
     /// Posts JSON and returns the whole answer, with at most `bytes_max` bytes of its body.
     pub async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<PostResponse, String> {
-        let answered = ask(&self.dialler, &self.url, Method::POST, json_headers(), body, bytes_max).await;
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        self.send(headers, body, bytes_max).await
+    }
+
+    /// Posts with these headers, whose names are in lower case. Returns the answer without its body.
+    pub async fn post(&self, headers: Vec<(&'static str, String)>, body: Vec<u8>) -> Result<PostResponse, String> {
+        let header = |(name, value): (&'static str, String)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?));
+        let headers: Option<HeaderMap> = headers.into_iter().map(header).collect();
+        self.send(headers.ok_or("a header is not valid")?, body.into(), 0).await
+    }
+
+    async fn send(&self, headers: HeaderMap, body: Bytes, bytes_max: usize) -> Result<PostResponse, String> {
+        let answered = ask(&self.dialler, &self.url, Method::POST, headers, body, bytes_max).await;
         let (head, body) = answered.map_err(|error| error.message)?.into_parts();
         Ok(PostResponse::new(head.status.as_u16(), &head.headers, body))
-    }
-}
-
-fn json_headers() -> HeaderMap {
-    HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))])
-}
-
-impl PostSender for HttpPoster {
-    async fn post(&self, body: Vec<u8>) -> Result<PostResponse, String> {
-        self.ask(Bytes::from(body), 0).await
     }
 }

@@ -1,0 +1,162 @@
+//! Groups tasks into the jobs that people know, and describes their troubles.
+
+use crate::notifier::Notifier;
+use crate::trouble::{TASK_FAILED, TroubleReport, short_name};
+use rc_node_model::api::{DeviceNames, ScheduleTrouble, input};
+use rc_node_model::conventions::{MAP_LABEL, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF};
+use rc_node_model::reports::TaskReport;
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::trace::TaskTrace;
+use rc_scheduler::{BatchId, TaskId, TaskSpec, shell_word};
+use serde_json::json;
+
+/// Somebody who waits at a terminal is likely to have left after this time.
+const ATTENDED_MS: u64 = 600_000;
+const TAIL_LINES: usize = 10;
+const TAIL_BYTES: usize = 1_000;
+/// Output that is kept while reading; most of it may be escape sequences and redrawn lines.
+const TAIL_READ_BYTES: usize = 16 << 10;
+const ESCAPE: char = '\u{1b}';
+
+/// The job that a task belongs to. A job has one trouble, however many of its tasks fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TaskJob {
+    /// The key of its trouble.
+    pub key: String,
+    /// The part of the job that must succeed as a whole: a batch, a `map`, or the task.
+    pub(crate) run: String,
+    /// The batch or flow.
+    pub batch: Option<BatchId>,
+    /// The id of the schedule.
+    pub schedule: Option<String>,
+    /// The label of a `map`, which itself says when it has succeeded.
+    pub(crate) map: Option<String>,
+    /// The value of the label `notify`.
+    wish: Option<String>,
+}
+
+impl TaskJob {
+    /// The job of a task.
+    pub fn of(task: TaskId, spec: &TaskSpec) -> Self {
+        let mut labels = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read().unwrap_or_default();
+        let (map, wish) = (labels.remove(MAP_LABEL), labels.remove(NOTIFY_LABEL));
+        let batch = spec.batch.map(|place| place.batch.whole());
+        let run = match (batch, &map) {
+            (Some(batch), _) => format!("batch/{batch}"),
+            (None, Some(map)) => Self::key_of_map(map),
+            (None, None) => format!("task/{task}"),
+        };
+        let schedule = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/")?.split_once('/'));
+        let schedule = schedule.map(|(id, _)| id.to_owned());
+        let key = schedule.as_deref().map_or_else(|| run.clone(), Self::key_of_schedule);
+        let map = map.filter(|_| batch.is_none());
+        Self { key, run, batch, schedule, map, wish }
+    }
+
+    /// The key for the failures of a schedule's runs.
+    pub fn key_of_schedule(id: &str) -> String {
+        format!("schedule/{id}")
+    }
+
+    /// The key for the tasks with this label `map`.
+    pub(crate) fn key_of_map(label: &str) -> String {
+        format!("map/{}", &blake3::hash(label.as_bytes()).to_hex()[..16])
+    }
+
+    /// Whether people want to know of a failure that comes this long after the submission.
+    pub fn is_reported(&self, age_ms: u64) -> bool {
+        match self.wish.as_deref() {
+            Some(NOTIFY_OFF) => false,
+            Some(NOTIFY_IF_LONG) => age_ms >= ATTENDED_MS,
+            _ => true,
+        }
+    }
+}
+
+/// Describes a failed task. `group` is the name of its schedule, batch or flow.
+pub fn failure_report(
+    task: &TaskReport,
+    job: &TaskJob,
+    group: Option<String>,
+    output: &OutputTail,
+    devices: &impl DeviceNames,
+) -> TroubleReport {
+    let (id, spec) = (task.id.to_string(), task.spec.as_ref());
+    let name = spec.and_then(|spec| TaskMetadata::of(spec).name.read());
+    let line = || {
+        let (task_type, line) = (&spec?.task_type, input(spec, &task.payload, 1).unwrap_or_default());
+        Some(if task_type == "command" { line } else { format!("{task_type} {line}").trim_end().to_owned() })
+    };
+    let own = short_name(&name.clone().or_else(line).unwrap_or_else(|| id.clone()));
+    let schedule = job.schedule.as_ref().and(group.clone());
+    let group = group.or_else(|| job.map.as_ref().map(|label| format!("map {}", label.rsplit_once(" #").map_or(&label[..], |(line, _)| line))));
+    let group = short_name(&group.or_else(|| job.batch.map(|batch| format!("batch {batch}"))).unwrap_or(own.clone()));
+    let device = task.device.map(|device| devices.name(device));
+    let title = device.as_ref().map_or(format!("{group} failed"), |device| format!("{group} failed on {device}"));
+    let class = task.error.as_ref().map_or(task.status.word(), |(class, _)| class.word());
+    let message = task.error.as_ref().map_or("", |(_, message)| message);
+    let cause = if message.is_empty() { class } else { message };
+    let cause = if own == group { cause.to_owned() } else { format!("{own}: {cause}") };
+    let hint = job.batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node batch show {batch}"));
+    let report = TroubleReport { device, output: output.lines(), ..TroubleReport::new(TASK_FAILED, &title, &cause) };
+    report
+        .job(&group)
+        .hint(&hint)
+        .field("task_id", id)
+        .field("task_name", name)
+        .field("trace_id", TaskTrace::of(task.id, spec).id.to_string())
+        .field("batch_id", job.batch.map(|batch| batch.to_string()))
+        .field("schedule", schedule)
+        .field("device_id", task.device.map(|device| device.to_string()))
+        .field("error", json!({"class": class, "message": message}))
+        .field("attempts", task.attempts.last().map_or(0, |attempt| attempt.attempt))
+}
+
+impl Notifier {
+    /// Raises or ends the trouble of a schedule whose run is late or was missed. A failed run is that of its task.
+    pub fn schedule_seen(&self, name: &str, trouble: Option<&ScheduleTrouble>) {
+        let key = format!("late/{name}");
+        let Some(trouble) = trouble.filter(|trouble| trouble.kind != ScheduleTrouble::FAILED) else {
+            return self.end(&key, &format!("{name} is no longer behind its schedule"));
+        };
+        let state = if trouble.kind == ScheduleTrouble::MISSED { "has missed a run" } else { "is late" };
+        let report = TroubleReport::new(&format!("run_{}", trouble.kind), &format!("{name} {state}"), &trouble.detail);
+        let report = TroubleReport { device: trouble.device.clone(), ..report }
+            .job(name)
+            .hint(&format!("rc-node schedule history {}", shell_word(name)))
+            .field("schedule", name)
+            .field("due_at", trouble.due_at.clone())
+            .field("task_id", trouble.task_id.clone())
+            .field("batch_id", trouble.batch_id.clone());
+        self.raise(&key, report);
+    }
+}
+
+/// The end of a task's output.
+#[derive(Debug, Default)]
+pub struct OutputTail(Vec<u8>);
+
+impl OutputTail {
+    /// Appends output.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL_READ_BYTES)..]);
+        self.0.drain(..self.0.len().saturating_sub(TAIL_READ_BYTES));
+    }
+
+    /// The last lines as a terminal shows them, without colours and with the last state of a progress bar.
+    pub(crate) fn lines(&self) -> String {
+        let text = String::from_utf8_lossy(&self.0);
+        let mut parts = text.split(ESCAPE);
+        let mut plain = parts.next().unwrap_or_default().to_owned();
+        plain.extend(parts.map(|part| match part.strip_prefix('[') {
+            Some(rest) => rest.split_once(|c| matches!(c, '@'..='~')).map_or("", |(_, text)| text),
+            None => part,
+        }));
+        let lines = plain.trim_end().lines().rev().take(TAIL_LINES);
+        let mut lines: Vec<_> = lines.filter_map(|line| line.trim_end().rsplit('\r').next()).collect();
+        lines.reverse();
+        let lines = lines.join("\n");
+        lines[lines.ceil_char_boundary(lines.len().saturating_sub(TAIL_BYTES))..].to_owned()
+    }
+}
