@@ -106,8 +106,9 @@ impl NotifierState {
     /// The troubles that a target is waiting for, oldest first, each with the phase to tell.
     pub(crate) fn waiting(&self, name: &str, target: &TargetEntry) -> Vec<(&String, &Trouble, u32)> {
         let troubles = self.ledger.troubles.iter();
-        let mut waiting: Vec<_> =
-            troubles.filter_map(|(key, trouble)| Some((key, trouble, untold(trouble, name, target.added_ms)?))).collect();
+        let mut waiting: Vec<_> = troubles
+            .filter_map(|(key, trouble)| Some((key, trouble, untold(trouble, name, target.added_ms)?)))
+            .collect();
         waiting.sort_by_key(|(_, trouble, phase)| if phase % 2 == 1 { trouble.began_ms } else { trouble.seen_ms });
         waiting
     }

@@ -68,7 +68,9 @@ impl OfflineWatch {
             }
             let phase = notifier.phase(&device.key());
             // Another device may see it return first.
-            if device.presence != DevicePresence::Offline || self.0.get(&device.id).is_some_and(|seen| seen.1 != phase / 2) {
+            if device.presence != DevicePresence::Offline
+                || self.0.get(&device.id).is_some_and(|seen| seen.1 != phase / 2)
+            {
                 self.0.remove(&device.id);
             }
             if device.presence == DevicePresence::Offline {
@@ -85,13 +87,17 @@ impl OfflineWatch {
             if let Some((_, time)) = due.find(|(_, time)| *time >= limit(me)) {
                 let names: Vec<_> = untold.iter().map(|(device, _)| &device.name[..]).collect();
                 let cause = format!("no answer for {} from {}", show_estimate(*time), names.join(", "));
-                notifier.raise(&me.key(), TroubleReport { is_doubtful: true, ..me.report("reaches no other device", &cause) });
+                notifier.raise(
+                    &me.key(),
+                    TroubleReport { is_doubtful: true, ..me.report("reaches no other device", &cause) },
+                );
             }
             return;
         }
         for (device, time) in due {
             let cause = format!("it has not answered for {}", show_estimate(*time));
-            notifier.raise(&device.key(), TroubleReport { is_doubtful: is_alone, ..device.report("is offline", &cause) });
+            notifier
+                .raise(&device.key(), TroubleReport { is_doubtful: is_alone, ..device.report("is offline", &cause) });
         }
     }
 }

@@ -106,7 +106,8 @@ impl Notification {
         let late_ms = Some(now_ms.saturating_sub(self.at_ms)).filter(|late_ms| *late_ms >= LATE_MS);
         let ago = late_ms.map(|late_ms| format!("{} ago", show_estimate(Duration::from_millis(late_ms))));
         let mut text = printable(&report.cause);
-        for (label, value) in [("job", &report.job), ("device", &report.device), ("time", &ago), ("see", &report.hint)] {
+        for (label, value) in [("job", &report.job), ("device", &report.device), ("time", &ago), ("see", &report.hint)]
+        {
             text.extend(value.iter().map(|value| format!("\n{label}: {}", one_line(value))));
         }
         let output = printable(report.output.trim_end());
@@ -148,7 +149,8 @@ impl Notification {
             }
             MessageFormat::Telegram => {
                 // Telegram finds mentions, commands and links everywhere but in code.
-                let [sign_units, title_units, text_units] = [sign, &title, &text].map(|part| part.encode_utf16().count());
+                let [sign_units, title_units, text_units] =
+                    [sign, &title, &text].map(|part| part.encode_utf16().count());
                 let entities = json!([
                     {"type": "code", "offset": sign_units + 1, "length": title_units},
                     {"type": "pre", "offset": sign_units + title_units + 2, "length": text_units},

@@ -99,7 +99,10 @@ impl Notifier {
     pub fn task_alerted(&self, task: TaskId, round: u32) -> Option<TaskEnd> {
         self.state().webhook.as_ref()?;
         let task = task.to_string();
-        self.queue(TaskEnd { name: name_of(&[&task, &round.to_string()]), task, key: None, is_news: true }, Duration::ZERO)
+        self.queue(
+            TaskEnd { name: name_of(&[&task, &round.to_string()]), task, key: None, is_news: true },
+            Duration::ZERO,
+        )
     }
 
     /// A task has completed. Returns the end to store if that may end a trouble.
@@ -163,7 +166,9 @@ impl Notifier {
                 return is_later || end.is_news && !is_same;
             }
             if is_later && known.is_some_and(|known| known.run != job.run) {
-                state.ledger.change_trouble(&job.key, |known| (known.seen_ms, known.run) = (failed_ms, job.run.clone()));
+                state
+                    .ledger
+                    .change_trouble(&job.key, |known| (known.seen_ms, known.run) = (failed_ms, job.run.clone()));
             }
             false
         })

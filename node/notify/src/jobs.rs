@@ -90,7 +90,9 @@ pub fn failure_report(
     };
     let own = short_name(&name.clone().or_else(line).unwrap_or_else(|| id.clone()));
     let schedule = job.schedule.as_ref().and(group.clone());
-    let group = group.or_else(|| job.map.as_ref().map(|label| format!("map {}", label.rsplit_once(" #").map_or(&label[..], |(line, _)| line))));
+    let group = group.or_else(|| {
+        job.map.as_ref().map(|label| format!("map {}", label.rsplit_once(" #").map_or(&label[..], |(line, _)| line)))
+    });
     let group = short_name(&group.or_else(|| job.batch.map(|batch| format!("batch {batch}"))).unwrap_or(own.clone()));
     let device = task.device.map(|device| devices.name(device));
     let title = device.as_ref().map_or(format!("{group} failed"), |device| format!("{group} failed on {device}"));

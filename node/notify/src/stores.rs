@@ -32,7 +32,10 @@ impl StoreWatch {
         let (part, cause) = if store.is_full() {
             ("blob store", format!("it keeps {kept}, and its limit is {}", show_size(store.max_bytes)))
         } else if store.is_disk_full() {
-            ("disk", format!("{} are free, and the blob store keeps {kept}", show_size(store.disk_free_bytes.unwrap_or(0))))
+            (
+                "disk",
+                format!("{} are free, and the blob store keeps {kept}", show_size(store.disk_free_bytes.unwrap_or(0))),
+            )
         } else if !is_disk_working {
             ("disk", "it accepts no new records, and may also be broken".to_owned())
         } else {

@@ -115,7 +115,9 @@ impl Notifier {
     /// Stores and spreads a change, and returns the number of devices that have it.
     async fn publish(&self, host: &impl NotifyHost) -> Result<usize, ApiProblem> {
         match (self.save(host).await, self.exchange(host).await) {
-            (Err(error), 0) => Err(ApiProblem::new(ErrorCode::Storage, format!("a restart undoes the change: {error}"))),
+            (Err(error), 0) => {
+                Err(ApiProblem::new(ErrorCode::Storage, format!("a restart undoes the change: {error}")))
+            }
             (saved, others) => Ok(usize::from(saved.is_ok()) + others),
         }
     }
@@ -175,7 +177,8 @@ impl Notifier {
             None => self.state().targets().map(|(name, target)| (name.clone(), target.clone())).collect(),
         };
         let (me, now_ms) = (devices.name(self.device()), clock::now().wall_ms);
-        let report = TroubleReport::new(TEST, "rc-node can notify you", "somebody ran: rc-node notify test").device(&me);
+        let report =
+            TroubleReport::new(TEST, "rc-node can notify you", "somebody ran: rc-node notify test").device(&me);
         let message = &Notification { report, at_ms: now_ms };
         let tests = targets.iter().map(|(name, target)| async move {
             let error = match endpoint(target) {

@@ -227,12 +227,17 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             vec![[framed(r#"{"text":"web","of_batch":false}"#), framed(found)].concat()]
         },
         "notification_ledger" => || {
-            let target = |format| format!(r#""{format}":{{"url":"https://a:b@chat.example/c?chat_id=1","format":"{format}"}}"#);
+            let target =
+                |format| format!(r#""{format}":{{"url":"https://a:b@chat.example/c?chat_id=1","format":"{format}"}}"#);
             let targets = ["json", "ntfy", "slack", "telegram"].map(target).join(",");
             let report = r#"{"kind":"task_failed","title":"é `a`","job":"@b","output":"<c>\n","fields":{"d":[1]}}"#;
             let troubles = format!(r#"{{"task/1":{{"phase":2,"seen_ms":7,"report":{report},"told":{{"json":1}}}}}}"#);
-            let entries = format!(r#"{{"targets":{{{targets}}},"logs":{{"json":{{"sent_ms":[1]}}}},"troubles":{troubles}}}"#);
-            vec![format!(r#"{{"life":1,"revision":2,"entries":{entries},"claims":{{"json":{{"turn":3}}}}}}"#).into_bytes()]
+            let entries =
+                format!(r#"{{"targets":{{{targets}}},"logs":{{"json":{{"sent_ms":[1]}}}},"troubles":{troubles}}}"#);
+            vec![
+                format!(r#"{{"life":1,"revision":2,"entries":{entries},"claims":{{"json":{{"turn":3}}}}}}"#)
+                    .into_bytes(),
+            ]
         },
         "blob_arrival" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();

@@ -9,7 +9,8 @@ use rc_node_model::api::PeerView;
 use rc_node_model::endpoint::ApiEndpoint;
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::{
-    APPROVE, CERTIFY, CertifyRequest, MemberChangeRequest, MembershipUpdate, NOTIFY_TARGETS, PEERS, REVOKE, SCHEDULES, SET_ROLE,
+    APPROVE, CERTIFY, CertifyRequest, MemberChangeRequest, MembershipUpdate, NOTIFY_TARGETS, PEERS, REVOKE, SCHEDULES,
+    SET_ROLE,
 };
 use std::io::{BufRead, IsTerminal, Write};
 
@@ -68,7 +69,8 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
         let notice = "schedules go on, also those that were added on that device; to see them: rc-node schedule ls";
         ProgressReporter::stderr().notice(notice);
     }
-    let was_guest = target.is_some_and(|target| target.membership.as_deref().is_some_and(|role| role.ends_with("-only")));
+    let was_guest =
+        target.is_some_and(|target| target.membership.as_deref().is_some_and(|role| role.ends_with("-only")));
     let mut targets = session.client.call(NOTIFY_TARGETS.call()).await.unwrap_or_default();
     targets.retain(|target| !was_guest && !target.name.starts_with('-'));
     if !targets.is_empty() {

@@ -8,7 +8,9 @@ use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_base::units::parse_duration;
 use rc_node_model::api::{NotifyTargetRequest, NotifyTargetView};
-use rc_node_model::routes::{ADD_NOTIFY_TARGET, NOTIFY_TARGETS, NotifyTestQuery, REMOVE_NOTIFY_TARGET, TEST_NOTIFY_TARGETS};
+use rc_node_model::routes::{
+    ADD_NOTIFY_TARGET, NOTIFY_TARGETS, NotifyTestQuery, REMOVE_NOTIFY_TARGET, TEST_NOTIFY_TARGETS,
+};
 use std::io::{BufRead, IsTerminal, Read};
 use std::time::Duration;
 
@@ -153,6 +155,9 @@ impl TableRow for NotifyTargetView {
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let state = self.error.as_ref().map_or_else(|| "ok".to_owned(), |error| format!("failing: {error}"));
         let cells = [&self.name, &self.format, &self.address, &self.waiting.to_string(), &state].map(StyledCell::new);
-        cells.into_iter().chain([StyledCell::some(self.last_sent_at.as_ref()), StyledCell::new(&self.added_by)]).collect()
+        cells
+            .into_iter()
+            .chain([StyledCell::some(self.last_sent_at.as_ref()), StyledCell::new(&self.added_by)])
+            .collect()
     }
 }

@@ -33,7 +33,9 @@ fn settled(notifier: &Notifier, task: TaskId, view: SchedulerView<'_>) -> Option
         TaskVerdict::Result(_) => notifier.task_completed(task, spec, settled.round > 0),
         // The task that it depends on was reported.
         TaskVerdict::Cancelled | TaskVerdict::Failed { class: ErrorClass::DependencyFailed, .. } => None,
-        TaskVerdict::Failed { .. } | TaskVerdict::Timeout(_) => notifier.task_failed(task, spec, settled.by == view.me()),
+        TaskVerdict::Failed { .. } | TaskVerdict::Timeout(_) => {
+            notifier.task_failed(task, spec, settled.by == view.me())
+        }
     }
 }
 
@@ -46,7 +48,9 @@ fn watched(id: DeviceId, record: Option<&DeviceRecord>, presence: DevicePresence
 
 impl NodeHandle {
     /// This device with its incarnation, and the others but for guests that only submit.
-    pub(crate) async fn watched_devices(&self) -> Result<(Incarnation, WatchedDevice, Vec<WatchedDevice>), DriverError> {
+    pub(crate) async fn watched_devices(
+        &self,
+    ) -> Result<(Incarnation, WatchedDevice, Vec<WatchedDevice>), DriverError> {
         self.query(|driver| {
             let view = driver.core.view();
             let liveness: BTreeMap<_, _> = view.peers().map(|peer| (peer.device, peer.liveness)).collect();

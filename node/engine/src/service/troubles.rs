@@ -22,7 +22,9 @@ impl<N: NodeApi> ClusterService<N> {
     /// The node below the service, unless it is an imitation.
     #[doc(hidden)]
     pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node sends no notifications"))
+        self.node()
+            .driver_handle()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node sends no notifications"))
     }
 }
 

@@ -117,7 +117,9 @@ async fn a_storm_is_a_dozen_messages_and_then_summaries() {
     // Virtual time does not move the wall clock, so the pause before the summary is not over.
     assert_eq!(cluster.titles().await, ["bad"; 12]);
     assert_eq!(cluster.notifier().dropped(), 300 - 12 - 256);
-    cluster.notifier().change(|state| state.ledger.change_log("hook", |log| log.sent_ms.iter_mut().for_each(|ms| *ms -= 120_000)));
+    cluster
+        .notifier()
+        .change(|state| state.ledger.change_log("hook", |log| log.sent_ms.iter_mut().for_each(|ms| *ms -= 120_000)));
     assert_eq!(cluster.titles().await, ["256 more notifications"]);
     assert_eq!(cluster.list().await[0].waiting, 0);
 }

@@ -6,8 +6,22 @@ use crate::{OutgoingPost, OutputTail, TroubleReport};
 use serde_json::{Value, json};
 
 const PIECES: [&str; 16] = [
-    "@everyone", "<!channel>", "<@U123>", "<https://a.example|b>", "```", "`", "\r\nX-Header: 1", "\n", "&", "é", "😀",
-    "\u{202e}", "\u{0}", "**[a](b)**", "=?UTF-8?B?", " ",
+    "@everyone",
+    "<!channel>",
+    "<@U123>",
+    "<https://a.example|b>",
+    "```",
+    "`",
+    "\r\nX-Header: 1",
+    "\n",
+    "&",
+    "é",
+    "😀",
+    "\u{202e}",
+    "\u{0}",
+    "**[a](b)**",
+    "=?UTF-8?B?",
+    " ",
 ];
 
 fn post(report: &TroubleReport, format: MessageFormat) -> OutgoingPost {
@@ -53,8 +67,14 @@ fn strings_of_users_stay_text_and_within_the_limits() {
         let report = TroubleReport { output: text(pieces) + "last", ..report.job(&text(pieces)).device(&text(pieces)) };
         let ntfy = post(&report, MessageFormat::Ntfy);
         assert!(ntfy.body.len() < 4_096 && ntfy.body.ends_with(b"last"));
-        assert!(ntfy.headers.iter().all(|(_, value)| value.len() < 1_024 && value.bytes().all(|byte| matches!(byte, b' '..=b'~'))));
-        for (format, field) in [(MessageFormat::Slack, "text"), (MessageFormat::Mattermost, "text"), (MessageFormat::Discord, "content")] {
+        assert!(
+            ntfy.headers
+                .iter()
+                .all(|(_, value)| value.len() < 1_024 && value.bytes().all(|byte| matches!(byte, b' '..=b'~')))
+        );
+        for (format, field) in
+            [(MessageFormat::Slack, "text"), (MessageFormat::Mattermost, "text"), (MessageFormat::Discord, "content")]
+        {
             let text = body(&report, format)[field].as_str().unwrap().to_owned();
             assert_eq!(text.matches('`').count(), 8, "no code ends early: {text}");
             assert!(!text.contains(['\r', '\0', '\u{202e}']) && text.lines().next().unwrap().ends_with('`'), "{text}");
@@ -67,7 +87,8 @@ fn strings_of_users_stay_text_and_within_the_limits() {
         let mut units: Vec<_> = telegram["text"].as_str().unwrap().encode_utf16().collect();
         assert!(units.len() <= 4_096 && telegram["parse_mode"].is_null());
         for entity in telegram["entities"].as_array().unwrap().iter().rev() {
-            let [offset, length] = ["offset", "length"].map(|name| usize::try_from(entity[name].as_u64().unwrap()).unwrap());
+            let [offset, length] =
+                ["offset", "length"].map(|name| usize::try_from(entity[name].as_u64().unwrap()).unwrap());
             units.drain(offset..offset + length);
         }
         assert_eq!(String::from_utf16(&units).unwrap(), "⚠️ \n", "all else is code");

@@ -34,12 +34,18 @@ async fn messages(looks: &[(u64, [DevicePresence; 3])], has_internet: bool) -> V
 async fn only_a_device_that_stays_away_is_reported() {
     let (nas, laptop, all) = ([Offline, Online, Online], [Online, Online, Offline], [Online; 3]);
     assert_eq!(messages(&[(0, nas), (29, nas), (30, all), (31, nas), (60, nas)], true).await, NONE);
-    assert_eq!(messages(&[(0, nas), (30, nas), (90, nas), (91, all)], true).await, ["nas is offline", "nas is online again"]);
+    assert_eq!(
+        messages(&[(0, nas), (30, nas), (90, nas), (91, all)], true).await,
+        ["nas is offline", "nas is online again"]
+    );
     assert_eq!(messages(&[(0, laptop), (23 * 60, laptop)], true).await, NONE, "a battery makes it a day");
     assert_eq!(messages(&[(0, laptop), (24 * 60, laptop)], true).await, ["laptop is offline"]);
     let others = [Left, Unclear, Online];
     assert_eq!(messages(&[(0, others), (9_000, others)], true).await, NONE);
-    assert_eq!(messages(&[(0, nas), (30, nas), (31, others)], true).await, ["nas is offline", "nas has left the cluster"]);
+    assert_eq!(
+        messages(&[(0, nas), (30, nas), (31, others)], true).await,
+        ["nas is offline", "nas has left the cluster"]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,8 @@ use super::facts::DoctorInputs;
 use super::finding::DoctorFinding;
 use rc_node_model::api::NotifyTargetView;
 
-const ADVICE: &str = "its messages wait; `rc-node notify test` tries now, and `rc-node notify add URL --name NAME` corrects it";
+const ADVICE: &str =
+    "its messages wait; `rc-node notify test` tries now, and `rc-node notify add URL --name NAME` corrects it";
 
 pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let finding = |NotifyTargetView { name, address, error, .. }: &NotifyTargetView| {

@@ -43,7 +43,9 @@ impl HttpPoster {
 
     /// Posts with these headers, whose names are in lower case. Returns the answer without its body.
     pub async fn post(&self, headers: Vec<(&'static str, String)>, body: Vec<u8>) -> Result<PostResponse, String> {
-        let header = |(name, value): (&'static str, String)| Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?));
+        let header = |(name, value): (&'static str, String)| {
+            Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))
+        };
         let headers: Option<HeaderMap> = headers.into_iter().map(header).collect();
         self.send(headers.ok_or("a header is not valid")?, body.into(), 0).await
     }
