@@ -23,6 +23,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("software_call", software_call),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("notification_ledger", rc_node_notify::fuzz_exchange),
+    ("workdir_request", workdir_request),
+    ("terminal_frames", rc_node_terminal::fuzz_frames),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
     ("software_sources", rc_node_software::fuzz_sources),
@@ -101,6 +103,11 @@ fn software_call(bytes: &[u8]) {
 
 fn store_request(bytes: &[u8]) {
     let done = rc_node_engine::stores::fuzz_decode(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn workdir_request(bytes: &[u8]) {
+    let done = rc_node_workdirs::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

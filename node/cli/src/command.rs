@@ -51,6 +51,7 @@ mod submit;
 mod task;
 mod template;
 mod wait;
+mod workdir;
 
 #[cfg(feature = "mcp")]
 use super::args::McpArgs;
@@ -185,6 +186,8 @@ it starts when a device becomes available.")]
     Result(ResultArgs),
     /// Print a task's output; with -f, follow it until the task ends
     Logs(LogsArgs),
+    /// List and fetch the files that a failed command has left
+    Workdir(workdir::WorkDirArgs),
     /// Wait for tasks to end and print their results
     Wait(WaitArgs),
     /// Cancel tasks
@@ -310,6 +313,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Show(args)) => block(show::show(&place?, args)),
         Some(CliVerb::Result(args)) => block(result::result(&place?, args)),
         Some(CliVerb::Logs(args)) => block(logs::logs(&place?, args)),
+        Some(CliVerb::Workdir(args)) => block(workdir::workdir(&place?, args)),
         Some(CliVerb::Wait(args)) => block(wait::wait(&place?, args)),
         Some(CliVerb::Cancel(args)) => block(cancel::cancel(&place?, args)),
         Some(CliVerb::Explain(args)) => block(explain::explain(&place?, args)),

@@ -192,6 +192,21 @@ settings! {
     max_task_disk: String = "RC_NODE_MAX_TASK_DISK"
         => |to, text| to.node.max_task_disk = Some(values::max_task_disk(text)?),
 
+    /// How long to keep the work directory of a failed command
+    #[arg(long, value_name = "DURATION", shown_default = defaults::duration(DEFAULTS.node.keep_failed_time))]
+    keep_failed_time: String = "RC_NODE_KEEP_FAILED_TIME"
+        => |to, text| to.node.keep_failed_time = values::keep_failed_time(text)?,
+
+    /// Maximum disk space for the work directories of failed commands; 0 keeps none
+    #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.keep_failed_bytes))]
+    keep_failed_bytes: String = "RC_NODE_KEEP_FAILED_BYTES"
+        => |to, text| to.node.keep_failed_bytes = values::size("keep-failed-bytes", text, 0..=1 << 50)?,
+
+    /// Maximum number of work directories of failed commands
+    #[arg(long, value_name = "N", shown_default = DEFAULTS.node.keep_failed_dirs)]
+    keep_failed_dirs: u32 = "RC_NODE_KEEP_FAILED_DIRS"
+        => |to, count| to.node.keep_failed_dirs = values::count("keep-failed-dirs", *count, 10_000)? as usize,
+
     /// Set a limit of the owner policy, e.g. battery.min=30 or windows=22:00-07:00 (see `rc-node policy show`); may be
     /// repeated
     #[arg(long, value_name = "NAME=VALUE")]

@@ -99,6 +99,12 @@ pub struct NodeConfig {
     /// Most disk space for the files of one command, in bytes. Default: no limit but the free space, of which some is
     /// kept.
     pub max_task_disk: Option<u64>,
+    /// How long the work directory of a failed command is kept.
+    pub keep_failed_time: Duration,
+    /// Most disk space for all of these directories, in bytes; 0 keeps none.
+    pub keep_failed_bytes: u64,
+    /// Most such directories.
+    pub keep_failed_dirs: usize,
     /// The owner's policy for when this device works. `None`: it always works, and `policy` saves nothing.
     pub policy: Option<PolicySources>,
     /// Disk space and storage time of large data.
@@ -185,6 +191,9 @@ impl NodeConfig {
             max_concurrent_tasks: tasks_default(ROLE_DEFAULT),
             max_task_time: None,
             max_task_disk: None,
+            keep_failed_time: Duration::from_secs(48 * 3_600),
+            keep_failed_bytes: 1 << 30,
+            keep_failed_dirs: 100,
             policy: Some(PolicySources::default()),
             blobs: StoreLimits::default(),
             retention: Duration::from_secs(7 * 24 * 3_600),

@@ -181,6 +181,12 @@ pub(super) fn max_task_disk(text: &str) -> Result<u64, SettingsError> {
     Some(quantity("max-task-disk", text, parse_size)?).filter(|bytes| *bytes >= 1_000_000).ok_or_else(wrong)
 }
 
+pub(super) fn keep_failed_time(text: &str) -> Result<Duration, SettingsError> {
+    let allowed = "write 1s to 365d with the unit, e.g. 48h; `--keep-failed-bytes 0` keeps nothing";
+    let time = max_task_time(text).ok().filter(|time| time.as_secs() <= 365 * 86_400);
+    time.ok_or_else(|| SettingsError::new("keep-failed-time", text, allowed))
+}
+
 pub(super) fn blobs_max_bytes(text: &str) -> Result<u64, SettingsError> {
     let bytes = size("blobs-max-bytes", text, 0..=1 << 50)?;
     if (1..BLOBS_BYTES_MIN).contains(&bytes) {

@@ -10,6 +10,7 @@ mod convert;
 mod devices;
 mod each_device;
 mod earlier_releases;
+pub(crate) mod examine;
 mod flows;
 mod hardware;
 mod inline_room;

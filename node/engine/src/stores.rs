@@ -14,6 +14,7 @@ use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, Stre
 use rc_node_model::api::{StoreView, UnreachedReason};
 use rc_node_model::reports::DriverError;
 use rc_node_store::blobs::BlobService;
+use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{BlobHash, DeviceId, Fact, TaskId};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -90,6 +91,7 @@ pub(crate) trait LocalRecords: Send + Sync {
 pub(crate) struct StoreExchange {
     me: DeviceId,
     blobs: BlobService,
+    kept: KeptDirs,
     network: Arc<dyn PeerNetwork>,
     records: Arc<OnceLock<Box<dyn LocalRecords>>>,
 }
@@ -101,8 +103,8 @@ impl std::fmt::Debug for StoreExchange {
 }
 
 impl StoreExchange {
-    pub(crate) fn new(me: DeviceId, blobs: BlobService, network: Arc<dyn PeerNetwork>) -> Self {
-        Self { me, blobs, network, records: Arc::default() }
+    pub(crate) fn new(me: DeviceId, blobs: BlobService, kept: KeptDirs, network: Arc<dyn PeerNetwork>) -> Self {
+        Self { me, blobs, kept, network, records: Arc::default() }
     }
 
     /// Connects the driver, which starts after the services.

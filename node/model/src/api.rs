@@ -26,6 +26,7 @@ mod stores;
 mod task;
 mod template;
 mod why;
+mod workdir;
 
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,7 @@ pub use task::{
 };
 pub use template::{check_template, check_types};
 pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, FetchView, WouldRunView};
+pub use workdir::{WorkDirView, WorkFileView};
 
 use rc_scheduler::DeviceId;
 

@@ -14,6 +14,7 @@ pub const SECRETS_CAPABILITY: &str = "secrets";
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
     ("secrets", SECRETS_CAPABILITY),
+    ("terminal", "terminal"),
 ];
 
 /// The capabilities that a device of this version lists.

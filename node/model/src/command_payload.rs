@@ -59,6 +59,9 @@ pub struct CommandPayload<'a> {
     /// The hash of a blob with the standard input, in place of `stdin`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub stdin_blob: LazyField<'a, String>,
+    /// The hash of the key with which `exec -t` connects its terminal.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub terminal: LazyField<'a, String>,
     /// Longest run in seconds, in addition to the task's own timeout.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub timeout: LazyField<'a, f64>,

@@ -7,6 +7,9 @@ use rc_node_base::file_details::OutputDetails;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// The field that is `true` in the result of a failed command whose work directory was kept.
+pub const KEPT_FIELD: &str = "workdir_kept";
+
 /// The result of a `command` task.
 #[derive(Debug, Serialize)]
 pub struct CommandResult {

@@ -75,6 +75,8 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         ("post" | "put", "/v1/blobs" | "/v1/directories" | "/v1/schedules") => ("201", &[JSON]),
         ("delete", "/v1/blobs/{hash}") => ("204", &[]),
         ("get", "/v1/blobs/{hash}") => ("200", &["application/octet-stream"]),
+        (_, "/v1/tasks/{id}/workdir/file" | "/v1/tasks/{id}/terminal") => ("200", &["application/octet-stream"]),
+        (_, "/v1/tasks/{id}/workdir/archive") => ("200", &["application/x-tar"]),
         (_, "/v1/wait") => ("200", &LINES[..1]),
         (_, "/v1/events" | "/v1/tasks/{id}/logs") => ("200", LINES),
         (_, "/" | "/docs") => ("200", &["text/html"]),
@@ -171,7 +173,7 @@ fn operation(
     });
     if let Some(body) = row.body {
         let (kind, schema) = match path {
-            "/v1/blobs" | "/v1/directories" => ("application/octet-stream", json!({})),
+            "/v1/blobs" | "/v1/directories" | "/v1/tasks/{id}/terminal" => ("application/octet-stream", json!({})),
             _ => (JSON, body(requests).to_value()),
         };
         let is_optional =
@@ -272,6 +274,7 @@ fn document() -> Value {
             crate::problem::SECRET_NOT_FOUND,
             crate::problem::SOFTWARE_NOT_FOUND,
             crate::problem::SOFTWARE_UNAVAILABLE,
+            crate::problem::WORK_DIR_NOT_FOUND,
         ])
         .collect();
     for (name, mut schema) in requests.take_definitions(true) {

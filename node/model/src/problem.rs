@@ -121,6 +121,8 @@ pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
 pub const TARGET_NOT_FOUND: &str = "target_not_found";
 /// The code for a device that has no part in the cluster's notifications.
 pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
+/// The code for a work directory, or a path in it, that is not kept.
+pub const WORK_DIR_NOT_FOUND: &str = "workdir_not_found";
 
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -193,6 +195,12 @@ impl ApiProblem {
     pub fn may_not_notify() -> Self {
         let problem = Self::new(ErrorCode::MayNotSubmit, "it is a guest, or runs with --no-notify");
         problem.named(MAY_NOT_NOTIFY, "this device has no part in the cluster's notifications")
+    }
+
+    /// The work directory of a task, or a path in it, is not kept.
+    #[doc(hidden)]
+    pub fn work_dir_not_found(title: &str, detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(WORK_DIR_NOT_FOUND, title)
     }
 
     fn named(self, code: &str, title: &str) -> Self {

@@ -3,6 +3,7 @@
 mod batches;
 mod blobs;
 mod cluster;
+mod examine;
 mod legacy;
 mod members;
 mod monitoring;
@@ -17,6 +18,7 @@ mod tasks;
 pub use batches::*;
 pub use blobs::*;
 pub use cluster::*;
+pub use examine::*;
 pub use legacy::*;
 pub use members::*;
 pub use monitoring::*;
@@ -35,6 +37,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         batches::descriptions,
         blobs::descriptions,
         cluster::descriptions,
+        examine::descriptions,
         legacy::descriptions,
         members::descriptions,
         monitoring::descriptions,

@@ -15,6 +15,7 @@ use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
     AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess,
+    WindowSize,
 };
 
 /// Time limit for testing a tier.
@@ -255,22 +256,34 @@ impl Sandbox {
         hold: &AccessPolicy,
         umask: u32,
     ) -> Result<SandboxedProcess, LaunchError> {
+        self.launch_on_terminal(program, hold, umask, None).await
+    }
+
+    /// As [`launch_with_umask`](Self::launch_with_umask). With a `terminal`, the program gets one in place of its pipes.
+    #[doc(hidden)]
+    pub async fn launch_on_terminal(
+        &self,
+        program: ProgramSpec,
+        hold: &AccessPolicy,
+        umask: u32,
+        terminal: Option<WindowSize>,
+    ) -> Result<SandboxedProcess, LaunchError> {
         if self.tier == SandboxTier::Limits {
             let program = ProgramSpec { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
-            return self.plain.launch_as(program, self.other_user(), umask).await;
+            return self.plain.launch_as(program, self.other_user(), umask, terminal).await;
         }
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-        match spawner.launch(program.clone(), hold, self.tier, processes, umask).await {
+        match spawner.launch(program.clone(), hold, self.tier, processes, umask, terminal).await {
             Err(LaunchError::Gone) => {
                 // The spawner was killed, perhaps because memory ran out, and its programs with it. This program had
                 // not started, so it is safe to try again.
                 self.forget(&spawner);
                 let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-                spawner.launch(program, hold, self.tier, processes, umask).await
+                spawner.launch(program, hold, self.tier, processes, umask, terminal).await
             }
             launched => launched,
         }
@@ -371,7 +384,7 @@ fn trial_hold(work: PathBuf) -> AccessPolicy {
 async fn trial(spawner: &SpawnerClient, tier: SandboxTier, work: PathBuf) -> Result<(), String> {
     let hold = trial_hold(work);
     let mut process = spawner
-        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK)
+        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK, None)
         .await
         .map_err(|error| error.to_string())?;
     let (stdout, stderr) = (process.stdout.take(), process.stderr.take());

@@ -38,6 +38,8 @@ mod plain;
 #[cfg(unix)]
 mod process;
 #[cfg(unix)]
+mod pty;
+#[cfg(unix)]
 pub mod removal;
 mod report;
 #[cfg(unix)]
@@ -227,6 +229,23 @@ pub struct ProgramSpec {
     pub stdin: bool,
     /// Its limits.
     pub limits: ProcessLimits,
+}
+
+/// The size of a terminal in characters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct WindowSize {
+    /// The height.
+    pub rows: u16,
+    /// The width.
+    pub columns: u16,
+}
+
+impl WindowSize {
+    /// A window of this height and width.
+    pub const fn new(rows: u16, columns: u16) -> Self {
+        Self { rows, columns }
+    }
 }
 
 /// A process could not be started. Nothing of it is left running.

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -19,7 +20,7 @@ use super::limits::confine;
 use super::process::{SandboxedProcess, wait4};
 use super::survivors::{self, ProcessTags};
 use super::user::TaskUser;
-use super::{LaunchError, PRIVATE_UMASK, ProcessLauncher, ProgramSpec};
+use super::{LaunchError, PRIVATE_UMASK, ProcessLauncher, ProgramSpec, WindowSize, pty};
 
 /// Pause between two checks for killed children that still need collecting.
 const REAP_INTERVAL: Duration = Duration::from_millis(20);
@@ -41,6 +42,7 @@ pub(super) struct PlainLaunch {
     /// The tag that its descendants inherit.
     tag: Option<u32>,
     umask: u32,
+    terminal: Option<WindowSize>,
     reply: oneshot::Sender<io::Result<SandboxedProcess>>,
     /// Lets the process ask to be collected.
     requests: mpsc::Sender<LauncherRequest>,
@@ -88,8 +90,9 @@ impl PlainLauncher {
         program: ProgramSpec,
         user: Option<TaskUser>,
         umask: u32,
+        terminal: Option<WindowSize>,
     ) -> Result<SandboxedProcess, LaunchError> {
-        self.start(program, user, self.tags.as_ref().map(ProcessTags::next), umask).await
+        self.start(program, user, self.tags.as_ref().map(ProcessTags::next), umask, terminal).await
     }
 
     async fn start(
@@ -98,11 +101,12 @@ impl PlainLauncher {
         user: Option<TaskUser>,
         tag: Option<u32>,
         umask: u32,
+        terminal: Option<WindowSize>,
     ) -> Result<SandboxedProcess, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let (reply, answer) = oneshot::channel();
         let (requests, runtime) = (self.requests.clone(), tokio::runtime::Handle::current());
-        let launch = PlainLaunch { program, user, tag, umask, reply, requests, runtime };
+        let launch = PlainLaunch { program, user, tag, umask, terminal, reply, requests, runtime };
         let request = LauncherRequest::Launch(Box::new(launch));
         self.requests.send(request).map_err(|_| LaunchError::Gone)?;
         let spawned = answer.await.map_err(|_| LaunchError::Gone)?;
@@ -113,7 +117,7 @@ impl PlainLauncher {
 #[async_trait]
 impl ProcessLauncher for PlainLauncher {
     async fn launch(&self, program: ProgramSpec) -> Result<SandboxedProcess, LaunchError> {
-        self.start(program, None, None, PRIVATE_UMASK).await
+        self.start(program, None, None, PRIVATE_UMASK, None).await
     }
 }
 
@@ -129,10 +133,10 @@ fn serve(queue: &mpsc::Receiver<LauncherRequest>) {
         };
         match request {
             Ok(LauncherRequest::Launch(launch)) => {
-                let PlainLaunch { program, user, tag, umask, reply, requests, runtime } = *launch;
+                let PlainLaunch { program, user, tag, umask, terminal, reply, requests, runtime } = *launch;
                 let _entered = runtime.enter();
-                let process =
-                    spawn(program, user, tag, umask).and_then(|child| SandboxedProcess::new(child, tag, requests));
+                let process = spawn(program, user, tag, umask, terminal)
+                    .and_then(|(child, master)| Ok(SandboxedProcess::new(child, tag, requests)?.with_terminal(master)));
                 // If the caller has given up, the process is dropped, which kills it.
                 let _ = reply.send(process);
             }
@@ -155,7 +159,12 @@ fn spawn(
     user: Option<TaskUser>,
     tag: Option<u32>,
     umask: u32,
-) -> io::Result<std::process::Child> {
+    terminal: Option<WindowSize>,
+) -> io::Result<(std::process::Child, Option<OwnedFd>)> {
+    let (master, slave) = terminal.map(pty::open).transpose()?.unzip();
+    if let (Some(slave), Some(user)) = (&slave, user) {
+        std::os::unix::fs::fchown(slave, Some(user.uid), None)?;
+    }
     let parent = rustix::process::getpid().as_raw_nonzero().get();
     let mut command = Command::new(&program.program);
     command
@@ -165,10 +174,14 @@ fn spawn(
         .current_dir(&program.cwd)
         .stdin(if program.stdin { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0);
+        .stderr(Stdio::piped());
     let limits = program.limits;
     // SAFETY: `confine` only makes system calls and does not allocate, whether it succeeds or fails.
     unsafe { command.pre_exec(move || confine(&limits, user, tag, umask, parent)) };
-    command.spawn()
+    match slave.as_ref().map(AsRawFd::as_raw_fd) {
+        // SAFETY: the same holds for `adopt`, and the slave stays open until the child has started.
+        Some(slave) => unsafe { command.pre_exec(move || pty::adopt(slave)) },
+        None => command.process_group(0),
+    };
+    Ok((command.spawn()?, master))
 }

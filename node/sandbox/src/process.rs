@@ -1,6 +1,7 @@
 //! Represents a running process of a task and its group: waits for it, signals it, and kills it when dropped.
 
 use std::io;
+use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
@@ -46,6 +47,8 @@ pub struct SandboxedProcess {
     tier: SandboxTier,
     exit: Option<ProcessExit>,
     parent: ProcessParent,
+    /// The master of its pseudo-terminal, if it has one.
+    terminal: Option<OwnedFd>,
     /// Standard input, if requested and not taken yet.
     pub stdin: Option<ChildStdin>,
     /// Standard output.
@@ -77,7 +80,7 @@ impl SandboxedProcess {
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
         let parent = ProcessParent::Spawner(program);
-        Ok(Self { pid, tier, exit: None, parent, stdin, stdout: Some(stdout), stderr: Some(stderr) })
+        Ok(Self { pid, tier, exit: None, parent, terminal: None, stdin, stdout: Some(stdout), stderr: Some(stderr) })
     }
 
     /// Takes over a child that leads a group. Must be called on a runtime.
@@ -91,12 +94,42 @@ impl SandboxedProcess {
         let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         // From here on, an error drops `process`, which kills the group.
         let parent = ProcessParent::Node(reaper, tag);
-        let mut process =
-            Self { pid, tier: SandboxTier::Limits, exit: None, parent, stdin: None, stdout: None, stderr: None };
+        let mut process = Self {
+            pid,
+            tier: SandboxTier::Limits,
+            exit: None,
+            parent,
+            terminal: None,
+            stdin: None,
+            stdout: None,
+            stderr: None,
+        };
         process.stdin = stdin.map(ChildStdin::from_std).transpose()?;
         process.stdout = stdout.map(ChildStdout::from_std).transpose()?;
         process.stderr = stderr.map(ChildStderr::from_std).transpose()?;
         Ok(process)
+    }
+
+    pub(super) fn with_terminal(mut self, master: Option<OwnedFd>) -> Self {
+        self.terminal = master;
+        self
+    }
+
+    /// Takes the master of its pseudo-terminal. Closing that hangs the terminal up.
+    #[doc(hidden)]
+    pub fn take_terminal(&mut self) -> Option<OwnedFd> {
+        self.terminal.take()
+    }
+
+    /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.
+    #[doc(hidden)]
+    pub fn killer(&self) -> impl FnOnce() + Send + use<> {
+        let (pid, tier, claim) = (self.id(), self.tier, self.spawned().map(SpawnedProgram::claimer));
+        move || {
+            if claim.is_none_or(|claim| claim()) {
+                tree::signal(Path::new("/proc"), pid, tier, Signal::KILL);
+            }
+        }
     }
 
     /// How the process is isolated.

@@ -1,6 +1,6 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
-use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below};
+use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below, pids};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -93,13 +93,35 @@ fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     }
 }
 
-/// All processes in a group, and the descendants of its leader.
+/// All processes in the session of a program on a terminal, whose jobs have groups of their own; none for other programs.
+fn session(proc: &Path, leader: i32) -> BTreeSet<i32> {
+    let is_member = |pid: &i32| {
+        let stat = fs::read(proc.join(format!("{pid}/stat"))).unwrap_or_default();
+        // The name in brackets may contain anything. State, parent and group follow it.
+        let rest = String::from_utf8_lossy(stat.rsplit(|byte| *byte == b')').next().unwrap_or_default());
+        rest.split_whitespace().nth(3).and_then(|session| session.parse().ok()) == Some(leader)
+    };
+    if is_member(&leader) { pids(proc).filter(is_member).collect() } else { BTreeSet::new() }
+}
+
+/// Kills the session of a leader that has not been collected. Its processes cannot flee by forking for long: those that
+/// end count towards their limit until the caller collects them.
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has a spawner"))]
+pub(super) fn kill_session(proc: &Path, leader: i32) {
+    let mut done = BTreeSet::new();
+    while let new @ [_, ..] = &session(proc, leader).difference(&done).copied().collect::<Vec<_>>()[..] {
+        // An error means that the process has ended.
+        new.iter().filter_map(|pid| Pid::from_raw(*pid)).for_each(|pid| _ = kill_process(pid, Signal::KILL));
+        done.extend(new);
+    }
+}
+
+/// All processes in the group and the session of a leader, and its descendants.
 fn group(proc: &Path, leader: i32) -> BTreeSet<i32> {
     let mut found = below(proc, leader);
-    let entries = fs::read_dir(proc).into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    found.extend(session(proc, leader));
     let in_group = |pid: &i32| ProcessStat::read(&proc.join(pid.to_string())).is_some_and(|stat| stat.group == leader);
-    found.extend(pids.filter(in_group));
+    found.extend(pids(proc).filter(in_group));
     found
 }
 

@@ -28,6 +28,7 @@ impl SpawnerClient {
         _: SandboxTier,
         _: u64,
         _: u32,
+        _: Option<super::WindowSize>,
     ) -> Result<SandboxedProcess, LaunchError> {
         match *self {}
     }

@@ -8,6 +8,7 @@ mod cluster;
 mod directories;
 mod docs;
 mod events;
+mod examine;
 mod flows;
 mod invitations;
 mod legacy;
@@ -63,6 +64,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         cluster::register,
         docs::register,
         events::register,
+        examine::register,
         flows::register,
         invitations::register,
         legacy::register,

@@ -239,6 +239,15 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                     .into_bytes(),
             ]
         },
+        "workdir_request" => || {
+            let ask = r#"{"task":"01arz3ndektsv4rrffq69g5fav","path":"a/b","part":{"list":9}}"#;
+            let answer = r#"{"Ok":{"bytes":3,"files":[{"path":"a/b","kind":"link","target":"/"}]}}"#;
+            let lengths = ((ask.len() as u16).to_be_bytes(), (answer.len() as u32).to_be_bytes());
+            vec![[&lengths.0[..], ask.as_bytes(), &lengths.1, answer.as_bytes()].concat()]
+        },
+        "terminal_frames" => {
+            || vec![b"\x02\0\x06\0\x18\0\x50vt\x01\0\x02ls\x09\0\x08\0\0\0\0\0\0\0\x02\x0a\0\0".into()]
+        }
         "blob_arrival" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
             let answer = r#"{"bytes_done":1,"bytes":2,"is_complete":false}"#;

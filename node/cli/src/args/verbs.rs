@@ -203,6 +203,7 @@ Examples:
   rc-node exec --with ffmpeg --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
   rc-node exec --script thumb.py -- --size 200
   sort names.txt | rc-node exec -i -- uniq -c
+  rc-node exec -t --only-device attic --in . --with python -- bash
   rc-node exec --all --required-tags nas -- df -h /usr
   rc-node attach $(rc-node exec --detach -- make)
 A command sees the host name rc-node on every device; `rc-node show last` names the device that ran it. \
@@ -230,9 +231,11 @@ pub(crate) struct ExecArgs {
     /// Read all of standard input and pass it to the command; the same as --stdin -
     #[arg(short = 'i', conflicts_with = "stdin")]
     pub(crate) input: bool,
-    /// Known from similar tools; refused, because a task has no terminal.
-    #[arg(short = 't', hide = true)]
+    /// Give the command a terminal and connect it to this one; Enter and ~. close it if the connection hangs
+    #[arg(short = 't', long = "tty", conflicts_with_all = ["detach", "all", "stdin", "idempotency_key", "speculative"])]
     pub(crate) terminal: bool,
+    #[arg(skip)]
+    pub(crate) terminal_key: Option<String>,
     /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
     #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
     pub(crate) script: Option<PathBuf>,

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio_util::io::ReaderStream;
+use tokio_util::io::{ReaderStream, StreamReader};
 
 /// Number of bytes read from a file at a time.
 const READ_BYTES: usize = 256 * 1024;
@@ -54,6 +54,28 @@ async fn send(
         Ok(problem) => ClientError::Problem(Box::new(problem)),
         Err(_) => ClientError::Nonsense(format!("HTTP status {status}")),
     })
+}
+
+fn reader_of(answer: Response<Incoming>) -> impl AsyncRead + Send + Unpin + use<> {
+    StreamReader::new(
+        answer.into_body().into_data_stream().map_err(|error| io::Error::new(ErrorKind::UnexpectedEof, error)),
+    )
+}
+
+/// Opens the answer to a `GET` request. Reading fails if it breaks off.
+pub(crate) async fn get_stream(socket: &Path, uri: &str) -> Result<impl AsyncRead + Unpin + use<>, ClientError> {
+    let request = Request::get(uri).header(header::HOST, "localhost");
+    let request = request.body(Empty::new().map_err(io::Error::other).boxed_unsync()).map_err(broken)?;
+    send(socket, request).await.map(reader_of)
+}
+
+/// Opens a `POST` request whose body is written while its answer is read.
+#[cfg(unix)]
+pub(crate) async fn post_duplex(socket: &Path, uri: &str) -> Result<impl DuplexIo + use<>, ClientError> {
+    let (writer, body) = tokio::io::duplex(READ_BYTES);
+    let body = StreamBody::new(ReaderStream::new(body).map_ok(Frame::data)).boxed_unsync();
+    let request = Request::post(uri).header(header::HOST, "localhost").body(body).map_err(broken)?;
+    Ok(tokio::io::join(reader_of(send(socket, request).await?), writer))
 }
 
 /// Posts a body that is made while it is sent. If making it fails, the node gets no complete body, and the outer result

@@ -5,6 +5,7 @@ use crate::args::AttachArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::session::{NodePaths, NodeSession};
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 
 pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
@@ -13,6 +14,10 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
     if task.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
         let hint = format!("rc-node logs -f {}", task.task_id);
         return Err(CliError::new(ExitKind::Usage, "the task is not a command", "it has no exit code", hint));
+    }
+    if task.payload.as_ref().is_some_and(|json| !CommandPayload::decode(json.get().as_bytes()).terminal.is_unset()) {
+        let why = "only the `exec -t` that started it is connected, and its output is not stored";
+        return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
     let watched = WatchedCommand { id: &task.task_id, own: None, asks: true };
     see_through(place, &mut session, &watched, InterruptListener::arm()?).await.map_err(ours)

@@ -3,6 +3,8 @@
 mod choice;
 mod each;
 pub(super) mod hints;
+#[cfg(unix)]
+mod terminal;
 
 use super::explain::advice;
 use super::result::{command_output, failure, print_streams};
@@ -40,10 +42,15 @@ pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
     task
 }
 
-pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliError> {
+pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, CliError> {
     if args.terminal {
-        let hint = "leave out -t; -i passes standard input to the command";
-        return Err(CliError::usage("a command runs without a terminal, possibly on another device", hint));
+        if !cfg!(unix) || !std::io::stdin().is_terminal() {
+            let why = if cfg!(unix) { "standard input is not a terminal" } else { "-t does not work on Windows" };
+            return Err(CliError::usage(why, "leave out -t; -i passes standard input to the command"));
+        }
+        let key = rc_node_terminal::new_key().map_err(|error| ours(CliError::file("make", "a key", &error)))?;
+        // `-it` is a habit from other tools.
+        (args.terminal_key, args.input) = (Some(key), false);
     }
     let began = SystemTime::now();
     let mut files = CommandFiles::open(&args.files, args.input)?.keyed(args.task.idempotency_key.is_some());
@@ -110,7 +117,9 @@ const fn is_attended(args: &ExecArgs) -> bool {
 fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut payload = command(args);
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
+    payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
     let mut task = awaited_command(&payload);
+    task.retry.max_retries = args.terminal.then_some(0);
     task.keep_files = (is_attended(args) && !files.is_empty()).then_some(false);
     if is_attended(args) && std::io::stderr().is_terminal() {
         task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
@@ -141,14 +150,14 @@ async fn run(
     if args.detach {
         return detached(accepted);
     }
-    let reads_terminal = args.input || args.files.stdin.as_ref().is_some_and(|file| file == "-");
+    let reads_terminal = args.input || args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     let watched = WatchedCommand {
         id: &accepted.task_id,
         own: Some((args, began)),
         // A node in this process ends with it.
         asks: !reads_terminal && !session.is_embedded(),
     };
-    let goes_on = !session.is_embedded();
+    let goes_on = !session.is_embedded() && !args.terminal;
     let ended = see_through(place, session, &watched, interrupt).await;
     let id = &accepted.task_id;
     ended.map_err(|error| {
@@ -219,7 +228,12 @@ pub(super) async fn see_through(
             if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
                 let hint = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code));
-                for hint in hint.into_iter().chain(crate::software::hint(&view, args)) {
+                let kept = super::workdir::listing(&view)
+                    .filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
+                let kept = kept
+                    .filter(|_| progress.is_terminal())
+                    .map(|command| format!("rc-node: to see the files that it has left: {command}"));
+                for hint in hint.into_iter().chain(crate::software::hint(&view, args)).chain(kept) {
                     progress.notice(&hint);
                 }
             }
@@ -319,6 +333,10 @@ async fn attend(
     progress: &mut ProgressReporter,
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
     let mut seen = PrintedLog::for_command();
+    #[cfg(unix)]
+    if let Some(key) = watched.own.and_then(|(args, _)| args.terminal_key.as_deref()) {
+        return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
+    }
     let left = {
         let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
         tokio::pin!(logged);

@@ -272,5 +272,7 @@ pub(super) fn failure(view: &ResultView) -> CliError {
         Some(Status::Cancelled) => format!("task {} was cancelled", view.task_id),
         _ => format!("task {} {}{on}", view.task_id, view.status),
     };
-    CliError::new(ExitKind::Failed, what, why, next(&format!("rc-node show {}", view.task_id), ""))
+    let files = super::workdir::listing(view).map(|command| format!("\n{command} (the files that it has left)"));
+    let hint = next(&format!("rc-node show {}", view.task_id), "") + &files.unwrap_or_default();
+    CliError::new(ExitKind::Failed, what, why, hint)
 }

@@ -15,6 +15,7 @@ use rc_node_base::{boxed, clock};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{
     AttemptOutcome, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView, StartAttempt,
     StopReason, TaskId, TimeSpan,
@@ -72,6 +73,7 @@ pub(crate) struct BlobStaging {
     blobs: BlobService,
     downloads: DownloadService,
     pub(super) secrets: Arc<SecretService>,
+    pub(super) kept: KeptDirs,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
@@ -85,9 +87,10 @@ impl BlobStaging {
         blobs: BlobService,
         downloads: DownloadService,
         secrets: Arc<SecretService>,
+        kept: KeptDirs,
     ) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
-        (Self { blobs, downloads, secrets, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
+        (Self { blobs, downloads, secrets, kept, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
@@ -110,7 +113,7 @@ impl BlobStaging {
     /// Fetches the data of an attempt, however long that takes.
     pub(super) fn fetch(&mut self, start: StartAttempt) {
         let (task, epoch) = (start.task, start.epoch);
-        let (blobs, tell) = (self.blobs.clone(), self.tell.clone());
+        let (blobs, tell, kept) = (self.blobs.clone(), self.tell.clone(), self.kept.clone());
         let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
         let fetch = boxed::spawn(async move {
             let progress = watch::Sender::new(None);
@@ -132,6 +135,7 @@ impl BlobStaging {
             };
             let urls = UrlTransfers { blobs: &blobs, downloads: &downloads, current: &current, progress: &progress };
             let all = async {
+                kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
                 urls.resolved(&start.spec.task_type, payload(&blobs, &secrets, &start, &current).await?).await
             };
             let payload = reporting(all, report).await;

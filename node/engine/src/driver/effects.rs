@@ -42,6 +42,7 @@ impl Driver {
             match entry {
                 DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
                     task_blobs::note(self.attempts.blobs(), *task, fact, view);
+                    task_blobs::note_removal(self.attempts.kept_dirs(), *task, fact, view);
                     self.tasks.note(*task, fact, view);
                 }
                 DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {

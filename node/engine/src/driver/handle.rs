@@ -111,6 +111,11 @@ impl NodeHandle {
         &self.services.stores
     }
 
+    /// The kept work directories and the terminals.
+    pub(crate) const fn commands(&self) -> &crate::service::examine::CommandAccess {
+        &self.services.commands
+    }
+
     /// The work on the software that tasks name.
     pub(crate) fn software(&self) -> &SoftwareService {
         &self.services.software

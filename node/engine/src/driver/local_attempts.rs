@@ -49,6 +49,10 @@ impl LocalAttempts {
         &self.staging.secrets
     }
 
+    pub(super) const fn kept_dirs(&self) -> &rc_node_workdirs::KeptDirs {
+        &self.staging.kept
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.started_at.is_empty()
     }

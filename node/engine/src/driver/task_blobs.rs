@@ -5,8 +5,9 @@ use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_C
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
-use rc_node_model::removal::is_removed;
+use rc_node_model::removal::{is_removed, removed_round};
 use rc_node_store::blobs::{BlobService, BodyBlobs, TaskBlobs, TaskStage};
+use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
 /// Whether a fact may name a blob. Almost none does, and this is much faster than finding out.
@@ -85,6 +86,21 @@ pub(super) fn note_end(blobs: &BlobService, task: TaskId, view: SchedulerView<'_
 fn refer(blobs: &BlobService, task: TaskId, view: SchedulerView<'_>) {
     if let Some(record) = view.record(task) {
         blobs.refer(task, of_record(view.me(), record, view.spec(task)));
+    }
+}
+
+/// The disk space that an attempt is likely to take: its blobs that are not here yet, and the copies of its files.
+pub(super) fn disk_needed(blobs: &BlobService, start: &rc_scheduler::StartAttempt) -> u64 {
+    let files = CommandPayload::decode(&start.payload).files.read().unwrap_or_default();
+    let absent = start.spec.all_blobs().filter(|blob| !blobs.is_whole(&blob.hash)).map(|blob| blob.bytes);
+    absent.chain(files.iter().filter_map(|file| file.bytes?.checked_mul(2))).fold(0, u64::saturating_add)
+}
+
+/// Deletes the kept work directory of a task when a fact says that its files were removed.
+pub(super) fn note_removal(kept: &KeptDirs, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+    if removed_round(fact).is_some() && kept.has(task) && view.record(task).is_none_or(is_removed) {
+        let kept = kept.clone();
+        tokio::task::spawn_blocking(move || kept.remove(&[task]));
     }
 }
 

@@ -59,6 +59,8 @@ pub(crate) struct SamplingTask {
     pub(crate) internet: InternetProbe,
     pub(crate) asks: mpsc::Receiver<PendingPolicyCommand>,
     pub(crate) warm: WarmState,
+    /// They expire and give way with the measurements, so they need no timer.
+    pub(crate) kept: rc_node_workdirs::KeptDirs,
     pub(crate) out: mpsc::Sender<CapacityUpdate>,
 }
 
@@ -89,6 +91,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
         mut internet,
         mut asks,
         warm,
+        kept,
         out,
     } = watch;
     let mut known = sampler.capabilities().clone();
@@ -114,11 +117,13 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                 // The node's own share only matters when the CPU use is high.
                 let own = busy && publisher.usage.is_some_and(is_high);
                 if slow || power {
+                    let kept = kept.clone();
                     sampling = Some(tokio::task::spawn_blocking(move || {
                         sampler.sample_fast();
                         sampler.sample_own(own);
                         sampler.sample_power(busy);
                         if slow {
+                            kept.make_room(0);
                             sampler.sample_slow();
                         }
                         #[cfg(unix)]

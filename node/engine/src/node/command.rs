@@ -13,6 +13,7 @@ use rc_node_runner::handlers::command::{
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
+use rc_node_workdirs::{KeptDirs, KeptLimits};
 use rc_scheduler::Capacity;
 use serde_json::Value;
 use std::io;
@@ -55,6 +56,17 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
         tracing::warn!(%path, "commands cannot use this software: they run as another user, who cannot read it");
     }
     Ok(Some(Arc::new(shelter)))
+}
+
+/// Opens the work directories of failed commands, also if no commands run now: they have to expire.
+pub(crate) async fn kept_dirs(config: &NodeConfig) -> Result<KeptDirs, NodeError> {
+    let root = match rustix::process::geteuid().is_root() {
+        true => shared_root(&std::env::temp_dir(), &config.data_dir).ok().filter(|root| is_own(root).unwrap_or(false)),
+        false => Some(config.data_dir.join("work")),
+    };
+    let (bytes_max, count_max, time_max) = (config.keep_failed_bytes, config.keep_failed_dirs, config.keep_failed_time);
+    let open = move || root.map(|root| KeptDirs::open(&root, KeptLimits { bytes_max, count_max, time_max }));
+    Ok(tokio::task::spawn_blocking(open).await?.unwrap_or_default())
 }
 
 /// Opens the installed software, if commands may have any. A node that cannot still does its other work.

@@ -22,6 +22,8 @@ use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
 use rc_node_secrets::{DeviceIdentity, SecretVault};
 use rc_node_store::blobs::BlobService;
+use rc_node_terminal::TerminalHub;
+use rc_node_workdirs::KeptDirs;
 use rc_p2p::Keypair;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
@@ -38,6 +40,8 @@ pub(crate) struct LocalDevice {
     pub(crate) download_permit: Option<DownloadPermit>,
     /// `None` unless it runs commands with software.
     pub(crate) environments: Option<LocalEnvironments>,
+    pub(crate) kept: KeptDirs,
+    pub(crate) terminals: TerminalHub,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -79,6 +83,11 @@ impl LocalDevice {
             Arc::new(shelter.as_ref().map(|shelter| super::hardware::grants(config, shelter)).unwrap_or_default());
         #[cfg(unix)]
         let gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
+        #[cfg(unix)]
+        let kept = command::kept_dirs(config).await?;
+        #[cfg(not(unix))]
+        let kept = KeptDirs::default();
+        let terminals = TerminalHub::default();
         let warm = WarmState::default();
         #[cfg(unix)]
         let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
@@ -90,6 +99,7 @@ impl LocalDevice {
         #[cfg(unix)]
         let command = shelter.map(|shelter| {
             let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
+            let handler = handler.with_kept_dirs(kept.clone()).with_terminals(terminals.clone());
             handler.with_hardware(hardware).with_warm_pool(pool)
         });
         #[cfg(unix)]
@@ -122,6 +132,7 @@ impl LocalDevice {
             internet,
             asks,
             warm,
+            kept: kept.clone(),
             out,
         };
         let monitor = DeviceMonitor { watch, updates, first, published, alone, secrets };
@@ -133,6 +144,8 @@ impl LocalDevice {
             policy,
             download_permit,
             environments,
+            kept,
+            terminals,
             monitor,
         })
     }

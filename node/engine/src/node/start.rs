@@ -17,6 +17,7 @@ use crate::driver::{
 };
 use crate::notifications::NotifyService;
 use crate::secrets::SecretService;
+use crate::service::examine::CommandAccess;
 use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
@@ -182,7 +183,13 @@ async fn start_services(
     Ok(NodeServices {
         software,
         secrets: SecretService::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
-        stores: StoreExchange::new(id, blobs.clone(), Arc::clone(&shared)),
+        stores: StoreExchange::new(id, blobs.clone(), device.kept.clone(), Arc::clone(&shared)),
+        commands: CommandAccess {
+            me: id,
+            network: Arc::clone(&shared),
+            kept: device.kept.clone(),
+            terminals: device.terminals.clone(),
+        },
         blobs,
         downloads,
         log_dir: config.data_dir.join(identity::LOG_DIR).into(),
@@ -232,8 +239,12 @@ fn build_driver(
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(services.blobs.clone());
     let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
-    let (staging, staging_events) =
-        BlobStaging::new(services.blobs.clone(), services.downloads.clone(), Arc::clone(&services.secrets));
+    let (staging, staging_events) = BlobStaging::new(
+        services.blobs.clone(),
+        services.downloads.clone(),
+        Arc::clone(&services.secrets),
+        device.kept,
+    );
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));

@@ -47,7 +47,9 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
-        Some(StreamKind::Checkpoints | StreamKind::WorkDirs | StreamKind::Terminal) => {}
+        Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(services.commands.kept, Box::new(stream)).await,
+        Some(StreamKind::Terminal) => services.commands.terminals.serve(Box::new(stream)).await,
+        Some(StreamKind::Checkpoints) => {}
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.

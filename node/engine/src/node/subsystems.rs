@@ -25,6 +25,7 @@ pub(crate) struct NodeServices {
     pub(crate) software: Arc<SoftwareService>,
     pub(crate) secrets: Arc<crate::secrets::SecretService>,
     pub(crate) stores: StoreExchange,
+    pub(crate) commands: crate::service::examine::CommandAccess,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,
     pub(crate) orders: OrderSender,

@@ -2,7 +2,7 @@
 
 use crate::driver::task_blobs;
 use rc_node_model::catalog::entry_of;
-use rc_node_model::command_result::{ResultFiles, ResultOutput};
+use rc_node_model::command_result::{KEPT_FIELD, ResultFiles, ResultOutput};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::inline_files::{INPUTS_FIELD, InlineFiles};
 use rc_node_store::blobs::BodyBlobs;
@@ -25,6 +25,8 @@ pub(crate) struct TaskFiles {
     pub(super) blobs: BTreeMap<BlobHash, Option<String>>,
     /// The files that are inside the record. A device that has shown the task has them as blobs, which no task claims.
     pub(super) inline: Vec<BlobHash>,
+    /// Its result says that a device has kept its work directory.
+    pub(super) has_work_dir: bool,
 }
 
 impl TaskFiles {
@@ -55,8 +57,10 @@ impl TaskFiles {
         if let Some(blob) = BodyBlobs::of(body).body {
             name(blob.hash, "(result)");
         }
+        let mut has_work_dir = false;
         if spec.task_type == "command" {
             let result = &serde_json::from_slice::<Value>(body).unwrap_or_default()["result"];
+            has_work_dir = result[KEPT_FIELD] == true;
             let files = ResultFiles::deserialize(result).unwrap_or_default();
             inline.extend(files.inline.hashes());
             let output = ResultOutput::deserialize(result).unwrap_or_default();
@@ -70,7 +74,14 @@ impl TaskFiles {
             results.for_each(|(hash, path)| name(hash, path));
         }
         let batch = spec.batch.map(|place| place.batch.whole());
-        Some(Self { task, batch, ended_round: state.is_reportable().then_some(state.round), blobs, inline })
+        Some(Self {
+            task,
+            batch,
+            ended_round: state.is_reportable().then_some(state.round),
+            blobs,
+            inline,
+            has_work_dir,
+        })
     }
 }
 

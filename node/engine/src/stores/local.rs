@@ -10,6 +10,7 @@ use rc_scheduler::TaskId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 /// Pause between two looks at a disk that is busy.
@@ -24,15 +25,20 @@ impl StoreExchange {
         match request {
             StoreRequest::List { limit } => answer.store = self.list(limit.min(HOLDINGS_LISTED_MAX)).await,
             StoreRequest::Prune => {
-                let freed = Some(self.blobs.prune().await.bytes);
+                let kept = self.kept.clone();
+                let dirs = spawn_blocking(move || kept.remove_all()).await.unwrap_or(0);
+                let freed = Some(self.blobs.prune().await.bytes + dirs);
                 answer.store = StoreView { freed, ..self.summary() };
             }
             StoreRequest::Check { tasks } if tasks.len() <= TASKS_PER_REQUEST => {
                 let files = self.files(&tasks).await.map_err(|error| error.to_string())?;
                 answer.files = files.into_iter().map(|files| (files.task, files.blobs.into_keys().collect())).collect();
+                answer.files.extend(tasks.iter().filter(|task| self.kept.has(**task)).map(|task| (*task, Vec::new())));
                 answer.needs = async { self.records()?.needs(tasks).await }.await.map_err(|error| error.to_string())?;
             }
             StoreRequest::Remove { tasks } if tasks.len() <= TASKS_PER_REQUEST => {
+                let (kept, meant) = (self.kept.clone(), tasks.clone());
+                spawn_blocking(move || kept.remove(&meant)).await.map_err(|error| error.to_string())?;
                 if !self.remove(tasks).await.map_err(|error| error.to_string())? {
                     return Err("its disk has not stored the removal; repeat the command when it has room".to_owned());
                 }
@@ -54,7 +60,12 @@ impl StoreExchange {
         for _ in 0..DISK_PAUSES_MAX {
             match self.records()?.files(tasks.to_vec()).await {
                 Err(DriverError::Busy) => sleep(DISK_PAUSE).await,
-                read => return Ok(read?.into_iter().filter(|files| !files.blobs.is_empty()).collect()),
+                read => {
+                    return Ok(read?
+                        .into_iter()
+                        .filter(|files| files.has_work_dir || !files.blobs.is_empty())
+                        .collect());
+                }
             }
         }
         Err(DriverError::Busy)

@@ -136,6 +136,8 @@ impl RunningAttempt {
 
     fn time_up(&self) {
         if self.end().is_none() {
+            // Lets the handler tell this from other stops.
+            self.ctx.set_over_own_limit();
             self.request_end(InterruptCause::TimedOut, self.ctx.limits().stop_grace);
         }
     }

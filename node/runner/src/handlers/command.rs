@@ -26,6 +26,7 @@ mod search;
 mod secrets;
 mod software;
 mod supervise;
+mod terminal;
 mod trees;
 mod warm;
 mod watch;
@@ -59,6 +60,8 @@ use rc_node_sandbox::{
     SandboxedProcess, TaskCgroup,
 };
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};
+use rc_node_terminal::{TerminalHub, TerminalSession};
+use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
 pub use software::is_closed;
@@ -95,6 +98,8 @@ pub struct CommandHandler {
     software: SoftwarePaths,
     environments: Option<Arc<EnvironmentStore>>,
     secrets: Option<Arc<rc_node_secrets::SecretVault>>,
+    kept: KeptDirs,
+    terminals: TerminalHub,
     path: OsString,
     warm: Option<warm::WarmSettings>,
 }
@@ -123,6 +128,8 @@ impl CommandHandler {
             software,
             environments: None,
             secrets: None,
+            kept: KeptDirs::default(),
+            terminals: TerminalHub::default(),
             path,
             warm: None,
         }
@@ -273,11 +280,13 @@ impl TaskHandler for CommandHandler {
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
         let dir = WorkDir::create(&self.work_root, user).await?;
+        // Programs write tokens into their home directory, and shells the lines that were typed.
+        let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
         let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
             Ok(inputs) => self.run(&ctx, payload, inputs, &data, &environment).await,
             Err(error) => Err(error),
         };
-        dir.remove().await;
+        let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
 }
@@ -290,6 +299,7 @@ impl CommandHandler {
         payload: &CheckedCommand,
         inputs: &WorkDirSnapshot,
         (data, environment): (&TaskData, &EnvironmentGuard),
+        terminal: Option<&TerminalSession>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
         let dir = &inputs.work;
@@ -305,12 +315,14 @@ impl CommandHandler {
         let at = program.env.len() - payload.env.len();
         program.env.splice(at..at, environment.variables(&self.path, &self.shelter.work_seen(dir)));
         self.grant_hardware(ctx, &mut hold, &mut program);
+        program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
-        let mut process = self.shelter.launch_with_umask(program.clone(), &hold, inputs.umask).await;
+        let window = terminal.map(TerminalSession::size);
+        let mut process = self.shelter.launch_on_terminal(program.clone(), &hold, inputs.umask, window).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.raw_os_error() == Some(libc::ENOEXEC))
             && let Some(program) = software::through_shell(program)
         {
-            process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
+            process = self.shelter.launch_on_terminal(program, &hold, inputs.umask, window).await;
         }
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
         {
@@ -324,6 +336,7 @@ impl CommandHandler {
             disk_bytes: ctx.limits().disk_bytes_max,
             files_given: (inputs.files.len() + inputs.directories.len()) as u64,
             work: dir.to_owned(),
+            kept: self.kept.clone(),
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         Ok(LaunchedCommand { process, bounds, group })
@@ -337,20 +350,25 @@ impl CommandHandler {
         data: &TaskData,
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
+        let session = self.accept_terminal(ctx, &payload).await?;
+        let launched = self.launch(ctx, &payload, &inputs, (data, environment), session.as_ref(), |_| {}).await;
         let LaunchedCommand { process, bounds, group } =
-            self.launch(ctx, &payload, &inputs, (data, environment), |_| {}).await?;
+            launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
         let stdin = match payload.stdin.take() {
             Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
             Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
             None => None,
         };
         let memory_kills = bounds.memory_kills.clone();
-        let ended = supervise(ctx, process, stdin, payload.timeout, bounds).await;
+        let (timeout, runs_once) = (payload.timeout, session.is_some());
+        let ended = terminal::attend(ctx, session, process, |it| supervise(ctx, it, stdin, timeout, bounds)).await;
         let killed = memory_kills.count() > 0;
         if let Some(group) = group {
             group.remove().await;
         }
-        conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed).await
+        let done = conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed).await;
+        ctx.set_device_fault(ctx.device_fault().filter(|_| !runs_once));
+        done
     }
 }
 

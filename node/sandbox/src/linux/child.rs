@@ -5,7 +5,7 @@
 
 use std::ffi::{CString, OsStr};
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
@@ -14,12 +14,12 @@ use rustix::fs::{Mode, OFlags};
 use super::super::limits::{RlimitResource, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
-use super::super::{WORK, mounted_at};
+use super::super::{WORK, WindowSize, mounted_at, pty};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
 use super::seccomp::{SeccompProfile, install};
 use super::view::{self, SystemView};
-use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes};
+use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
 
 /// Gives programs a lower CPU priority than the node.
 const NICE: i32 = 10;
@@ -73,7 +73,7 @@ impl PreparedLaunch {
         let mut files = files.into_iter();
         let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
         let (exec_pipe, stdout, stderr, work) = (next()?, next()?, next()?, Some(next()?));
-        let stdin = launch.stdin.then(next).transpose()?;
+        let stdin = (launch.stdin || launch.terminal.is_some()).then(next).transpose()?;
         let (argv, env) = (StringList::new(&launch.argv)?, StringList::new(&launch.env)?);
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
         let candidates = candidates(program, &launch.env)?;
@@ -110,8 +110,6 @@ impl PreparedLaunch {
         for group in &self.groups {
             rustix::io::write(group, b"0").map_err(|error| (LaunchStep::ControlGroup, error.into()))?;
         }
-        // SAFETY: plain integers; this process does not lead a group yet.
-        check(unsafe { libc::setpgid(0, 0) }).map_err(at(LaunchStep::Limits))?;
         self.enter_directory().map_err(at(LaunchStep::Directory))?;
         let nothing;
         let stdin = if let Some(stdin) = &self.stdin {
@@ -125,6 +123,11 @@ impl PreparedLaunch {
         for (from, to) in [(stdin, 0), (&self.stdout, 1), (&self.stderr, 2)] {
             // SAFETY: both are numbers of open files; the copy stays open across the exec.
             check(unsafe { libc::dup2(from.as_raw_fd(), to) }).map_err(at(LaunchStep::Limits))?;
+        }
+        match launch.terminal {
+            Some(size) => open_terminal(stdin, size).map_err(at(LaunchStep::Terminal))?,
+            // SAFETY: plain integers; this process does not lead a group yet.
+            None => drop(check(unsafe { libc::setpgid(0, 0) }).map_err(at(LaunchStep::Limits))?),
         }
         default_signals().map_err(at(LaunchStep::Limits))?;
         no_new_privileges().map_err(at(LaunchStep::Limits))?;
@@ -147,7 +150,11 @@ impl PreparedLaunch {
         let filter = if launch.namespaces {
             SeccompProfile::InCell
         } else {
-            SeccompProfile::Command { internet: launch.network, everybody: enforced.scopes }
+            SeccompProfile::Command {
+                internet: launch.network,
+                everybody: enforced.scopes,
+                jobs: launch.terminal.is_some(),
+            }
         };
         install(filter).map_err(at(LaunchStep::Filter))?;
         // Last, because the steps before need memory and open files.
@@ -179,6 +186,7 @@ impl PreparedLaunch {
             write.extend(site.own_tmp.then(|| "/tmp".into()));
         } else {
             write.extend(view::DEVICES.iter().map(PathBuf::from));
+            write.extend(self.launch.terminal.iter().flat_map(|_| ["/proc/self/fd/0", "/dev/tty"]).map(PathBuf::from));
             read.extend(site.view.pieces.iter().map(|(path, _)| path.clone()));
             read.extend(view::ACCOUNTS.iter().map(PathBuf::from));
             write.extend(self.work.iter().map(|work| format!("/proc/self/fd/{}", work.as_raw_fd()).into()));
@@ -207,6 +215,13 @@ impl PreparedLaunch {
         }
         refused.unwrap_or_else(|| io::Error::from_raw_os_error(libc::ENOENT))
     }
+}
+
+/// Opens the terminal here, so that it is one of the cell's own, and sends its master to the node.
+fn open_terminal(node: &OwnedFd, size: WindowSize) -> io::Result<()> {
+    let (master, slave) = pty::open(size)?;
+    send(&mut node.try_clone()?.into(), &(), &[master.as_fd()])?;
+    pty::adopt(slave.as_raw_fd())
 }
 
 /// Adds the step to an error.

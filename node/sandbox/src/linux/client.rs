@@ -21,7 +21,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
-use super::super::{AccessPolicy, LaunchError, ProgramSpec, SPAWNER_KIND, SandboxTier};
+use super::super::{AccessPolicy, LaunchError, ProgramSpec, SPAWNER_KIND, SandboxTier, WindowSize};
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
@@ -103,16 +103,20 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
+        terminal: Option<WindowSize>,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
         let work = rustix::fs::open(&hold.work, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
-        let launch = launch_message(id, program, hold, tier, processes_max, umask);
+        let launch = LaunchMessage { terminal, ..launch_message(id, program, hold, tier, processes_max, umask) };
         loop {
-            let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, theirs } =
-                ProgramPipes::make(launch.stdin).map_err(failed)?;
+            let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, mut theirs } =
+                ProgramPipes::make(launch.stdin && terminal.is_none()).map_err(failed)?;
+            let (master_socket, their_socket) =
+                terminal.map(|_| UnixStream::pair()).transpose().map_err(failed)?.unzip();
+            theirs.extend(their_socket.map(OwnedFd::from));
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
             files.insert(3, work.as_fd());
             let idle = self.cells.take(&launch);
@@ -145,7 +149,9 @@ impl SpawnerClient {
                 continue;
             }
             let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
-            return SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed);
+            let master = master_socket.map(receive_master).transpose().map_err(failed)?;
+            let process = SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
+            return Ok(process.with_terminal(master));
         }
     }
 
@@ -158,6 +164,13 @@ impl SpawnerClient {
         let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch.clone())), files };
         Ok(self.orders.send(order).ok().map(|()| CellHandle::new(launch, socket)))
     }
+}
+
+/// Takes the master of a pseudo-terminal, which the program has sent before it started.
+fn receive_master(mut socket: UnixStream) -> io::Result<OwnedFd> {
+    socket.set_nonblocking(true)?;
+    let master = receive::<()>(&mut socket)?.and_then(|((), mut files)| files.pop());
+    master.ok_or_else(|| io::Error::other("the program has no terminal"))
 }
 
 /// Waits until the program has started. `Some` says which step failed, and why.
@@ -198,6 +211,7 @@ fn launch_message(
         work: text(std::path::absolute(&hold.work).unwrap_or_default().as_os_str()),
         cwd: text(program.cwd.as_os_str()),
         stdin: program.stdin,
+        terminal: None,
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),

@@ -24,6 +24,8 @@ pub(super) enum SeccompProfile {
         internet: bool,
         /// Allow a signal to every process at once. Only safe where it reaches none outside the task.
         everybody: bool,
+        /// Allow new process groups. Only safe in a session of the task's own, which is killed as a whole.
+        jobs: bool,
     },
     /// For the init process of a cell. Its programs inherit the filter, because installing a long one takes a quarter of
     /// the time of a whole process.
@@ -84,12 +86,15 @@ pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
 fn build(filter: SeccompProfile) -> Vec<sock_filter> {
     let mut out = BpfProgram::default();
     match filter {
-        SeccompProfile::Command { internet, everybody } => {
+        SeccompProfile::Command { internet, everybody, jobs } => {
             out.refuse_to_all();
             out.refuse_all(MOUNTS, libc::EPERM);
             if !everybody {
                 // -1 stands for every process that the user has.
                 out.refuse_first_argument(libc::SYS_kill, u32::MAX);
+            }
+            if !jobs {
+                out.refuse_all(&[libc::SYS_setpgid], libc::EPERM);
             }
             out.refuse_all(SHARED_RESOURCES, libc::EPERM);
             out.refuse_all(SHARED_MEMORY, libc::EPERM);

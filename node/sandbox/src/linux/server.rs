@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use rustix::fs::{Mode, OFlags};
 
 use super::super::sys::{check, convert};
+use super::super::tree::kill_session;
 use super::super::user::{TaskUser, drop_root, task_user};
 use super::cell;
 use super::child::{LaunchSite, PreparedLaunch};
@@ -233,6 +234,7 @@ impl SpawnerServer {
             if child.as_ref().is_some_and(|child| !child.namespaces) {
                 // The group's id cannot be reused before its leader is collected.
                 send_signal(pid, false, libc::SIGKILL);
+                kill_session("/proc".as_ref(), pid);
             }
             let mut status = 0;
             // SAFETY: a child of this process that has ended, and plain data to fill in.
@@ -254,6 +256,7 @@ impl SpawnerServer {
     fn end_all(&mut self) {
         for (pid, child) in &self.children {
             send_signal(*pid, child.namespaces, libc::SIGKILL);
+            kill_session("/proc".as_ref(), *pid);
         }
     }
 }

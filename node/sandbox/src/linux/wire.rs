@@ -16,6 +16,8 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::super::WindowSize;
+
 /// Size of the length before each message.
 const HEADER_BYTES: usize = 8;
 /// Longest message, bytes. The system's limit for arguments and environment is far lower.
@@ -58,6 +60,8 @@ pub(super) struct LaunchMessage {
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
+    /// The program opens a pseudo-terminal, and sends its master over the socket that is attached as stdin.
+    pub(super) terminal: Option<WindowSize>,
     pub(super) network: bool,
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,
@@ -196,10 +200,11 @@ pub(super) enum LaunchStep {
     Landlock,
     Filter,
     Execute,
+    Terminal,
 }
 
 impl LaunchStep {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Clone,
         Self::Identity,
         Self::ControlGroup,
@@ -211,6 +216,7 @@ impl LaunchStep {
         Self::Landlock,
         Self::Filter,
         Self::Execute,
+        Self::Terminal,
     ];
 
     pub(super) fn of(number: u32) -> Option<Self> {
@@ -231,6 +237,7 @@ impl LaunchStep {
             Self::Landlock => "restrict its file access (landlock)",
             Self::Filter => "filter its system calls (seccomp)",
             Self::Execute => "run the program",
+            Self::Terminal => "open a pseudo-terminal",
         }
     }
 }

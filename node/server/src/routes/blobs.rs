@@ -44,6 +44,7 @@ pub(super) async fn put<N: NodeApi>(
 ) -> Result<(StatusCode, Json<BlobView>), ApiProblem> {
     let blobs = of(&app)?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    app.make_disk_room(length.unwrap_or(0)).await;
     let mut rest = body.into_data_stream();
     let mut broken = None;
     let source = (&mut rest).inspect_err(|error| broken = Some(ends_early(error)));

@@ -27,6 +27,8 @@ pub(super) struct UsageLimits {
     /// The files and directories that went with the program.
     pub(super) files_given: u64,
     pub(super) work: PathBuf,
+    /// These give way before the program lacks space.
+    pub(super) kept: rc_node_workdirs::KeptDirs,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(super) memory_kills: MemoryKills,
 }
@@ -124,10 +126,11 @@ fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
     if files > files_max {
         return Some(ExceededLimit::FileCount);
     }
+    let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
+    bounds.kept.make_room(keep);
     // Checks free space too, because deleted files that are still open do not show up in the directory.
     let system = rustix::fs::statvfs(&bounds.work).ok()?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
-    let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
     (free < keep && bytes > 0).then_some(ExceededLimit::FreeSpace(bytes))
 }
 

@@ -1,4 +1,4 @@
-//! Creates a private work directory for each command and removes it afterwards.
+//! Creates a private work directory for each command and removes it afterwards, unless the command has failed.
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -6,8 +6,22 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::super::removal::remove_path;
+use rc_node_model::command_result::KEPT_FIELD;
+use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::TaskUser;
+use rc_node_workdirs::{KEPT_DIR, KeptDirs};
+use serde_json::Value;
+
+impl super::CommandHandler {
+    /// Keeps the work directories of failed commands in this store.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_kept_dirs(mut self, kept: KeptDirs) -> Self {
+        self.kept = kept;
+        self
+    }
+}
 
 /// A directory that only its owner can enter. Dropping it removes it too, which covers tasks that are aborted.
 #[derive(Debug)]
@@ -31,6 +45,33 @@ impl WorkDir {
 
     pub(super) fn path(&self) -> &Path {
         self.path.as_deref().unwrap_or(Path::new("/nonexistent"))
+    }
+
+    /// Passes the directory of a command that has failed to `kept`, and notes that in its result. Removes any other.
+    pub(super) async fn keep_or_remove(
+        self,
+        ctx: &TaskContext,
+        kept: Option<&KeptDirs>,
+        mut done: Result<Value, TaskError>,
+    ) -> Result<Value, TaskError> {
+        // An attempt that is stopped has failed only if its time was up.
+        let has_failed = !ctx.is_cancelled() || ctx.is_over_own_limit();
+        if let Err(TaskError { result: Some(result), .. }) = &mut done
+            && let (Some(kept), Ok(task)) = (kept.filter(|_| has_failed).cloned(), ctx.task().parse())
+        {
+            // The thread owns the directory, so that it is not removed while it is being kept.
+            let keep = move || {
+                let mut dir = self;
+                let is_kept = kept.keep(task, dir.path());
+                dir.path.take_if(|_| is_kept).is_some()
+            };
+            if tokio::task::spawn_blocking(keep).await.unwrap_or(false) {
+                result[KEPT_FIELD] = true.into();
+            }
+        } else {
+            self.remove().await;
+        }
+        done
     }
 
     /// Removes the directory and everything in it, without following symbolic links.
@@ -61,7 +102,8 @@ pub fn sweep_work_root(root: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
-    entries.flatten().filter(|e| e.file_type().is_ok_and(|t| t.is_dir())).for_each(|e| clear(&e.path()));
+    let is_left = |e: &std::fs::DirEntry| e.file_type().is_ok_and(|t| t.is_dir()) && e.file_name() != KEPT_DIR;
+    entries.flatten().filter(is_left).for_each(|e| clear(&e.path()));
     Ok(())
 }
 

@@ -79,7 +79,7 @@ pub(super) const NAMESPACES: libc::c_int = libc::CLONE_NEWUSER
     | libc::CLONE_NEWCGROUP;
 
 /// Calls that reach outside a task that shares its PID and IPC namespaces with the rest of the machine.
-pub(super) const SHARED_RESOURCES: &[c_long] = &[libc::SYS_setsid, libc::SYS_setpgid, libc::SYS_mq_open];
+pub(super) const SHARED_RESOURCES: &[c_long] = &[libc::SYS_setsid, libc::SYS_mq_open];
 
 #[cfg(not(target_arch = "x86"))]
 pub(super) const SHARED_MEMORY: &[c_long] = &[libc::SYS_shmget, libc::SYS_shmat, libc::SYS_msgget, libc::SYS_semget];

@@ -1,0 +1,156 @@
+//! `workdir`: lists and fetches the files that a failed command has left on its device.
+
+use crate::args::OutputArgs;
+use crate::client::{ApiClient, get_stream};
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::fetched;
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use clap::{Args, Subcommand};
+use rc_node_base::units::show_size;
+use rc_node_model::api::{ResultView, WorkDirView, WorkFileView};
+use rc_node_model::command_result::KEPT_FIELD;
+use rc_node_model::routes::{WORK_DIR, WORK_DIR_ARCHIVE, WORK_DIR_FILE, WorkDirQuery};
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Longest wait of `show` for the device that has the directory.
+const SHOW_TIME_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node workdir ls last
+  rc-node workdir cat last build/config.log
+  rc-node workdir get last --out failed/
+The device that ran the command keeps its directory for a while: see --keep-failed-time of `rc-node run`.")]
+pub(crate) struct WorkDirArgs {
+    #[command(subcommand)]
+    verb: WorkDirVerb,
+}
+
+#[derive(Subcommand, Debug)]
+enum WorkDirVerb {
+    /// List the files
+    Ls {
+        #[command(flatten)]
+        part: PartArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Print a file
+    #[command(mut_arg("path", |path| path.required(true)))]
+    Cat(PartArgs),
+    /// Fetch the files, without links; no existing file is replaced
+    Get {
+        #[command(flatten)]
+        part: PartArgs,
+        /// Write them below this directory [default: one named like the task's id]
+        #[arg(long, value_name = "DIR")]
+        out: Option<PathBuf>,
+    },
+}
+
+#[derive(Args, Debug)]
+struct PartArgs {
+    /// The task: its id or the start of it, its name, or `last`
+    id: String,
+    /// A file or directory in the work directory
+    path: Option<String>,
+    /// Ask this device, not that of the last failed attempt
+    #[arg(long)]
+    device: Option<String>,
+}
+
+pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, CliError> {
+    let mut client = NodeSession::daemon(place).await?.client;
+    let (WorkDirVerb::Ls { part, .. } | WorkDirVerb::Cat(part) | WorkDirVerb::Get { part, .. }) = &args.verb;
+    let query = WorkDirQuery { path: part.path.clone(), device: part.device.clone(), limit: None };
+    let mut notices = Vec::new();
+    let view = match &args.verb {
+        WorkDirVerb::Cat(_) => {
+            let mut file = get_stream(&place.socket, &WORK_DIR_FILE.of(&part.id).query(&query).uri).await?;
+            let copied = tokio::io::copy(&mut file, &mut tokio::io::stdout()).await;
+            copied
+                .map_err(|error| broken_off(&error).unwrap_or_else(|| CliError::output("standard output", &error)))?;
+            return Ok(ExitKind::Ok.code());
+        }
+        WorkDirVerb::Ls { output, .. } => {
+            let view = client.call(WORK_DIR.of(&part.id).query(&query)).await?;
+            let mut output = FormatPrinter::stdout(output.output);
+            if output.format() == OutputFormat::Json {
+                output.json(&view)?
+            } else {
+                output.list(&view.files)?
+            }
+            notices
+                .extend((view.more > 0).then(|| format!("{} more entries; name a directory, or use `get`", view.more)));
+            view
+        }
+        WorkDirVerb::Get { out, .. } => {
+            let view =
+                client.call(WORK_DIR.of(&part.id).query(&WorkDirQuery { limit: Some(0), ..query.clone() })).await?;
+            let archive = get_stream(&place.socket, &WORK_DIR_ARCHIVE.of(&view.task_id).query(&query).uri).await?;
+            let dir = out.clone().unwrap_or_else(|| PathBuf::from(&view.task_id));
+            let unwritten = |error: io::Error| {
+                let hint = "choose another directory with --out";
+                broken_off(&error)
+                    .unwrap_or_else(|| CliError::new(ExitKind::Failed, "cannot write a file", error.to_string(), hint))
+            };
+            let count = fetched(async { rc_node_workdirs::unpack(archive, &dir).await.map_err(unwritten) }).await?;
+            notices.push(format!("wrote {} to {}", files(count), dir.display()));
+            notices.extend(
+                (view.special_count > 0).then(|| format!("left out links and special files: {}", view.special_count)),
+            );
+            view
+        }
+    };
+    let dropped =
+        format!("{} has deleted the largest {} to stay within its limit", view.device, files(view.dropped_files));
+    notices.extend((view.dropped_files > 0).then_some(dropped));
+    notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
+    Ok(ExitKind::Ok.code())
+}
+
+fn files(count: u64) -> String {
+    format!("{count} file{}", if count == 1 { "" } else { "s" })
+}
+
+fn broken_off(error: &io::Error) -> Option<CliError> {
+    let why = "the connection to the device was lost, or the device has removed the directory";
+    (error.kind() == ErrorKind::UnexpectedEof)
+        .then(|| CliError::new(ExitKind::Failed, "the transfer broke off", why, "try again"))
+}
+
+/// The command that lists the files of a task, if its result says that they were kept.
+pub(super) fn listing(view: &ResultView) -> Option<String> {
+    let result: serde_json::Value = serde_json::from_str(view.result.as_ref()?.get()).ok()?;
+    (result[KEPT_FIELD] == true && !view.are_files_removed()).then(|| format!("rc-node workdir ls {}", view.task_id))
+}
+
+/// A sentence about the work directory of a task, if a device has it now.
+pub(super) async fn summary(client: &mut ApiClient, id: &str) -> Option<String> {
+    let call = client.call(WORK_DIR.of(id).query(&WorkDirQuery { limit: Some(0), ..WorkDirQuery::default() }));
+    let WorkDirView { device, kept_until, file_count, bytes, .. } =
+        tokio::time::timeout(SHOW_TIME_MAX, call).await.ok()?.ok()?;
+    let (until, size) = (OutputStyle::of_stdout().clock(&kept_until), show_size(bytes));
+    Some(format!(
+        "\n{device} keeps the work directory ({}, {size}) until {until}: rc-node workdir ls {id}\n",
+        files(file_count)
+    ))
+}
+
+impl TableRow for WorkFileView {
+    const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["PATH", "KIND", "SIZE"], &["MODE", "MODIFIED"]);
+    const TOLD_BY_TEXT: bool = true;
+    fn id(&self) -> String {
+        self.path.replace(char::is_control, "?")
+    }
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
+        let kind = self.target.as_ref().map_or_else(|| self.kind.clone(), |target| format!("link to {target}"));
+        let size = if self.kind == "file" { show_size(self.bytes) } else { String::new() };
+        [self.id(), kind, size, format!("{:03o}", self.mode), self.modified_at.clone()].map(StyledCell::new).into()
+    }
+}

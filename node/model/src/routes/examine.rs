@@ -1,0 +1,38 @@
+//! The routes for examining a command: the work directory of a failed one, and the terminal of a running one.
+
+use crate::api::WorkDirView;
+use crate::endpoint::routes;
+use serde::{Deserialize, Serialize};
+
+routes! {
+    /// Lists the work directory that a failed command has left.
+    WORK_DIR: Waiting = GET "/v1/tasks/{id}/workdir" (WorkDirQuery) -> WorkDirView;
+    /// The content of one file in that work directory.
+    WORK_DIR_FILE: Waiting = GET "/v1/tasks/{id}/workdir/file" (WorkDirQuery) -> Vec<u8>;
+    /// The regular files in that work directory, as a tar archive.
+    WORK_DIR_ARCHIVE: Waiting = GET "/v1/tasks/{id}/workdir/archive" (WorkDirQuery) -> Vec<u8>;
+    /// Carries the frames of `rc-node exec -t` in both directions. Their format is internal.
+    TERMINAL: Owner = POST "/v1/tasks/{id}/terminal" (TerminalQuery; Vec<u8>) -> Vec<u8>;
+}
+
+/// The query of the routes for a work directory.
+#[derive(Default, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct WorkDirQuery {
+    /// Only this file or directory, relative to the work directory.
+    pub path: Option<String>,
+    /// The device to ask; by default that of the last failed attempt.
+    pub device: Option<String>,
+    /// Most entries in a list; by default as many as fit into 8 MiB.
+    pub limit: Option<u32>,
+}
+
+/// The query of [`TERMINAL`].
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TerminalQuery {
+    /// The key whose hash is `terminal` in the task's payload.
+    pub key: String,
+}

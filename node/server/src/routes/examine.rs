@@ -1,0 +1,75 @@
+//! `/v1/tasks/{id}/workdir` and `/v1/tasks/{id}/terminal`: passes on streams of the device that runs or ran a command.
+
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{Path, Query, State, rejection::QueryRejection};
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, TryStreamExt};
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::api::WorkDirView;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::routes::{self, TerminalQuery, WorkDirQuery};
+use rc_node_workdirs::{WorkDirContent, WorkDirPart};
+use std::io;
+use tokio_util::io::{ReaderStream, StreamReader};
+
+/// Output of a terminal that waits for the connection, in bytes.
+const OUTPUT_BYTES: usize = 8 * 1024;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::WORK_DIR, list::<N>);
+    table.add(routes::WORK_DIR_FILE, file::<N>);
+    table.add(routes::WORK_DIR_ARCHIVE, archive::<N>);
+    table.add(routes::TERMINAL, terminal::<N>);
+}
+
+async fn list<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<WorkDirQuery>, QueryRejection>,
+) -> Result<Json<WorkDirView>, ApiProblem> {
+    let Query(query) = query?;
+    let part = WorkDirPart::List(query.limit.map_or(u64::MAX, u64::from));
+    Ok(Json(app.work_dir(&id, query, part).await?.0))
+}
+
+async fn file<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<WorkDirQuery>, QueryRejection>,
+) -> Result<Response, ApiProblem> {
+    Ok(download("application/octet-stream", app.work_dir(&id, query?.0, WorkDirPart::File).await?.1))
+}
+
+async fn archive<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<WorkDirQuery>, QueryRejection>,
+) -> Result<Response, ApiProblem> {
+    Ok(download("application/x-tar", app.work_dir(&id, query?.0, WorkDirPart::Archive).await?.1))
+}
+
+/// If the content breaks off, so does the connection. A browser must not run what a task has written.
+fn download(kind: &'static str, content: WorkDirContent) -> Response {
+    let chunks = stream::try_unfold(content, |mut content| async move {
+        io::Result::Ok(content.next().await?.map(|bytes| (bytes, content)))
+    });
+    ([(header::CONTENT_TYPE, kind), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")], Body::from_stream(chunks))
+        .into_response()
+}
+
+async fn terminal<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<TerminalQuery>, QueryRejection>,
+    body: Body,
+) -> Result<Response, ApiProblem> {
+    let input = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
+    let (output, answer) = tokio::io::duplex(OUTPUT_BYTES);
+    app.relay_terminal(&id, query?.0.key, Box::new(tokio::io::join(input, output))).await?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(ReaderStream::new(answer)))
+        .into_response())
+}

@@ -1,0 +1,200 @@
+//! The kept directories of a device. Keeping one is a rename, and its new name says all that is known about it, so there
+//! is no index to write or to lose.
+
+use rc_node_base::clock::system_ms;
+use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_scheduler::TaskId;
+use std::collections::VecDeque;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The name of the directory with the kept ones, beside the work directories.
+pub const KEPT_DIR: &str = "kept";
+/// Kept directories take at most one part in this many of the disk's usable space, so that tasks find the rest.
+const DISK_SHARE: u64 = 4;
+
+/// The owner's limits.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct KeptLimits {
+    /// Disk space of all directories.
+    pub bytes_max: u64,
+    /// Number of directories.
+    pub count_max: usize,
+    /// Age of a directory.
+    pub time_max: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeptEntry {
+    task: TaskId,
+    /// When it was kept, in milliseconds since 1970.
+    wall_ms: u64,
+    bytes: u64,
+    /// The number of files that were deleted to make it fit.
+    pub(crate) dropped: u64,
+}
+
+impl KeptEntry {
+    fn name(&self) -> String {
+        format!("{}-{}-{}-{}", self.task, self.wall_ms, self.bytes, self.dropped)
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let [task, wall_ms, bytes, dropped] = name.split('-').collect::<Vec<_>>()[..] else { return None };
+        let (task, wall_ms) = (task.parse().ok()?, wall_ms.parse().ok()?);
+        Some(Self { task, wall_ms, bytes: bytes.parse().ok()?, dropped: dropped.parse().ok()? })
+    }
+}
+
+#[derive(Debug, Default)]
+struct KeptDirsInner {
+    root: PathBuf,
+    limits: KeptLimits,
+    /// The oldest first.
+    entries: Mutex<VecDeque<KeptEntry>>,
+}
+
+/// The kept directories, one for each task at most; a cheap clone. The default keeps none. Functions that change them
+/// block.
+#[derive(Debug, Clone, Default)]
+pub struct KeptDirs(Arc<KeptDirsInner>);
+
+impl KeptDirs {
+    /// Finds the directories that earlier runs have kept beside the work directories in `work_root`.
+    pub fn open(work_root: &Path, limits: KeptLimits) -> Self {
+        let (root, mut entries) = (work_root.join(KEPT_DIR), Vec::new());
+        for found in fs::read_dir(&root).into_iter().flatten().flatten() {
+            match found.file_name().to_str().and_then(KeptEntry::parse) {
+                Some(entry) => entries.push(entry),
+                None => clear(&found.path()),
+            }
+        }
+        entries.sort_by_key(|entry| entry.wall_ms);
+        let dirs = Self(Arc::new(KeptDirsInner { root, limits, entries: Mutex::new(entries.into()) }));
+        dirs.make_room(0);
+        dirs
+    }
+
+    /// No code that can panic runs under the lock.
+    fn entries(&self) -> MutexGuard<'_, VecDeque<KeptEntry>> {
+        self.0.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a task has a directory here.
+    pub fn has(&self, task: TaskId) -> bool {
+        self.find(task).is_some()
+    }
+
+    pub(crate) fn find(&self, task: TaskId) -> Option<KeptEntry> {
+        self.entries().iter().find(|entry| entry.task == task).copied()
+    }
+
+    pub(crate) fn path(&self, entry: &KeptEntry) -> PathBuf {
+        self.0.root.join(entry.name())
+    }
+
+    /// When a directory is removed at the latest, in milliseconds since 1970.
+    pub(crate) fn until_ms(&self, entry: &KeptEntry) -> u64 {
+        entry.wall_ms.saturating_add(self.0.limits.time_max.as_millis().try_into().unwrap_or(u64::MAX))
+    }
+
+    /// The most that all directories may take, if they take `kept` bytes of a disk that has `free` more.
+    fn budget(&self, kept: u64, free: u64) -> u64 {
+        self.0.limits.bytes_max.min(free.saturating_add(kept).saturating_sub(BLOB_SPARE_BYTES) / DISK_SHARE)
+    }
+
+    /// Takes over a directory in which no process works any more, in place of an earlier one of the task. Its largest
+    /// files are deleted if it does not fit. Returns `false` if it stays where it is, because it is empty or cannot be
+    /// kept.
+    #[cfg(unix)]
+    pub fn keep(&self, task: TaskId, dir: &Path) -> bool {
+        use std::os::unix::fs::DirBuilderExt;
+        self.remove(&[task]);
+        let kept = || {
+            let KeptLimits { bytes_max, count_max, time_max } = self.0.limits;
+            let is_empty = || fs::read_dir(dir).is_ok_and(|mut names| names.next().is_none());
+            if bytes_max == 0 || count_max == 0 || time_max.is_zero() || is_empty() {
+                return Ok(false);
+            }
+            let others = self.entries().iter().map(|entry| entry.bytes).sum::<u64>();
+            let budget = |own: u64| self.budget(others.saturating_add(own), free_bytes(dir));
+            let Some((bytes, dropped)) = crate::walk::shrink(dir, budget)? else { return Ok(false) };
+            let entry = KeptEntry { task, wall_ms: system_ms(), bytes, dropped };
+            fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.0.root)?;
+            fs::rename(dir, self.path(&entry))?;
+            self.entries().push_back(entry);
+            self.make_room(0);
+            io::Result::Ok(true)
+        };
+        kept().inspect_err(|error| tracing::warn!(%error, %task, "cannot keep a work directory")).unwrap_or(false)
+    }
+
+    /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Does not touch the
+    /// disk if there are none.
+    pub fn make_room(&self, needed: u64) {
+        let KeptLimits { count_max, time_max, .. } = self.0.limits;
+        loop {
+            let mut entries = self.entries();
+            let Some(oldest) = entries.front().copied() else { return };
+            let (kept, free) = (entries.iter().map(|entry| entry.bytes).sum(), free_bytes(&self.0.root));
+            // A clock that was set back must not keep a directory for years.
+            let is_old = Duration::from_millis(system_ms().abs_diff(oldest.wall_ms)) >= time_max;
+            if !is_old && entries.len() <= count_max && kept <= self.budget(kept, free) && free >= needed {
+                return;
+            }
+            entries.pop_front();
+            drop(entries);
+            self.delete(&oldest);
+        }
+    }
+
+    /// The same on another thread, for new data of so many bytes.
+    pub async fn give_way(&self, bytes: u64) {
+        if !self.entries().is_empty() {
+            let (dirs, needed) = (self.clone(), bytes.saturating_add(BLOB_SPARE_BYTES));
+            // An error means that the runtime is shutting down.
+            let _ = tokio::task::spawn_blocking(move || dirs.make_room(needed)).await;
+        }
+    }
+
+    /// Removes the directories of these tasks, and returns the bytes that they took.
+    pub fn remove(&self, tasks: &[TaskId]) -> u64 {
+        self.remove_if(|task| tasks.contains(task))
+    }
+
+    /// Removes all directories, and returns the bytes that they took.
+    pub fn remove_all(&self) -> u64 {
+        self.remove_if(|_| true)
+    }
+
+    fn remove_if(&self, is_meant: impl Fn(&TaskId) -> bool) -> u64 {
+        let mut entries = self.entries();
+        let removed: Vec<_> = entries.iter().filter(|entry| is_meant(&entry.task)).copied().collect();
+        entries.retain(|entry| !is_meant(&entry.task));
+        drop(entries);
+        removed.iter().inspect(|entry| self.delete(entry)).map(|entry| entry.bytes).sum()
+    }
+
+    fn delete(&self, entry: &KeptEntry) {
+        // After a crash, half a directory must not pass for a whole one.
+        let (path, doomed) = (self.path(entry), self.path(entry).with_extension("removed"));
+        clear(if fs::rename(&path, &doomed).is_ok() { &doomed } else { &path });
+    }
+}
+
+fn free_bytes(path: &Path) -> u64 {
+    file_system_space(path).map_or(u64::MAX, |(_, free)| free)
+}
+
+fn clear(path: &Path) {
+    #[cfg(unix)]
+    let removed = rc_node_sandbox::removal::remove_path(path);
+    #[cfg(not(unix))]
+    let removed = fs::remove_dir_all(path);
+    if let Some(error) = removed.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
+        tracing::warn!(%error, path = %path.display(), "cannot remove a kept work directory");
+    }
+}
