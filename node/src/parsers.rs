@@ -38,6 +38,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("wasm_module", rc_node_runner::handlers::wasm::fuzz_module),
     #[cfg(feature = "http")]
     ("http_answer", rc_node_runner::handlers::http::fuzz_response),
+    #[cfg(feature = "mcp")]
+    ("mcp_messages", rc_node_mcp::fuzz_messages),
     ("http_allow", http_allow),
     ("task_request", task_request),
     ("batch_part", |bytes| drop(rc_node_engine::service::batches::unpack_part(bytes))),

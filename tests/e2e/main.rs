@@ -48,6 +48,7 @@ mod map;
 mod map_directories;
 mod map_groups;
 mod mcp;
+mod mcp_clients;
 mod mqtt;
 mod names;
 mod namesakes;

@@ -11,14 +11,15 @@ use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 /// A running server.
-struct Server {
-    process: Child,
-    input: Option<ChildStdin>,
-    lines: Receiver<String>,
+pub(crate) struct Server {
+    pub(crate) process: Child,
+    pub(crate) input: Option<ChildStdin>,
+    pub(crate) lines: Receiver<String>,
 }
 
 impl Server {
-    fn start(device: &Device, flags: &[&str]) -> Self {
+    /// A server that has got no message yet.
+    pub(crate) fn spawn(device: &Device, flags: &[&str]) -> Self {
         let mut command = device.command(&[&["mcp"], flags].concat());
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let (input, output) = (process.stdin.take(), process.stdout.take().expect("a pipe"));
@@ -26,7 +27,11 @@ impl Server {
         std::thread::spawn(move || {
             BufReader::new(output).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        let mut server = Self { process, input, lines };
+        Self { process, input, lines }
+    }
+
+    pub(crate) fn start(device: &Device, flags: &[&str]) -> Self {
+        let mut server = Self::spawn(device, flags);
         let hello = json!({
             "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": { "name": "test", "version": "1" }
         });
@@ -36,11 +41,11 @@ impl Server {
         server
     }
 
-    fn send(&mut self, message: &Value) {
+    pub(crate) fn send(&mut self, message: &Value) {
         writeln!(self.input.as_mut().expect("it is open"), "{message}").expect("it reads");
     }
 
-    fn ask(&mut self, id: u64, method: &str, params: &Value) -> Value {
+    pub(crate) fn ask(&mut self, id: u64, method: &str, params: &Value) -> Value {
         self.send(&json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params }));
         loop {
             let line = self.lines.recv_timeout(PATIENCE).expect("an answer");
@@ -52,7 +57,7 @@ impl Server {
     }
 
     /// Calls a tool, and returns its text and whether it failed.
-    fn call(&mut self, name: &str, arguments: &Value) -> (String, bool) {
+    pub(crate) fn call(&mut self, name: &str, arguments: &Value) -> (String, bool) {
         let said = self.ask(1, "tools/call", &json!({ "name": name, "arguments": arguments }));
         let result = &said["result"];
         let text = result["content"][0]["text"].as_str().unwrap_or_else(|| panic!("{said}"));

@@ -23,10 +23,11 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn crates_depend_only_on_those_they_may() {
     let all = dependencies();
-    let only_used_by: [(&str, &[&str]); 8] = [
+    let only_used_by: [(&str, &[&str]); _] = [
         ("cli", &[]),
         ("server", &[]),
         ("map", &["cli"]),
+        ("mcp", &["cli"]),
         ("engine", &["server"]),
         ("runner", &["engine", "server"]),
         ("monty", &["runner"]),

@@ -359,6 +359,12 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 r#"{"sandbox":{"allow_network":true,"allowed_paths":["/a"],"max_file_size":7000,"max_execution_time":1.5}}"#,
             ])
         },
+        "mcp_messages" => || {
+            texts(&[
+                r#"{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"a","arguments":{"b":"[\"5.0\"]"}}}"#,
+                r#"[{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"x"}},{"id":2}]"#,
+            ])
+        },
         "units" => || {
             texts(&[
                 "90s",

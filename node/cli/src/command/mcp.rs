@@ -12,28 +12,35 @@ mod tools;
 
 use crate::args::McpArgs;
 use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::launcher::no_runtime;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-use cluster::{EofNotifier, ToolContext};
+use cluster::ToolContext;
 use folders::AllowedFolders;
 use rc_node_base::suggest::suggestion;
+use rc_node_mcp::{StdioTransport, conform_arguments};
 use rc_node_model::api::parse_json;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, ErrorData, Implementation, JsonObject,
     ListToolsResult, PaginatedRequestParams, ServerCapabilities, ServerConfig, Tool,
 };
 use rmcp::service::{RequestContext, ServerInitializeError};
-use rmcp::transport::io::stdio_pipes;
 use rmcp::{RoleServer, ServerHandler, serve_server};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::io::IsTerminal;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const INSTRUCTIONS: &str = "Runs commands and Python on the user's own devices: laptops, phones, single-board \
     computers. Each task runs in a sandbox on the device that suits it best, in an empty directory, without files of that device. \
     A task whose wait ends goes on; its id leads to the result. The devices' owners decide what may run there.";
+
+/// After a signal, the last answers get this long to reach a client that may have stopped reading.
+const FLUSH_WITHIN: Duration = Duration::from_secs(5);
 
 /// The text that a tool answers with.
 struct ToolReply {
@@ -62,14 +69,38 @@ pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError
     }
     let cluster = Arc::new(ToolContext::new(place.clone(), folders, args.secrets.clone(), args.read_only));
     let server = McpServer { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
-    let (input, output) = stdio_pipes();
-    let ended = match serve_server(server, (EofNotifier::new(input, cluster.ended()), output)).await {
-        Ok(running) => running.waiting().await.map(drop).map_err(|error| error.to_string()),
-        // It left without a request.
-        Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
-        Err(error) => Err(error.to_string()),
+    let mut signals = InterruptListener::arm()?;
+    let (transport, output) = StdioTransport::open(cluster.ended()).map_err(|error| no_runtime(&error))?;
+    let mut serving = pin!(async {
+        match serve_server(server, transport).await {
+            Ok(running) => running.waiting().await.map(drop).map_err(|error| error.to_string()),
+            // It left without a request.
+            Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
+    });
+    let (ended, is_signalled) = tokio::select! {
+        biased;
+        () = signals.hit() => (None, true),
+        () = output.closed() => (None, false),
+        ended = &mut serving => (Some(ended), false),
+    };
+    let ended = if let Some(ended) = ended {
+        ended
+    } else {
+        // Further signals change nothing: clients send several in a row, and SIGKILL soon after.
+        cluster.abort().await;
+        serving.await
     };
     cluster.close().await;
+    if is_signalled {
+        drop(tokio::time::timeout(FLUSH_WITHIN, output.flushed()).await);
+        return Ok(signals.code());
+    }
+    tokio::select! {
+        () = output.flushed() => {}
+        () = signals.hit() => return Ok(signals.code()),
+    }
     let hint = "`rc-node help assistants` shows how they are set up";
     ended.map_err(|why| CliError::new(ExitKind::Failed, "the assistant does not speak the protocol", why, hint))?;
     Ok(ExitKind::Ok.code())
@@ -119,11 +150,22 @@ impl ServerHandler for McpServer {
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         // A tool that was not offered, such as `run_command` with --read-only, does not exist.
-        if !self.tools.iter().any(|tool| tool.name == request.name) {
+        let Some(tool) = self.tools.iter().find(|tool| tool.name == request.name) else {
             let hint = suggestion(&request.name, self.tools.iter().map(|tool| tool.name.as_ref()));
             return Err(ErrorData::invalid_params(format!("there is no tool {:?}{hint}", request.name), None));
-        }
-        let reply = self.answer(&request.name, request.arguments.unwrap_or_default(), &context.ct).await;
+        };
+        let mut given = request.arguments.unwrap_or_default();
+        conform_arguments(&mut given, &tool.input_schema);
+        // The call stops waiting when the client cancels it, and when the session ends.
+        let call = self.cluster.ended().child_token();
+        let mut answering = pin!(self.answer(&request.name, given, &call));
+        let reply = tokio::select! {
+            reply = &mut answering => reply,
+            () = context.ct.cancelled() => {
+                call.cancel();
+                answering.await
+            }
+        };
         let reply = reply.unwrap_or_else(|error| ToolReply { text: error.lines(), is_error: true });
         let content = vec![ContentBlock::text(reply.text)];
         let result = if reply.is_error { CallToolResult::error(content) } else { CallToolResult::success(content) };

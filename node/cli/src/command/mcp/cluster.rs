@@ -5,13 +5,14 @@ use crate::client::{ApiClient, ClientError};
 use crate::error::CliError;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::CANCEL;
-use std::collections::BTreeSet;
-use std::io;
-use std::pin::Pin;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, ReadBuf};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+
+/// A node that does not answer must not keep the server from ending.
+const CANCEL_WITHIN: Duration = Duration::from_secs(15);
 
 /// The state that all calls share.
 pub(super) struct ToolContext {
@@ -22,15 +23,16 @@ pub(super) struct ToolContext {
     read_only: bool,
     /// The node in this process, once it was needed.
     own: tokio::sync::Mutex<Option<NodeSession>>,
-    /// Tasks that a call waits for.
-    awaited: Mutex<BTreeSet<String>>,
+    /// The tasks of this server that may still run, and whether the call that submitted one still waits.
+    submitted: Mutex<BTreeMap<String, bool>>,
+    is_aborted: AtomicBool,
     ended: CancellationToken,
 }
 
 impl ToolContext {
     pub(super) fn new(place: NodePaths, folders: AllowedFolders, secrets: Vec<String>, read_only: bool) -> Self {
-        let (own, awaited) = (tokio::sync::Mutex::default(), Mutex::default());
-        Self { place, folders, secrets, read_only, own, awaited, ended: CancellationToken::new() }
+        let (own, submitted, is_aborted) = (tokio::sync::Mutex::default(), Mutex::default(), AtomicBool::new(false));
+        Self { place, folders, secrets, read_only, own, submitted, is_aborted, ended: CancellationToken::new() }
     }
 
     /// A connection for one call. Starts a node in this process if none runs on this device.
@@ -56,50 +58,42 @@ impl ToolContext {
         self.ended.clone()
     }
 
-    /// Remembers whether a call waits for a task.
-    pub(super) fn awaits(&self, id: &str, awaits: bool) {
-        let mut awaited = self.awaited.lock().unwrap_or_else(PoisonError::into_inner);
-        if awaits {
-            awaited.insert(id.to_owned());
-        } else {
-            awaited.remove(id);
-        }
+    /// Remembers a task that this server has submitted, and whether the call that submitted it still waits.
+    pub(super) fn track(&self, id: &str, is_awaited: bool) {
+        self.submitted.lock().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), is_awaited);
     }
 
-    /// Cancels the tasks that a call still waits for, because nobody will read their results. Stops the node in this
-    /// process.
+    /// Forgets a task that has ended.
+    pub(super) fn forget(&self, id: &str) {
+        self.submitted.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+    }
+
+    /// Ends the session before its input has ended, and cancels all tasks that this server has submitted.
+    pub(super) async fn abort(&self) {
+        self.is_aborted.store(true, Ordering::Relaxed);
+        self.ended.cancel();
+        self.cancel_tasks().await;
+    }
+
+    /// Cancels the tasks that must not outlive the session, and stops the node in this process.
     pub(super) async fn close(&self) {
-        let awaited = std::mem::take(&mut *self.awaited.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut client = ApiClient::new(&self.place.socket);
-        for id in awaited {
-            // Without the node, there is nothing to cancel.
-            drop(client.call(CANCEL.of(&id)).await);
-        }
+        self.cancel_tasks().await;
         if let Some(own) = self.own.lock().await.take() {
             own.close();
         }
     }
-}
 
-/// Standard input, which tells when it has ended: calls must not go on waiting then.
-pub(super) struct EofNotifier<R> {
-    input: R,
-    ended: CancellationToken,
-}
-
-impl<R> EofNotifier<R> {
-    pub(super) const fn new(input: R, ended: CancellationToken) -> Self {
-        Self { input, ended }
-    }
-}
-
-impl<R: AsyncRead + Unpin> AsyncRead for EofNotifier<R> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        let read = ready!(Pin::new(&mut self.input).poll_read(cx, buf));
-        if read.is_err() || (buf.filled().len() == before && buf.remaining() > 0) {
-            self.ended.cancel();
-        }
-        Poll::Ready(read)
+    /// After an orderly end, a task goes on if the assistant has got its id: some clients start a server for each call.
+    async fn cancel_tasks(&self) {
+        let submitted = std::mem::take(&mut *self.submitted.lock().unwrap_or_else(PoisonError::into_inner));
+        let is_aborted = self.is_aborted.load(Ordering::Relaxed);
+        let mut client = ApiClient::new(&self.place.socket);
+        let cancelling = async {
+            for (id, _) in submitted.iter().filter(|(_, is_awaited)| is_aborted || **is_awaited) {
+                // Without the node, there is nothing to cancel.
+                drop(client.call(CANCEL.of(id)).await);
+            }
+        };
+        drop(tokio::time::timeout(CANCEL_WITHIN, cancelling).await);
     }
 }

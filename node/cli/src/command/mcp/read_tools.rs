@@ -12,6 +12,7 @@ use rc_node_model::routes::{EXPLAIN, LOGS, PEERS, TASKS, TaskListQuery};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::io;
+use tempfile::TempPath;
 
 /// The fields shown for each device, as far as they are known.
 const OF_DEVICES: [&str; 22] = [
@@ -205,13 +206,12 @@ pub(super) async fn file(cluster: &ToolContext, args: FileArgs) -> Result<ToolRe
     let socket = &cluster.place.socket;
     if let Some(path) = &args.save_as {
         let (file, whole) = cluster.folders.create(path)?;
-        let written = download(socket, &args.blob, &mut tokio::fs::File::from_std(file)).await;
         let unwritten = |error: &io::Error| CliError::file("write", whole.display(), error);
-        if let Err(error) = written {
-            // Half a file would look like a whole one.
-            drop(std::fs::remove_file(&whole));
-            return Err(CliError::transfer(error, unwritten));
-        }
+        // Half a file would look like a whole one, so it is removed also when the server ends meanwhile.
+        let partial = TempPath::try_from_path(&whole).map_err(|error| unwritten(&error))?;
+        let written = download(socket, &args.blob, &mut tokio::fs::File::from_std(file)).await;
+        written.map_err(|error| CliError::transfer(error, unwritten))?;
+        partial.keep().map_err(|error| unwritten(&error.error))?;
         return Ok(ToolReply::new(format!("saved {}", whole.display())));
     }
     let mut reader = WindowReceiver::new(args.offset);

@@ -145,12 +145,10 @@ pub(super) async fn wait_for(
 ) -> Result<ToolReply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
-    let ended = cluster.ended();
-    let view = tokio::select! {
-        view = settle(&mut client, &args.task_id, patience) => view?.0,
+    let (view, _) = match call.run_until_cancelled(settle(&mut client, &args.task_id, patience)).await {
+        Some(settled) => settled?,
         // The task was there before the call, and stays.
-        () = ended.cancelled() => return Err(given_up()),
-        () = call.cancelled() => return Err(given_up()),
+        None => settle(&mut client.another(), &args.task_id, Duration::ZERO).await?,
     };
     Ok(report(&view))
 }
@@ -165,7 +163,8 @@ async fn stop(client: &mut ApiClient, id: &str) -> Result<CancelledView, CliErro
 }
 
 fn given_up() -> CliError {
-    CliError::new(ExitKind::Interrupted, "the call was cancelled", "", "")
+    let hint = "keep the server's standard input open until the answer has come";
+    CliError::new(ExitKind::Interrupted, "the call was cancelled", "the session has ended", hint)
 }
 
 fn patience(seconds: Option<f64>) -> Result<Duration, CliError> {
@@ -227,7 +226,7 @@ async fn local(
         true => LocalSource::Directory(walk(&whole, &options)?),
         false => LocalSource::open_file(&whole)?,
     };
-    source.send(&cluster.place, inline, name).await
+    cluster.ended().run_until_cancelled(source.send(&cluster.place, inline, name)).await.ok_or_else(given_up)?
 }
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.
@@ -238,6 +237,9 @@ async fn submit(
     patience: Duration,
     call: &CancellationToken,
 ) -> Result<ToolReply, CliError> {
+    if call.is_cancelled() {
+        return Err(given_up());
+    }
     // Resolving software may take minutes. Other requests are answered at once, and then their task is cancelled.
     let has_software = task["payload"].get("with").is_some();
     let id = tokio::select! {
@@ -246,14 +248,13 @@ async fn submit(
         () = call.cancelled(), if has_software => return Err(given_up()),
     };
     let mut other = client.another();
-    cluster.awaits(&id, true);
-    let ended = cluster.ended();
-    let settled = tokio::select! {
-        settled = settle(client, &id, patience) => Some(settled),
-        () = call.cancelled() => None,
-        () = ended.cancelled() => None,
-    };
-    cluster.awaits(&id, false);
+    cluster.track(&id, true);
+    let settled = call.run_until_cancelled(settle(client, &id, patience)).await;
+    match &settled {
+        Some(Ok((view, _))) if is_end(view.status()) => cluster.forget(&id),
+        Some(_) => cluster.track(&id, false),
+        None => {}
+    }
     match settled {
         Some(Ok((_, true))) => {
             let why = read_tools::explanation(&mut other, &id).await?;
@@ -264,6 +265,7 @@ async fn submit(
         Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
         None => {
             stop(&mut other, &id).await?;
+            cluster.forget(&id);
             Err(given_up())
         }
     }

@@ -1,5 +1,6 @@
 //! The tools that the server offers, as an assistant reads them.
 
+use rc_node_model::conventions::SECONDS_MAX;
 use rc_node_model::quantity::QuantityKind;
 use rc_node_model::request::requirements::{REQUIREMENT_FIELDS, RequirementField, RequirementValue};
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
@@ -8,7 +9,7 @@ use std::sync::Arc;
 
 /// The tools; with `read_only`, those that change nothing.
 pub(super) fn all(read_only: bool) -> Vec<Tool> {
-    let look = looking().into_iter().map(|tool| tool.with_annotations(ToolAnnotations::new().read_only(true)));
+    let look = looking().into_iter().map(|tool| tool.with_annotations(hints(true, false)));
     if read_only {
         return look.collect();
     }
@@ -20,10 +21,27 @@ pub(super) fn all(read_only: bool) -> Vec<Tool> {
     let look = look.map(|mut tool| {
         if tool.name == "read_file" {
             tool.input_schema = schema(&save, &["blob"]);
+            // `save_as` creates a file, and never replaces one.
+            tool.annotations = Some(hints(false, false));
         }
         tool
     });
-    look.chain(running()).collect()
+    let run = running().map(|tool| {
+        let hints = match tool.name.as_ref() {
+            // The interpreter reaches nothing outside of itself.
+            "run_python" => hints(false, false),
+            "cancel_task" => hints(false, true).idempotent(true),
+            // An owner may open files and the network to commands.
+            _ => hints(false, true).open_world(true),
+        };
+        tool.with_annotations(hints)
+    });
+    look.chain(run).collect()
+}
+
+/// Clients decide by these hints whether they ask the user before a call.
+fn hints(read_only: bool, destructive: bool) -> ToolAnnotations {
+    ToolAnnotations::new().read_only(read_only).destructive(destructive).idempotent(read_only).open_world(false)
 }
 
 fn looking() -> [Tool; 6] {
@@ -170,7 +188,8 @@ fn wait() -> Value {
 }
 
 fn timeout() -> Value {
-    json!({ "type": "number", "description": "Stop the task after this long; default: never" })
+    let description = "Stop the task after this long; default: never";
+    json!({ "type": "number", "minimum": 0.001, "maximum": SECONDS_MAX, "description": description })
 }
 
 fn requirements() -> Value {
