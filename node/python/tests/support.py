@@ -65,8 +65,8 @@ class Node:
     def command(self, *words):
         return [rc_node.program(), *words, "--data-dir", str(self.data)]
 
-    def start(self):
-        command = [*self.command("run"), "--name", self.name, "--http", "127.0.0.1:0", *self.options]
+    def start(self, http="127.0.0.1:0"):
+        command = [*self.command("run"), "--name", self.name, "--http", http, *self.options]
         log = self.home / f"{self.name}.log"
         with log.open("ab") as stderr:
             self.process = subprocess.Popen(

@@ -4,6 +4,7 @@
 
 mod advice;
 
+use super::bridge::{self, TaskBridge};
 use super::page::{BrowserSession, WebPage};
 use super::serve::FromLoopback;
 use super::token::ApiToken;
@@ -20,12 +21,21 @@ use std::sync::Arc;
 pub(super) struct AccessSecrets {
     pub(super) token: ApiToken,
     pub(super) page: Arc<WebPage>,
+    pub(super) bridge: Arc<TaskBridge>,
     /// The paths of `POST` requests that only ask something.
     pub(super) questions: [&'static str; 3],
 }
 
 /// Passes the request on, or refuses it.
 pub(super) async fn check(State(keys): State<AccessSecrets>, request: Request, next: Next) -> Response {
+    if let Some(port) = keys.bridge.port()
+        && is_older(request.uri().path())
+        && is_near(&request)
+        && !request.headers().contains_key(header::AUTHORIZATION)
+        && from_here(&request).is_ok()
+    {
+        return bridge::forward(request, port).await.into_response();
+    }
     match allow(&keys, &request) {
         Ok(()) => next.run(request).await,
         Err(mut problem) => {
@@ -98,7 +108,7 @@ fn allow_browser(session: &BrowserSession, request: &Request, questions: &[&str]
     Ok(())
 }
 
-fn allow(AccessSecrets { token, page, questions }: &AccessSecrets, request: &Request) -> Result<(), ApiProblem> {
+fn allow(AccessSecrets { token, page, questions, .. }: &AccessSecrets, request: &Request) -> Result<(), ApiProblem> {
     from_here(request)?;
     let headers = request.headers();
     let shown = bearer_token(headers)?;

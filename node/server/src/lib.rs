@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod body;
+mod bridge;
 mod guard;
 mod hints;
 mod large;

@@ -105,6 +105,7 @@ pub fn tcp_service<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<
     let keys = guard::AccessSecrets {
         token,
         page: Arc::clone(app.page()),
+        bridge: Arc::clone(app.bridge()),
         questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
     };
     let mut table = table();

@@ -1,5 +1,6 @@
 //! The state that all request handlers share: the node's service, the web page, and a stop signal.
 
+use super::bridge::TaskBridge;
 use super::page::WebPage;
 use super::series::MetricSeries;
 use rc_node_config::PageReach;
@@ -19,6 +20,7 @@ struct AppStateInner<N> {
     service: ClusterService<N>,
     stop: watch::Sender<bool>,
     page: Arc<WebPage>,
+    bridge: Arc<TaskBridge>,
     series: MetricSeries,
 }
 
@@ -39,6 +41,7 @@ impl<N: NodeApi> AppState<N> {
             service: ClusterService::new(node),
             stop,
             page: Arc::default(),
+            bridge: Arc::default(),
             series: MetricSeries::default(),
         };
         (Self(Arc::new(shared)), stopped)
@@ -53,6 +56,13 @@ impl<N: NodeApi> AppState<N> {
     /// Opens the web page on the HTTP port `address`.
     pub fn open_page(&self, reach: PageReach, address: SocketAddr, is_encrypted: bool, data_dir: &Path) {
         self.0.page.open(reach, address, is_encrypted, data_dir);
+        if !is_encrypted {
+            self.0.bridge.listens_on(address.port());
+        }
+    }
+
+    pub(super) fn bridge(&self) -> &Arc<TaskBridge> {
+        &self.0.bridge
     }
 
     pub(super) fn page(&self) -> &Arc<WebPage> {

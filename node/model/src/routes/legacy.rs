@@ -3,7 +3,7 @@
 use crate::endpoint::routes;
 use crate::states::StateWord;
 use rc_scheduler::Status;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
 use crate::api::TaskRequest;
@@ -16,6 +16,22 @@ routes! {
     LEGACY_CANCEL: Quick = DELETE "/tasks/{id}" () -> LegacyCancelled;
     /// Submits a task, as in the older system.
     LEGACY_SUBMIT: Bulk = POST "/tasks" (; TaskRequest) -> LegacySubmitted;
+    /// Passes requests for `/tasks` without a token on to a program on this device, until this request is closed.
+    BRIDGE: Owner = POST "/v1/bridge" (; BridgeRequest) -> ();
+}
+
+/// The ports of a `SimpleTaskBridge`.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BridgeRequest {
+    /// The port that the program wanted, which must be the node's HTTP port.
+    #[cfg_attr(test, schemars(range(min = 1)))]
+    pub port: u16,
+    /// The port on which it listens instead.
+    #[cfg_attr(test, schemars(range(min = 1)))]
+    pub to: u16,
 }
 
 /// A task that was accepted.

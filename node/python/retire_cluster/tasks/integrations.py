@@ -6,101 +6,15 @@ Each takes the client of a cluster: ``rc_node.Client()`` is the one of this devi
 from __future__ import annotations
 
 import asyncio
-import json
-import threading
 import uuid
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import rc_node
 
-from ._model import Task
-from ._scheduler import TaskScheduler
+from ._bridge import SimpleTaskBridge as SimpleTaskBridge
 
 #: The name of the Celery task, and of Temporal's workflow, activity and queue.
 RUN = "retire_cluster.run"
-_BODY_BYTES_MAX = 64 * 1024 * 1024
-
-
-class SimpleTaskBridge:
-    """An HTTP server for programs on this device that cannot send a token: ``POST /tasks``, ``GET /tasks/ID`` and
-    ``DELETE /tasks/ID``. Everyone who can log in to this device can use it; web pages cannot."""
-
-    port = 8081
-
-    def __init__(self, client: rc_node.Client) -> None:
-        self._client = client
-        self._server: ThreadingHTTPServer | None = None
-
-    def start_http_bridge(self, port: int | None = None) -> int:
-        """Starts the server in a thread and returns its port."""
-        port = self.port if port is None else port
-        client = self._client
-
-        class Handler(_BridgeHandler):
-            cluster = client
-
-        try:
-            self._server = ThreadingHTTPServer(("127.0.0.1", port), Handler)
-        except OSError as error:
-            hint = (
-                "the node itself has these routes there, with a token; choose another port, or start it with --http off"
-            )
-            raise rc_node.Error(f"cannot open port {port}: {error.strerror}", code="port_in_use", hint=hint) from None
-        threading.Thread(target=self._server.serve_forever, daemon=True).start()
-        return int(self._server.server_address[1])
-
-    def stop(self) -> None:
-        if self._server is not None:
-            self._server.shutdown()
-            self._server.server_close()
-
-
-class _BridgeHandler(BaseHTTPRequestHandler):
-    cluster: rc_node.Client
-
-    def _answer(self, status: int, body: dict[str, Any]) -> None:
-        data = json.dumps(body, ensure_ascii=False).encode()
-        self.send_response(status)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(data)))
-        self.end_headers()
-        self.wfile.write(data)
-
-    def _do(self) -> None:
-        host = (self.headers.get("Host") or "").rpartition(":")[0]
-        if host not in ("127.0.0.1", "localhost") or self.headers.get("Origin"):
-            # A page in this user's browser must not send tasks.
-            self._answer(403, {"error": "requests from this origin are not allowed"})
-            return
-        try:
-            self._answer(*self._reply())
-        except rc_node.RequestRefused as error:
-            self._answer(error.status, {"error": str(error), "code": error.code})
-        except (ValueError, TypeError, KeyError) as error:
-            self._answer(400, {"error": f"the request is not valid: {error!r}"})
-        except rc_node.Error as error:
-            self._answer(503, {"error": str(error), "code": error.code})
-
-    def _reply(self) -> tuple[int, dict[str, Any]]:
-        collection, _, task_id = self.path.strip("/").partition("/")
-        if collection != "tasks" or bool(task_id) == (self.command == "POST"):
-            return 404, {"error": f"there is no {self.command} {self.path}"}
-        if self.command == "DELETE":
-            return 200, {"task_id": task_id, "cancelled": TaskScheduler(self.cluster).cancel_task(task_id)}
-        if self.command == "GET":
-            end = self.cluster.status(task_id)
-            return 200, {"task_id": end.task_id, "status": end.status, "result": end.value, "error": end.error_message}
-        length = int(self.headers.get("Content-Length") or 0)
-        if length > _BODY_BYTES_MAX:
-            return 413, {"error": f"the limit is {_BODY_BYTES_MAX} bytes"}
-        task = Task.read(json.loads(self.rfile.read(length)))
-        return 200, {"task_id": TaskScheduler(self.cluster).submit_task(task), "status": "submitted"}
-
-    do_GET = do_POST = do_DELETE = _do
-
-    def log_message(self, format: str, *args: Any) -> None:
-        """Prints nothing."""
 
 
 class CeleryIntegration:

@@ -6,22 +6,37 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use crate::{body, large};
 use axum::Json;
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_engine::service::SubmitOptions;
-use rc_node_model::api::{InvalidRequest, TaskRequests, parse_tasks};
+use rc_node_model::api::{InvalidRequest, TaskRequests, parse_json, parse_tasks};
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, required};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
+use rc_node_model::routes::{self, BridgeRequest, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
+use std::convert::Infallible;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::LEGACY_TASK, show::<N>);
     table.add(routes::LEGACY_CANCEL, cancel::<N>);
     table.add(routes::LEGACY_SUBMIT, submit::<N>);
+    table.add(routes::BRIDGE, bridge::<N>);
+}
+
+/// The answer never ends, so the bridge lasts as long as the connection, however its program ends.
+async fn bridge<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Response, ApiProblem> {
+    let request: BridgeRequest = parse_json(&body::read_short(body).await?)?;
+    let lease = app.bridge().attach(request.port, request.to)?;
+    let text = stream::iter([Bytes::from_static(b"open\n")]).chain(stream::pending()).map(move |text| {
+        let _held = &lease;
+        Ok::<_, Infallible>(text)
+    });
+    Ok(([(header::CONTENT_TYPE, "text/plain")], Body::from_stream(text)).into_response())
 }
 
 pub(super) async fn submit<N: NodeApi>(
