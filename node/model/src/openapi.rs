@@ -1,9 +1,12 @@
 //! Makes the OpenAPI description of the API from the routes and their types, and adds what the types do not say. Only
 //! tests have this module: the server sends the file that it writes.
 
+mod portable;
+
 use crate::endpoint::RouteClass;
 use crate::problem::{ApiProblem, ErrorCode};
 use crate::routes::{self, UnreportedTask};
+use portable::{hide_unknown_media, media, name_cycles, plain};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};
@@ -33,7 +36,9 @@ pub(crate) struct RouteDescription {
 #[schemars(deny_unknown_fields)]
 #[expect(dead_code, reason = "only describes the fields")]
 pub(crate) struct FlowRequest {
+    #[schemars(length(min = 1, max = crate::request::WORD_BYTES_MAX))]
     name: Option<String>,
+    #[schemars(length(max = crate::request::head::DESCRIPTION_BYTES_MAX))]
     description: Option<String>,
     /// The variables and their values; `null` if `set` must give one.
     variables: Option<Map<String, Value>>,
@@ -60,10 +65,21 @@ enum FlowTasks {
     Listed(Vec<Map<String, Value>>),
 }
 
+/// A number of seconds, or a text such as `30m`.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[expect(dead_code, reason = "only describes the forms")]
+pub(crate) enum DurationRequest {
+    Seconds(f64),
+    Text(String),
+}
+
 const ABOUT: &str = "Any node answers for the whole cluster. An unknown value is `null`, and in a request `null` means that \
-                     a field is not set. Newer versions may add fields to answers.";
+                     a field is not set. Newer versions may add fields to answers. A `maxLength` counts bytes of \
+                     UTF-8, except for the names of devices and schedules.";
 
 const JSON: &str = "application/json";
+const BYTES: &str = "application/octet-stream";
 const LINES: &[&str] = &["application/jsonl", "text/event-stream"];
 
 /// The status of a success, and the kinds of its answer.
@@ -74,15 +90,15 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         }
         ("post" | "put", "/v1/blobs" | "/v1/directories" | "/v1/schedules") => ("201", &[JSON]),
         ("delete", "/v1/blobs/{hash}") => ("204", &[]),
-        ("get", "/v1/blobs/{hash}") => ("200", &["application/octet-stream"]),
-        (_, "/v1/tasks/{id}/workdir/file" | "/v1/tasks/{id}/terminal") => ("200", &["application/octet-stream"]),
+        ("get", "/v1/blobs/{hash}") => ("200", &[BYTES]),
+        (_, "/v1/tasks/{id}/workdir/file" | "/v1/tasks/{id}/terminal") => ("200", &[BYTES]),
         (_, "/v1/tasks/{id}/workdir/archive") => ("200", &["application/x-tar"]),
         (_, "/v1/wait") => ("200", &LINES[..1]),
         (_, "/v1/events" | "/v1/tasks/{id}/logs") => ("200", LINES),
         (_, "/" | "/docs") => ("200", &["text/html"]),
         (_, "/page/{file}") => ("200", &["text/html", "text/css", "text/javascript", "image/svg+xml"]),
         (_, "/v1/manual/{topic}") => ("200", &["text/markdown", "text/html"]),
-        (_, "/metrics") => ("200", &["text/plain"]),
+        (_, "/metrics" | "/v1/bridge") => ("200", &["text/plain"]),
         _ => ("200", &[JSON]),
     }
 }
@@ -137,7 +153,7 @@ fn query(schema: &Schema) -> Vec<Value> {
             schema["type"] = one;
         }
         let about = schema.as_object_mut().and_then(|schema| schema.remove("description"));
-        let mut field = json!({"name": name, "in": "query", "schema": schema});
+        let mut field = json!({"name": name, "in": "query", "schema": plain(schema)});
         about.into_iter().for_each(|about| field["description"] = about);
         field
     };
@@ -153,16 +169,15 @@ fn operation(
     let (method, path) = (row.method.as_str(), row.path);
     let mut parameters: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).map(|name| part(name, path)).collect();
     parameters.extend(row.query.iter().flat_map(|shape| query(&shape(queries))));
+    // These routes share the query of single tasks, and refuse this part of it.
+    parameters.retain(|field| field["name"] != "wait" || !matches!(path, "/v1/batches" | "/v1/flows"));
     parameters.extend(headers(method, path));
     let (status, kinds) = success(method, path);
     let answer = (row.answer)(answers).to_value();
-    let content = kinds.iter().map(|kind| {
-        let field = if LINES.contains(kind) { "itemSchema" } else { "schema" };
-        let schema = if *kind == JSON || field == "itemSchema" { answer.clone() } else { json!({}) };
-        ((*kind).to_owned(), json!({ field: schema }))
-    });
-    let content: Map<_, _> = content.collect();
+    let content: Map<_, _> = kinds.iter().map(|kind| ((*kind).to_owned(), media(kind, answer.clone()))).collect();
+    let words = path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut operation = json!({
+        "operationId": std::iter::once(method).chain(words).collect::<Vec<_>>().join("_"),
         "summary": row.about.trim().trim_end_matches('.'),
         "tags": [path.trim_start_matches("/v1").split('/').nth(1).filter(|part| !part.is_empty()).unwrap_or("page")],
         "parameters": parameters,
@@ -172,13 +187,11 @@ fn operation(
         },
     });
     if let Some(body) = row.body {
-        let (kind, schema) = match path {
-            "/v1/blobs" | "/v1/directories" | "/v1/tasks/{id}/terminal" => ("application/octet-stream", json!({})),
-            _ => (JSON, body(requests).to_value()),
-        };
+        let schema = body(requests);
+        let kind = if schema == shape::<Vec<u8>>(requests) { BYTES } else { JSON };
         let is_optional =
             path.ends_with("/pause") || matches!(path, "/v1/peers/{device}/{order}" | "/v1/page/codes" | "/v1/blobs");
-        operation["requestBody"] = json!({"required": !is_optional, "content": {kind: {"schema": schema}}});
+        operation["requestBody"] = json!({"required": !is_optional, "content": {kind: media(kind, schema.to_value())}});
     }
     operation
 }
@@ -202,20 +215,6 @@ fn accept_null(schema: &mut Value) {
         if let Some(to) = field.remove("$ref") {
             field.insert("anyOf".to_owned(), json!([{"$ref": to}, {"type": "null"}]));
         }
-    }
-}
-
-/// Removes what a missing field means: mostly nothing.
-fn without_defaults(value: &mut Value) {
-    match value {
-        Value::Object(map) => {
-            if map.contains_key("type") || map.contains_key("$ref") || map.contains_key("anyOf") {
-                map.remove("default");
-            }
-            map.values_mut().for_each(without_defaults);
-        }
-        Value::Array(list) => list.iter_mut().for_each(without_defaults),
-        _ => {}
     }
 }
 
@@ -256,7 +255,7 @@ fn document() -> Value {
     let result = json!({"$ref": "#/components/schemas/ResultView"});
     submitted["200"] =
         json!({"description": "With `wait`: the result, or the state", "content": {JSON: {"schema": result}}});
-    paths["/v1/wait"]["post"]["responses"]["200"]["content"][LINES[0]]["itemSchema"] =
+    paths["/v1/wait"]["post"]["responses"]["200"]["content"][LINES[0]]["x-itemSchema"] =
         json!({"anyOf": [result, unreported]});
     let blob = &mut paths["/v1/blobs/{hash}"]["get"]["responses"];
     blob["206"] = json!({"description": "A part", "content": blob["200"]["content"]});
@@ -264,6 +263,9 @@ fn document() -> Value {
         json!({"description": "After `Last-Event-ID`, nothing follows"});
     paths["/readyz"]["get"]["responses"]["503"] =
         json!({"description": "It does not", "content": {JSON: {"schema": {}}}});
+    let operations = paths.as_object_mut().into_iter().flat_map(Map::values_mut).filter_map(Value::as_object_mut);
+    let statuses = operations.flat_map(Map::values_mut).filter_map(|operation| operation["responses"].as_object_mut());
+    statuses.flat_map(Map::values_mut).for_each(hide_unknown_media);
 
     let problem = answers.subschema_for::<ApiProblem>().to_value();
     let mut schemas = answers.take_definitions(true);
@@ -281,9 +283,10 @@ fn document() -> Value {
         accept_null(&mut schema);
         assert!(schemas.insert(name.clone(), schema).is_none(), "a request and an answer are both named {name}");
     }
-    schemas.values_mut().for_each(without_defaults);
+    schemas.values_mut().for_each(|schema| *schema = plain(schema.take()));
+    name_cycles(&mut schemas);
     json!({
-        "openapi": "3.2.0",
+        "openapi": "3.1.0",
         "info": {"title": "rc-node", "version": "1", "description": ABOUT},
         "paths": paths,
         "components": {

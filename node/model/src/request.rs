@@ -50,6 +50,7 @@ const PERMISSIONS: [&str; 4] = ["read_files", "write_files", "network_access", "
 #[serde(deny_unknown_fields)]
 pub struct TaskRequest {
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(min = 1, max = TYPE_NAME_BYTES_MAX)))]
     pub task_type: String,
     #[serde(default = "empty_object")]
     #[cfg_attr(test, schemars(with = "serde_json::Value"))]
@@ -82,12 +83,14 @@ pub struct TaskRequest {
     pub speculative: bool,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(max = PERMISSIONS_MAX)))]
     pub required_permissions: Vec<String>,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub after: Vec<String>,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(max = BLOBS_PER_TASK_MAX)))]
     pub blobs: Vec<BlobRequest>,
     /// `false`: the files of a command are not kept with the task, because the submitter has them and waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,18 +102,23 @@ pub struct TaskRequest {
     pub each_device: Option<EachDeviceRequest>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub batch_id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub name: Option<String>,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(extend("maxProperties" = LABELS_MAX)))]
     pub labels: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub submitter: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub idempotency_key: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<MetadataMap>"))]

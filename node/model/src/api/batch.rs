@@ -30,11 +30,14 @@ pub const JSON_LINES: &str = "application/jsonl";
 pub struct BatchRequest {
     /// A name for people.
     #[serde(default)]
+    #[cfg_attr(test, schemars(length(min = 1, max = crate::request::WORD_BYTES_MAX)))]
     pub name: Option<String>,
     /// A description for people.
     #[serde(default)]
+    #[cfg_attr(test, schemars(length(max = crate::request::head::DESCRIPTION_BYTES_MAX)))]
     pub description: Option<String>,
     /// The tasks, accepted as a whole or not at all.
+    #[cfg_attr(test, schemars(length(min = 1, max = super::body::TASKS_PER_REQUEST_MAX)))]
     pub tasks: Vec<TaskRequest>,
 }
 

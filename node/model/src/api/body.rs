@@ -20,7 +20,7 @@ pub enum TaskRequests {
     /// The body is an object.
     One(Box<TaskRequest>),
     /// The body is an array.
-    Many(Vec<TaskRequest>),
+    Many(#[cfg_attr(test, schemars(length(min = 1, max = TASKS_PER_REQUEST_MAX)))] Vec<TaskRequest>),
 }
 
 /// Parses the body of a submit request.

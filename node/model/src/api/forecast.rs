@@ -21,11 +21,14 @@ const SLOTS_MAX: u32 = 1_024;
 pub struct SimulateRequest {
     /// Devices to leave out: names or ids.
     #[serde(deserialize_with = "or_default")]
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX)))]
     pub without: Vec<String>,
     /// Devices to add.
     #[serde(deserialize_with = "or_default")]
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX)))]
     pub add: Vec<ExtraRequest>,
     /// Replay tasks that were submitted within this many seconds and have ended, instead of running the open ones.
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub replay: Option<f64>,
 }
 
@@ -37,20 +40,31 @@ pub struct SimulateRequest {
 pub struct ExtraRequest {
     /// Copy this device's properties and speed; other fields override them.
     pub like: Option<String>,
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub name: Option<String>,
+    #[cfg_attr(test, schemars(range(min = 0, max = 4_096)))]
     pub cpu_cores: Option<f64>,
+    #[cfg_attr(test, schemars(range(min = 0, max = 1_048_576)))]
     pub memory_gb: Option<f64>,
+    #[cfg_attr(test, schemars(range(min = 0, max = 1_048_576)))]
     pub storage_gb: Option<f64>,
+    #[cfg_attr(test, schemars(range(min = 1, max = SLOTS_MAX)))]
     pub max_concurrent_tasks: Option<u32>,
     pub platform: Option<String>,
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     pub arch: Option<String>,
     pub role: Option<String>,
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     pub tags: Option<Vec<String>>,
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     pub sensors: Option<Vec<String>>,
     pub gpu: Option<bool>,
     pub internet: Option<bool>,
+    #[cfg_attr(test, schemars(range(min = 0, max = MBPS_MAX)))]
     pub bandwidth_mbps: Option<f64>,
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     pub task_types: Option<Vec<String>>,
+    #[cfg_attr(test, schemars(length(max = CHANGES_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     pub permissions: Option<Vec<String>>,
 }
 

@@ -149,6 +149,8 @@ pub fn parse_limits(body: &[u8]) -> Result<BTreeMap<LimitKey, Option<String>>, I
 #[serde(deny_unknown_fields)]
 pub struct PauseRequest {
     /// `30m`, or a number of seconds; without it, the pause lasts until resumed.
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::DurationRequest>"))]
+    #[cfg_attr(test, schemars(extend("exclusiveMinimum" = 0, "maximum" = crate::conventions::SECONDS_MAX)))]
     pub duration: Option<Value>,
 }
 

@@ -43,6 +43,7 @@ pub struct NewSchedule {
 #[serde(deny_unknown_fields)]
 pub struct ScheduleRequest {
     /// Its name; a schedule of the same name is replaced.
+    #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
     pub name: String,
     /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2026-12-24 18:00`.
     pub when: String,

@@ -22,9 +22,11 @@ pub enum EachDeviceRequest {
 pub struct EachDevice {
     /// Devices that are away run the task when they return, within this time.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 0, max = SECONDS_MAX)))]
     pub later_seconds: Option<f64>,
     /// At most so many at once; after a failure, the others do not begin.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub rolling: Option<u32>,
 }
 

@@ -7,7 +7,7 @@ use crate::task_metadata::TaskMetadata;
 use rc_scheduler::TaskSpec;
 
 /// Longest description in bytes.
-const DESCRIPTION_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const DESCRIPTION_BYTES_MAX: usize = 4 * 1024;
 
 impl BatchHead {
     /// Checks the name and the description.

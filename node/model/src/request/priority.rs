@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[serde(untagged, expecting = "must be a word such as \"high\", or a number from 1 (urgent) to 5 (background)")]
 pub enum PriorityRequest {
     /// Its number.
-    Number(u8),
+    Number(#[cfg_attr(test, schemars(range(min = 1, max = 5)))] u8),
     /// Its name.
     Word(String),
 }

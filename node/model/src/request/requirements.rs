@@ -113,19 +113,23 @@ pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "N", value_parser = parse_number)]
     #[arg(help_heading = HEADING, help = "Minimum number of CPU cores")]
+    #[cfg_attr(test, schemars(range(min = 0, max = CORES_MAX)))]
     min_cpu_cores: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, visible_alias = "min-memory", value_name = "SIZE", value_parser = gigabytes)]
     #[arg(help_heading = HEADING, help = "Minimum free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes")]
+    #[cfg_attr(test, schemars(range(min = 0, max = GB_MAX)))]
     min_memory_gb: Option<f64>,
     /// Free storage, in GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, visible_alias = "min-storage", value_name = "SIZE", value_parser = gigabytes)]
     #[arg(help_heading = HEADING, help = "Minimum free storage, e.g. 20GB; a number without a unit is in GiB")]
+    #[cfg_attr(test, schemars(range(min = 0, max = GB_MAX)))]
     pub min_storage_gb: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
     #[arg(help_heading = HEADING, help = "Minimum idle share of the CPU, e.g. 50%")]
+    #[cfg_attr(test, schemars(range(min = 0, max = 100)))]
     min_cpu_available: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, visible_alias = "platform", value_name = "NAME")]
@@ -134,6 +138,7 @@ pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, visible_alias = "arch", value_name = "NAME")]
     #[arg(help_heading = HEADING, help = "The CPU architecture: x86_64, aarch64, armv7, … or what `uname -m` prints on the device")]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     required_arch: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, visible_alias = "role", value_name = "ROLE")]
@@ -142,14 +147,17 @@ pub struct RequirementsRequest {
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[arg(long, visible_aliases = ["required-tag", "tag"], value_name = "TAG", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Tags that the device must have, all of them, separated by commas")]
+    #[cfg_attr(test, schemars(length(max = LIST_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     required_tags: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
     #[arg(help_heading = HEADING, help = "Maximum CPU usage of the device when the task is placed")]
+    #[cfg_attr(test, schemars(range(min = 0, max = 100)))]
     max_cpu_usage: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
     #[arg(help_heading = HEADING, help = "Maximum memory usage of the device when the task is placed")]
+    #[cfg_attr(test, schemars(range(min = 0, max = 100)))]
     max_memory_usage: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     #[arg(long, visible_alias = "gpu")]
@@ -159,6 +167,7 @@ pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "NAME")]
     #[arg(help_heading = HEADING, help = "Require a GPU of this maker: nvidia, amd, intel, apple, or a driver such as v3d")]
+    #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX - rc_scheduler::Capacity::GPU_MAKER_TAG.len())))]
     gpu_maker: Option<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     #[arg(long, visible_alias = "internet")]
@@ -175,10 +184,12 @@ pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "MBPS", value_parser = parse_number)]
     #[arg(help_heading = HEADING, help = "Minimum network bandwidth")]
+    #[cfg_attr(test, schemars(range(min = 0, max = MBPS_MAX)))]
     bandwidth_mbps: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[arg(long, visible_alias = "sensor", value_name = "NAME", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Sensors that the device must have, all of them, e.g. gps,camera")]
+    #[cfg_attr(test, schemars(length(max = LIST_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     requires_sensors: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     #[arg(long)]
@@ -187,17 +198,21 @@ pub struct RequirementsRequest {
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[arg(long, visible_alias = "exclude-device", value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Never run on these devices: names or ids, separated by commas")]
+    #[cfg_attr(test, schemars(length(max = DEVICES_MAX)))]
     pub(crate) exclude_devices: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[arg(long, visible_alias = "only-device", value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Run only on these devices: names or ids, separated by commas")]
+    #[cfg_attr(test, schemars(length(max = DEVICES_MAX)))]
     pub only_devices: Vec<String>,
     /// Longest run of one attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
+    #[cfg_attr(test, schemars(range(min = 0.001, max = crate::conventions::SECONDS_MAX)))]
     pub timeout_seconds: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
+    #[cfg_attr(test, schemars(range(max = super::retry::RETRIES_MAX)))]
     pub(crate) max_retries: Option<u32>,
 }
 

@@ -4,7 +4,7 @@ use super::number::{InvalidRequest, seconds, word};
 use rc_scheduler::{Backoff, CRASH_LIMIT_MAX, ErrorClass, RetryPolicy};
 use serde::{Deserialize, Serialize};
 
-const RETRIES_MAX: u32 = 100;
+pub(super) const RETRIES_MAX: u32 = 100;
 const RETRIES_DEFAULT: u32 = 3;
 
 /// When and how often a task is retried.
@@ -14,21 +14,25 @@ const RETRIES_DEFAULT: u32 = 3;
 pub struct RetryRequest {
     /// Most attempts after the first one.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = RETRIES_MAX)))]
     pub max_retries: Option<u32>,
     /// How the delay grows from one retry to the next.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff_strategy: Option<String>,
     /// The first delay, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub base_delay: Option<f64>,
     /// The longest delay, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub max_delay: Option<f64>,
     /// The error classes that are retried.
     #[serde(alias = "retryable_errors", skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<Vec<String>>,
     /// Most attempts that may be lost with their device; 0 for no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = CRASH_LIMIT_MAX)))]
     pub crash_limit: Option<u32>,
 }
 

@@ -17,6 +17,8 @@ const MEMORY_BYTES_MIN: u64 = 1_000_000;
 const FILE_BYTES_MIN: u64 = 1_000;
 /// The least that the kernel enforces.
 const CPU_PERCENT_MIN: f64 = 1.0;
+/// Percent of one core; more than 100 means several cores.
+const CPU_PERCENT_MAX: f64 = 409_600.0;
 
 /// A size: a number of bytes, or a text such as `100MB`.
 #[derive(Debug, Clone, Deserialize, Serialize)]
@@ -42,18 +44,23 @@ pub struct SandboxRequest {
     pub allow_filesystem: Option<bool>,
     /// The files and directories that it asks for, as absolute paths.
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(length(max = PATHS_MAX), inner(length(min = 1, max = PATH_BYTES_MAX))))]
     pub allowed_paths: Vec<String>,
     /// Largest file that it may write.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("not" = {"type": "integer", "minimum": 1, "maximum": FILE_BYTES_MIN - 1})))]
     pub max_file_size: Option<SizeRequest>,
     /// Longest run, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 0, max = SECONDS_MAX)))]
     pub max_execution_time: Option<f64>,
     /// Memory of all its processes together.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("minimum" = MEMORY_BYTES_MIN)))]
     pub memory_limit: Option<SizeRequest>,
     /// CPU time, in percent of one core.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = CPU_PERCENT_MIN, max = CPU_PERCENT_MAX)))]
     pub cpu_limit: Option<f64>,
 }
 
@@ -65,8 +72,7 @@ impl SandboxRequest {
             text("sandbox.allowed_paths", path.clone(), PATH_BYTES_MAX)?;
         }
         scaled("sandbox.max_execution_time", self.max_execution_time, SECONDS_MAX, 1.0)?;
-        // Percent of one core; more than 100 means several cores.
-        scaled("sandbox.cpu_limit", self.cpu_limit, 409_600.0, 1.0)?;
+        scaled("sandbox.cpu_limit", self.cpu_limit, CPU_PERCENT_MAX, 1.0)?;
         if let Some(percent) = self.cpu_limit.filter(|percent| *percent < CPU_PERCENT_MIN) {
             let why = format!("{percent} % of one core is too little for any program; 50 is half a core");
             return Err(InvalidRequest::new("sandbox.cpu_limit", why));

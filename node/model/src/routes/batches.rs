@@ -41,6 +41,7 @@ pub const BATCH_TASKS_SHOWN_MAX: usize = 10_000;
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct BatchListQuery {
+    #[cfg_attr(test, schemars(range(min = 1, max = 200)))]
     pub limit: Option<u32>,
 }
 
@@ -52,6 +53,7 @@ pub struct BatchListQuery {
 pub struct BatchQuery {
     /// `failed` (default), `cancelled`, `open`, `all` or `none`.
     pub tasks: Option<String>,
+    #[cfg_attr(test, schemars(range(min = 1, max = BATCH_TASKS_SHOWN_MAX)))]
     pub limit: Option<usize>,
     /// Leaves out the tasks before this index.
     pub from: Option<u32>,

@@ -89,6 +89,7 @@ pub struct CheckedView {
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct RenameRequest {
+    #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
     pub name: String,
 }
 

@@ -43,9 +43,12 @@ pub struct TicketView {
 pub struct InviteRequest {
     /// How many devices may join; one, if not given.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 1_000)))]
     pub devices: Option<u32>,
     /// How long, as text or in seconds; a quarter of an hour, if not given.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::DurationRequest>"))]
+    #[cfg_attr(test, schemars(extend("exclusiveMinimum" = 0, "maximum" = 7 * 86_400)))]
     pub time: Option<Value>,
     /// In a certified cluster: the role of the devices that join; `worker`, if not given.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -24,6 +24,7 @@ pub const HOLDINGS_LISTED_MAX: usize = 5_000;
 #[serde(deny_unknown_fields)]
 pub struct StoresQuery {
     /// Most blobs of each device; 50 by default.
+    #[cfg_attr(test, schemars(range(max = HOLDINGS_LISTED_MAX)))]
     pub limit: Option<usize>,
 }
 

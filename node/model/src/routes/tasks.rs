@@ -41,6 +41,7 @@ routes! {
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TaskListQuery {
+    #[cfg_attr(test, schemars(range(min = 1, max = 1_000)))]
     pub limit: Option<u32>,
     pub status: Option<String>,
     /// Only tasks of this type that have not ended.
@@ -59,6 +60,7 @@ pub struct TaskListQuery {
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ResultQuery {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub wait: Option<f64>,
 }
 
@@ -83,9 +85,11 @@ const DISKS_MAX: usize = 1_000;
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct SubmitQuery {
+    #[cfg_attr(test, schemars(range(min = 1, max = DISKS_MAX)))]
     pub disks: Option<usize>,
     /// For a single task: wait this many seconds for its result.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub wait: Option<f64>,
 }
 
@@ -115,6 +119,7 @@ impl SubmitQuery {
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct WaitRequest {
+    #[cfg_attr(test, schemars(length(max = 50_000)))]
     pub ids: Vec<String>,
 }
 

@@ -95,8 +95,11 @@ function api({ info, paths, components }) {
       groups[route.tags[0]].push([`${method.toUpperCase()} ${path}`, route])
     }
   }
-  const content = ({ content = {} }) =>
-    Object.entries(content).map(([kind, one]) => [one.schema ?? one.itemSchema, kind])
+  const content = (body) =>
+    Object.entries(body.content ?? body["x-content"] ?? {}).map(([kind, one]) => [
+      one["x-itemSchema"] ?? one.schema,
+      kind,
+    ])
   const row = ([name, route]) =>
     el(
       "details",
