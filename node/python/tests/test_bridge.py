@@ -89,6 +89,8 @@ class Bridge(NodeCase):
         self.client.wait(task, PATIENCE)
         self.assertEqual(self.ask(f"/tasks/{task}")[1]["result"], 2)
         self.assertEqual(self.ask("/tasks", [ECHO])[0], 400)
+        secret = {"task_type": "command", "payload": {"command": "true", "secrets": ["TOKEN"]}}
+        self.assertIn("is not allowed here", self.ask("/tasks", secret)[1]["error"])
         self.assertEqual(self.ask("/v1/tasks", ECHO)[0], 401)
         self.assertEqual(self.ask("/tasks", ECHO, Authorization="Bearer wrong")[0], 401)
         for headers in ({"Origin": "http://example.org"}, {"Host": "example.org"}):

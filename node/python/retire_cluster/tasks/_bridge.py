@@ -150,6 +150,9 @@ class _BridgeHandler(BaseHTTPRequestHandler):
         if not isinstance(given, dict):
             return 400, {"error": "the body must be a JSON object with one task"}
         task = Task.read(given)
+        if task.task_type == "command" and isinstance(task.payload, dict) and task.payload.get("secrets") is not None:
+            # The task would have the rights of this program's user.
+            return 400, {"error": "`payload.secrets` is not allowed here; send the task to /v1/tasks, with the token"}
         return 200, {"task_id": TaskScheduler(self.cluster).submit_task(task), "status": "submitted"}
 
     do_GET = do_POST = do_DELETE = _do
