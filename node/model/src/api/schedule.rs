@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 #[non_exhaustive]
 pub struct NewSchedule {
     /// Its name; a schedule of the same name is replaced.
+    #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
     pub name: String,
     /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2026-12-24 18:00`.
     pub when: String,
@@ -27,6 +28,7 @@ pub struct NewSchedule {
     pub overlap: Option<String>,
     /// A run is late if it has not ended this long after its due time: seconds, or a text such as `2h`.
     #[serde(default, deserialize_with = "rc_node_base::units::seconds", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
     pub late: Option<f64>,
     /// The task of each run, as for `POST /v1/tasks`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,7 +45,6 @@ pub struct NewSchedule {
 #[serde(deny_unknown_fields)]
 pub struct ScheduleRequest {
     /// Its name; a schedule of the same name is replaced.
-    #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
     pub name: String,
     /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2026-12-24 18:00`.
     pub when: String,
