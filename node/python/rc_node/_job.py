@@ -50,6 +50,9 @@ class JobOptions:
     #: The job is one call in a task that nobody sends again; it fails if the call raises.
     is_task: bool = False
     is_keyed: bool = False
+    #: For a task in a chain: the files of its ``in`` appear in the call's directory; the files there are its ``out``.
+    takes_files: bool = False
+    passes_files: bool = False
 
 
 @dataclass
@@ -281,11 +284,13 @@ class JobPacker:
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
         fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
+        fields.update({name: True for name in ("takes_files", "passes_files") if getattr(self._options, name)})
         env = {**settings.at_start, **self._options.env}
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
         entries = [{"path": name, "blob": blob} for name, blob in sorted(files.items())]
-        job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives], "out": [RESULTS]}
+        job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives]}
+        job.payload["out"] = ["**" if self._options.passes_files else RESULTS]
         more = {"env": env, "with": self._software, "in": [] if uses_data else entries}
         more["data"] = [*(entries if uses_data else []), *directories]
         job.payload.update({name: value for name, value in more.items() if value})

@@ -83,6 +83,25 @@ def unfit_error(devices: Mapping[str, tuple[str, str]], described: Any = None) -
     return error
 
 
+def _long_reports(client: Client, result: Mapping[str, Any], has_some: bool) -> io.BytesIO | None:
+    """The reports that did not fit into the output. A step of a chain leaves other files, too."""
+    for file in result.get("files") or []:
+        if file["path"] == output.RESULTS:
+            return io.BytesIO(client.get_blob(file["blob"]))
+    if has_some or not result.get("files_archive"):
+        return None
+    # Slow to load, and rarely needed.
+    import tarfile
+    import tempfile
+
+    with tempfile.TemporaryFile() as packed:
+        client.get_blob(result["files_archive"]["blob"], packed)
+        packed.seek(0)
+        with tarfile.open(fileobj=packed) as archive:
+            found = output.RESULTS in archive.getnames() and archive.extractfile(output.RESULTS)
+            return io.BytesIO(found.read()) if found else None
+
+
 class ReportReader:
     """Reads one task. A report is held back until the output that came before it is shown."""
 
@@ -125,8 +144,7 @@ class ReportReader:
         self._take("stdout", 0, outcome.stdout)
         self._show("stderr", self._rest["stderr"])
         self._rest["stderr"] = b""
-        for file in (outcome.value or {}).get("files") or []:
-            left = io.BytesIO(client.get_blob(file["blob"]))
+        if left := _long_reports(client, outcome.value or {}, has_some=bool(self._reports)):
             # A process that was ended may have left half a report.
             with suppress(EOFError, pickle.UnpicklingError):
                 while True:

@@ -20,6 +20,11 @@ request-timeout = 30.0
 [[operations]]
 include-tag = ["owner", "page"]
 enabled = false
+
+# The node would send messages to a generated address.
+[[operations]]
+include-name = "POST /v1/notify/targets"
+enabled = false
 """
 
 

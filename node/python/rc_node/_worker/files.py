@@ -177,6 +177,53 @@ class ProjectCopy:
             __import__("shutil").copyfile(os.path.join(self.home, entry[1]), here)
             self._known[path], self._is_watching = self._about(here), True
 
+    def regard_as_complete(self, directory: str) -> None:
+        """Lets a call find nothing in a closed directory, instead of stopping it."""
+        self._absent.pop(directory, None)
+
+    def take_over(self, cwd: str) -> None:
+        """Moves the files that the step before has passed on into the call's directory, over those of the project."""
+        self._is_watching = False
+        for directory, below, names in os.walk(self.home):
+            path = (cwd + directory[len(self.home) :]).rstrip("/")
+            if directory == self.home:
+                below.remove(PREFIX)
+                names = [name for name in names if not name.startswith(DATA)]
+            os.makedirs(self.prefix + path, exist_ok=True)
+            for name in names:
+                os.replace(f"{directory}/{name}", f"{self.prefix}{path}/{name}")
+                self._absent.pop(f"{path}/{name}", None)
+                self._known.pop(f"{path}/{name}", None)
+        for name in os.listdir(self.home):
+            if name != PREFIX and not name.startswith(DATA):
+                __import__("shutil").rmtree(os.path.join(self.home, name))
+        self._is_watching = True
+
+    def hand_over(self, cwd: str) -> None:
+        """Leaves in the work directory what the call's directory has beyond the project, and nothing of the copy."""
+        import shutil
+
+        self._is_watching = False
+        os.chdir(self.home)
+        start, own = (self.prefix + cwd).rstrip("/"), [name for name in os.listdir() if name.startswith(DATA)]
+        for directory, below, names in os.walk(start):
+            below[:] = [name for name in below if name != "__pycache__"]
+            for name in [*below, *names]:
+                here = f"{directory}/{name}"
+                path, about, there = here[len(self.prefix) :], self._about(here), here[len(start) + 1 :]
+                if about == self._known.get(path):
+                    continue
+                if self._absent.get(path) == STUB:
+                    raise OSError(f"cannot pass on {there}: it was changed, but its earlier content was not sent")
+                if stat.S_ISDIR(about[0]):
+                    os.makedirs(there, exist_ok=True)
+                else:
+                    os.makedirs(os.path.dirname(there) or ".", exist_ok=True)
+                    os.replace(here, there)
+        shutil.rmtree(self.prefix)
+        for name in own:
+            os.remove(name)
+
     def unsent(self, text: str) -> str:
         """A stub that an error names: compiled code opens files without an audit event."""
         stubs = (path for path, kind in self._absent.items() if kind == STUB)

@@ -20,7 +20,7 @@ import types
 
 from . import rebuild
 from .files import PREFIX, ProjectCopy
-from .output import CallerChannel
+from .output import RESULTS, CallerChannel
 from .state import ModuleState
 
 TYPE_CHECKING = False
@@ -115,6 +115,14 @@ class CallRunner:
 
     def _adopt(self, job: "dict[str, Any]") -> None:
         """Takes over the settings of the caller's interpreter."""
+        if job["is_task"]:
+            # Nobody sends a task again with more files, and a handler expects a directory of its own.
+            self.files.regard_as_complete(job["cwd"])
+        if job.get("takes_files"):
+            # The step before may have had a long result.
+            if os.path.exists(RESULTS):
+                os.remove(RESULTS)
+            self.files.take_over(job["cwd"])
         os.chdir(self.files.prefix + job["cwd"])
         sys.argv, settings = self.state.loads(job["settings"])
         for module, name, args in settings:
@@ -206,7 +214,8 @@ class CallRunner:
         if kind in ("value", "error"):
             try:
                 is_due = is_last or self.files.is_changed or details[0] > _LOOK_SECONDS
-                details += (self.files.changes() if is_due else [],)
+                # Nobody writes the files of a task back to the caller.
+                details += (self.files.changes() if is_due and not self.job["is_task"] else [],)
             except OSError as error:
                 kind, details, self.has_failed = "error", (details[0], self._described(error), []), True
         self.channel.report(kind, self._number, *details)
@@ -221,6 +230,12 @@ class CallRunner:
         self.exit()
 
     def exit(self) -> None:
+        if self.job.get("passes_files") and not self.has_failed:
+            try:
+                self.files.hand_over(self.job["cwd"])
+            except OSError as error:
+                os.write(2, f"{error}\n".encode(errors="replace"))
+                self.has_failed = True
         # Threads that a function has left must not hold the result back.
         os._exit(1 if self.has_failed and self.job.get("is_task") else 0)
 

@@ -84,14 +84,18 @@ class ChainResult:
 
 
 class TaskChain:
-    """Tasks that run one after the other; when one fails, the following ones do, too."""
+    """Tasks that run one after the other; when one fails, the following ones do, too.
 
-    def __init__(self, tasks: Iterable[Task]) -> None:
-        self.tasks = list(tasks)
+    Each handler and command finds the files that the steps before have left in their current directory, on whichever
+    device it runs. With ``files=False``, they stay behind.
+    """
+
+    def __init__(self, tasks: Iterable[Task], *, files: bool = True) -> None:
+        self.tasks, self.files = list(tasks), files
 
     def execute(self, timeout: float | None = None) -> ChainResult:
         """Submits the tasks and waits for all. Raises ``TimeoutError``."""
-        _default().submit_workflow(Workflow(self.tasks))
+        _default().submit_workflow(Workflow(self.tasks, files=self.files))
         return ChainResult(_default().wait_all([task.id for task in self.tasks], timeout))
 
 
@@ -102,6 +106,8 @@ class Workflow:
     tasks: list[Task]
     name: str | None = None
     description: str | None = None
+    #: Whether files go from step to step, as in a ``TaskChain``.
+    files: bool = True
 
 
 @dataclass

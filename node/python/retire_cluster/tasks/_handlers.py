@@ -43,10 +43,18 @@ class TaskRegistry:
     def list_types(self) -> list[str]:
         return sorted(self._handlers)
 
-    def request(self, client: Client, task: Task) -> dict[str, Any]:
-        """The task as the node takes it."""
+    def has_files(self, task: Task) -> bool:
+        """Whether files can go into the task's directory and come out of it."""
+        return task.task_type in self._handlers or (task.task_type == "command" and isinstance(task.payload, dict))
+
+    def request(
+        self, client: Client, task: Task, takes_files: bool = False, passes_files: bool = False
+    ) -> dict[str, Any]:
+        """The task as the node takes it. The two switches are for the steps of a chain."""
         request = task.request()
         if task.task_type not in self._handlers:
+            if passes_files:
+                request["payload"] = {"out": ["**"], **request["payload"]}
             return request
         # Slow to load, and only needed here.
         from rc_node._job import single_call
@@ -54,7 +62,8 @@ class TaskRegistry:
         handler, limits = self._handlers[task.task_type]
         for part, values in limits.items():
             request[part] = {**values, **request.get(part, {})}
-        payload = single_call(client, handler, [task.payload], {}, is_keyed=bool(request.get("idempotency_key")))
+        options = {"takes_files": takes_files, "passes_files": passes_files}
+        payload = single_call(client, handler, [task.payload], {}, is_keyed="idempotency_key" in request, **options)
         return {"name": task.task_type, **request, "task_type": "command", "payload": payload}
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 import threading
 import time
 from contextlib import AbstractContextManager, nullcontext
@@ -18,6 +19,7 @@ from ._results import TaskResult, TaskState
 
 _OPEN = ("running", "assigned", "queued", "pending", "retrying", "cancelling")
 _TASKS_MAX = 1_000
+_NAME_CHARS_MAX = 64
 
 
 class TaskScheduler:
@@ -68,9 +70,20 @@ class TaskScheduler:
     def submit_workflow(self, workflow: Workflow) -> str:
         """Submits tasks that run one after the other and returns the id of the whole."""
         requests: list[dict[str, Any]] = []
-        for number, task in enumerate(workflow.tasks, 1):
-            request = task_registry.request(self.client, task)
-            request["name"] = f"{number}-{task.name or task.task_type}"
+        # Files pass by the steps that have no directory, such as `sleep`.
+        with_files = [at for at, task in enumerate(workflow.tasks) if workflow.files and task_registry.has_files(task)]
+        sources = dict(zip(with_files[1:], with_files))
+        givers = set(sources.values())
+        for at, task in enumerate(workflow.tasks):
+            request = task_registry.request(self.client, task, at in sources, at in givers)
+            request["name"] = f"{at + 1}-{task.name or task.task_type}"
+            if at in givers:
+                # A placeholder takes only such names.
+                request["name"] = re.sub(r"[^\w-]", "_", request["name"])[:_NAME_CHARS_MAX]
+            if at in sources:
+                passed = "{{tasks." + requests[sources[at]]["name"] + ".result.files}}"
+                own = request["payload"].get("in") or []
+                request["payload"] = {**request["payload"], "in": [*([own] if isinstance(own, str) else own), passed]}
             if requests:
                 request["after"] = [requests[-1]["name"]]
             requests.append(request)
