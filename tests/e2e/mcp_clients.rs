@@ -2,13 +2,14 @@
 
 use crate::device::Device;
 use crate::mcp::Server;
-use crate::trio::{PATIENCE, device};
+use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::process::Stdio;
 
 fn started(dir: &tempfile::TempDir) -> Device {
@@ -169,6 +170,23 @@ fn no_command_is_left_after_a_signal() {
         until_count(&node, "running", 0);
         until_count(&node, "cancelling", 0);
     }
+}
+
+/// The command runs on a device with the program of an earlier release.
+pub(crate) fn a_signal_cancels_on(release: &Path) {
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name != NAMES[0] {
+            release.clone_into(&mut node.program);
+        }
+    });
+    trio.complete();
+    let mut server = Server::start(&trio.nodes[0], &[]);
+    let mut call = sleeper(1, 600);
+    call["params"]["arguments"]["requirements"] = json!({ "only_devices": NAMES[1] });
+    server.send(&call);
+    until_count(&trio.nodes[1], "running", 1);
+    kill_process(Pid::from_child(&server.process), Signal::TERM).expect("it runs");
+    until_count(&trio.nodes[1], "cancelled", 1);
 }
 
 #[test]

@@ -38,6 +38,12 @@ fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_signal_to_mcp_cancels_a_command_on_an_old_device() {
+    crate::mcp_clients::a_signal_cancels_on(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
     crate::speed::overtakes(Some(&release().0));
 }

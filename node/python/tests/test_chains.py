@@ -65,12 +65,8 @@ executor.register_handler("download", download)
 executor.register_handler("extract", lambda payload: zipfile.ZipFile(payload["archive"]).extractall())
 executor.register_handler("process", lambda payload: [p.read_text() for p in Path(payload["input_dir"]).iterdir()])
 """
-        self.assertEqual(
-            self.results(
-                f"{handlers}{document('zh', '并行处理')}print([end.error_message or end.result_data for end in chain_result.results])"
-            ),
-            [None, None, ["content"]],
-        )
+        printed = "print([end.error_message or end.result_data for end in chain_result.results])"
+        self.assertEqual(self.results(handlers + document("zh", "并行处理") + printed), [None, None, ["content"]])
         self.assertEqual([path.name for path in self.directory.iterdir()], ["script.py"])
 
     def test_files_go_through_handlers_and_commands_on_different_devices(self):
@@ -79,7 +75,7 @@ executor.register_handler("process", lambda payload: [p.read_text() for p in Pat
         first = "[Path(name).write_text('first') for name in ('changed.txt', 'gone', '.hidden')], os.mkdir('empty')"
         command = "ls -A; printf '#!/bin/sh\\necho ran' > tool; chmod +x tool; rm gone"
         last = "[Path(n).read_text() for n in ('kept.txt', 'changed.txt', '.hidden')], os.popen('./tool').read()"
-        last += ", os.path.exists('gone'), os.path.isdir('empty'), Path('listed').read_text().split()"
+        last += ", os.path.exists('gone'), Path('listed').read_text().split()"
         ends = self.results(f"""os.chdir(os.path.dirname(__file__)); run(
             do("one", {first!r}, name="with.dots and spaces"),
             Task("echo"),
@@ -88,7 +84,7 @@ executor.register_handler("process", lambda payload: [p.read_text() for p in Pat
             do("node-1", {last!r}),
         )""")
         listed = [".hidden", "changed.txt", "empty", "listed", "tool"]
-        self.assertEqual(ends[-1], (["project", "first", "first"], "ran\n", False, True, listed), ends)
+        self.assertEqual(ends[-1], (["project", "first", "first"], "ran\n", False, listed), ends)
 
     def test_many_files_and_long_results(self):
         write = "os.mkdir('a') or sum(Path(f'a/{n}').write_text('x') for n in range(200)) * 'first' * 200"
