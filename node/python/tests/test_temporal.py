@@ -1,17 +1,12 @@
-"""The activity for Temporal, in the SDK's environment for activities, and with a server where one is installed."""
+"""The activity for Temporal, in the SDK's environment for activities; `test_temporal_server` has a real server."""
 
 import asyncio
 import base64
 import dataclasses
 import json
-import os
 import re
-import shutil
-import socket
-import subprocess
 import sys
 import unittest
-from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 from unittest import mock
@@ -20,16 +15,15 @@ from support import PATIENCE, NodeCase, needs
 
 if needs("temporalio"):
     from temporalio import activity
-    from temporalio.client import Client, WorkflowHistory
+    from temporalio.client import WorkflowHistory
     from temporalio.exceptions import ApplicationError
     from temporalio.testing import ActivityEnvironment
-    from temporalio.worker import Replayer, Worker
+    from temporalio.worker import Replayer
 
     from rc_node.temporal import TaskActivities
     from retire_cluster.tasks._temporal import RUN, RunTask, activity_for
 
 
-SERVER = shutil.which("temporal")
 MANUAL = Path(__file__).parents[2] / "docs/temporal.md"
 EXAMPLE = re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL).group(1)
 
@@ -93,7 +87,7 @@ class Temporal(NodeCase):
                 with self.assertRaises(ApplicationError) as caught:
                     await environment(name).run(run, task)
                 self.assertEqual(caught.exception.non_retryable, is_final)
-            old = activity_for(client)
+            old = activity_for(client, self.client)
             with self.assertRaises(ApplicationError) as caught:
                 await environment("old").run(old, "python_eval", {"expression": "1 / 0"})
             self.assertEqual((caught.exception.type, caught.exception.non_retryable), ("task_error", True))
@@ -146,34 +140,37 @@ class Temporal(NodeCase):
                 # Raises if a worker would refuse the workflow, or if it does anything else.
                 asyncio.run(Replayer(workflows=[workflow]).replay_workflow(past))
 
-    @unittest.skipUnless(SERVER, "the program `temporal` is not installed")
-    def test_a_workflow_on_a_server(self):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
-        address = f"127.0.0.1:{port}"
-        # The SDK could start it, but waits only five seconds for it.
-        self.start([SERVER, "server", "start-dev", "--headless", "--ip", "127.0.0.1", "--port", str(port)])
-
+    def test_long_output_arrives_whole_or_fails_for_good(self):
         async def work(client, run):
-            server = None
-            while server is None:
-                with suppress(RuntimeError):
-                    server = await Client.connect(address)
-                await asyncio.sleep(0.1)
-            start = server.execute_workflow
-            async with Worker(server, task_queue=RUN, workflows=[RunTask], activities=[activity_for(client)]):
-                self.assertEqual(await start(RUN, args=["echo", {"n": 1}], id="one", task_queue=RUN), {"n": 1})
-            script = self.home / "worker.py"
-            script.write_text(EXAMPLE.replace("localhost:7233", address))
-            self.start([sys.executable, script], env={**os.environ, "RC_NODE_DATA_DIR": str(self.node.data)})
-            self.assertIn(os.uname().release, (await start("Kernel", id="two", task_queue="devices"))["stdout"])
+            def shell(line):
+                return environment(line).run(run, {"task_type": "command", "payload": {"command": line, "shell": True}})
+
+            numbers = "".join(f"{number}\n" for number in range(1, 20001))
+            for line, streams in (("seq 20000", (numbers, "")), ("echo a; seq 20000 >&2", ("a\n", numbers))):
+                value = await shell(line)
+                self.assertEqual((value["stdout"], value["stderr"]), streams)
+            for line, code in (
+                ("seq 400000", "result_too_large"),
+                ("seq 2000000", "output_incomplete"),
+                ("printf '\\377'", "output_incomplete"),
+                ("seq 20000; printf '\\377'", "output_incomplete"),
+            ):
+                with self.subTest(line), self.assertRaises(ApplicationError) as caught:
+                    await shell(line)
+                self.assertEqual((caught.exception.type, caught.exception.non_retryable), (code, True))
 
         self.run_with_client(work)
 
-    def start(self, command, **options):
-        process = subprocess.Popen(command, stdout=subprocess.DEVNULL, **options)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+    def test_an_attempt_goes_on_with_the_task_of_an_older_worker(self):
+        async def work(client, run):
+            one = environment("ü" * 200, attempt=2)
+            task = {"task_type": "echo", "payload": {"n": 1}}
+            older = await client.submit("echo", {"n": "older"}, idempotency_key="run/1")
+            self.assertEqual(await one.run(run, task), {"n": 1})
+            one.info = dataclasses.replace(one.info, heartbeat_details=[older])
+            self.assertEqual(await one.run(run, task), {"n": "older"})
+
+        self.run_with_client(work)
 
 
 if __name__ == "__main__":

@@ -12,6 +12,7 @@ from typing import Any
 import rc_node
 
 from ._bridge import SimpleTaskBridge as SimpleTaskBridge
+from ._relayed import own_request, own_value, task_arguments
 
 #: The name of the Celery task, and of Temporal's workflow, activity and queue.
 RUN = "retire_cluster.run"
@@ -31,14 +32,17 @@ class CeleryIntegration:
         self.app = Celery("retire_cluster", broker=broker_url, backend=result_backend or broker_url)
         client = self._client
 
-        def run(task_type: str, payload: Any) -> Any:
-            return client.call(task_type, payload)
+        def run(task_type: str, payload: Any, sent: dict[str, Any] | None = None) -> Any:
+            request = own_request(client, task_type, payload) or sent
+            if request is None:
+                return client.call(task_type, payload)
+            return own_value(client, client.wait(client.submit_all([request])[0]))
 
         self.app.task(run, name=RUN)
 
     def submit_task(self, task_type: str, payload: Any = None) -> str:
         """Sends a task and returns Celery's id of it."""
-        return str(self.app.send_task(RUN, args=[task_type, payload]).id)
+        return str(self.app.send_task(RUN, args=task_arguments(self._client, task_type, payload)).id)
 
     def get_result(self, task_id: str, timeout: float | None = None) -> Any:
         """Waits for the result of a task."""
@@ -67,7 +71,8 @@ class TemporalIntegration:
     def submit_task(self, task_type: str, payload: Any = None) -> str:
         """Starts a workflow, from within the event loop, and returns its id."""
         workflow_id = f"{task_type}-{uuid.uuid4()}"
-        start = self._temporal.start_workflow(RUN, args=[task_type, payload], id=workflow_id, task_queue=RUN)
+        args = task_arguments(self._client, task_type, payload)
+        start = self._temporal.start_workflow(RUN, args=args, id=workflow_id, task_queue=RUN)
         # The loop itself keeps only weak references.
         task = asyncio.get_running_loop().create_task(start)
         self._starts.add(task)
@@ -86,6 +91,6 @@ class TemporalIntegration:
         from ._temporal import RunTask, activity_for
 
         async with rc_node.AsyncClient.beside(self._client) as client:
-            activity = activity_for(client)
+            activity = activity_for(client, self._client)
             async with Worker(self._temporal, task_queue=RUN, workflows=[RunTask], activities=[activity]):
                 await asyncio.Event().wait()
