@@ -1,112 +1,117 @@
 """Runs the tasks of a Celery application on the cluster.
 
 With the setting ``worker_pool = "rc_node.celery:ClusterPool"``, ``celery -A APP worker`` takes tasks from the broker
-as ever, keeps their states and results in the backend, and decides on retries. Only the functions run elsewhere.
+as ever, keeps their states and results in the backend, and decides on retries. Only their bodies run elsewhere. The
+pool reports to the worker as the prefork pool does.
 """
 
 from __future__ import annotations
 
-import json
+import os
 import threading
 import time
 from collections.abc import Mapping
-from concurrent.futures import Future, wait
-from functools import partial
-from importlib import import_module
+from contextlib import ExitStack
 from typing import Any
 
-from celery.concurrency.base import apply_target
+from billiard.einfo import ExceptionInfo
+from celery.app import trace
 from celery.concurrency.thread import TaskPool
-from celery.exceptions import Reject, Retry
+from celery.exceptions import TimeLimitExceeded
 from celery.utils.log import get_logger
 
-from ._client import Client
-from ._errors import ConnectionLost, NoDevice, NoNode
-from ._executor import Executor
+from ._celery import reports
+from ._celery.application import ancestors
+from ._celery.launcher import TaskLauncher
+from ._celery.remote import ProcessEnded, RemoteRun
 
 _log = get_logger(__name__)
-# Before a task is sent again that found no node or no device.
-_PAUSE_SECONDS = 1.0
-# Fields that a task may read from `self.request`.
-_REQUEST = ("id", "retries", "root_id", "parent_id", "group", "correlation_id", "eta", "expires", "delivery_info")
-
-
-class _ModuleReference:
-    """Pickles as a module, which the device imports."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return import_module, (self._name,)
-
-
-class _CallReference:
-    """Pickles as ``celery.call``, which only the package has that stands for Celery on the device."""
-
-    def __init__(self, module: str) -> None:
-        # Tells the executor which modules to send.
-        self.__module__ = module
-
-    def __call__(self, *args: Any) -> Any:
-        raise NotImplementedError
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return getattr, (_ModuleReference("celery"), "call")
+# These call the application's tasks. Celery's other tasks only send tasks and read results.
+_REMOTE_BUILT_INS = ("celery.map", "celery.starmap")
+_thread = threading.local()
 
 
 class _PoolJob:
-    """A task that the worker has given to the pool."""
+    """A task that the worker has given to the pool. Celery keeps a weak reference to it."""
 
-    def __init__(self, limits: tuple[float | None, float | None] = (None, None)) -> None:
-        self.limits = limits
-        self._lock = threading.Lock()
-        self._call: Future[Any] | None = None
-        self._is_terminated = False
-
-    def result(self, call: Future[Any]) -> Any:
-        with self._lock:
-            self._call = call
-            if self._is_terminated:
-                call.cancel()
-        wait([call])
-        if self._is_terminated or call.cancelled():
-            # The message goes back to the broker unless it is acknowledged, as that of a revoked task is.
-            raise Reject("terminated", requeue=True)
-        return call.result()
+    def __init__(self, run: RemoteRun, request: dict[str, Any], lock: threading.RLock) -> None:
+        self.run, self._lock = run, lock
+        self._received = {name: request[name] for name in ("args", "kwargs")}
+        self._held = ExitStack()
 
     def terminate(self, signal: Any = None) -> None:
-        """Called by Celery for ``revoke(terminate=True)``, which has stored the state, and at a cold shutdown."""
-        with self._lock:
-            self._is_terminated = True
-            call = self._call
-        if call is not None:
-            call.cancel()
+        """Called by Celery for ``revoke(terminate=True)`` and at a cold shutdown, once it has stored the state."""
+        self.run.terminate()
+
+    def trace(self, target: Any, args: Any, kwargs: Any) -> Any:
+        """Runs Celery's tracer, which calls the hooks here and ``call`` for the body."""
+        task = self.run.task
+        with self._held:
+            # Hooks may keep values in the task's object, which all threads share.
+            if trace.task_has_custom(task, "before_start"):
+                self._held.enter_context(self._lock)
+            self._attributes = dict(vars(task))
+            _thread.job = self
+            try:
+                return target(*args, **kwargs)
+            finally:
+                _thread.job = None
+
+    def call(self) -> Any:
+        task = self.run.task
+        request = reports.changed(task.request, {}, task)
+        # Unlike other attributes, these must not be left out.
+        request.update(
+            {name: request.get(name) or reports.dumps(task.request.get(name), task) for name in self._received}
+        )
+        received = {name: reports.dumps(value, task) for name, value in self._received.items()}
+        attributes = (
+            reports.changed(task, self._attributes, task) if trace.task_has_custom(task, "before_start") else {}
+        )
+        self._held.close()
+        call = {"name": task.name, "module": task.__module__, "ancestors": ancestors(task), "task": attributes}
+        call.update(request=request, received={name: text for name, text in received.items() if text != request[name]})
+        end = self.run.finish(call)
+        if attributes or end.task_attributes:
+            self._held.enter_context(self._lock)
+        reports.assign(task, {**attributes, **end.task_attributes}, task)
+        reports.assign(task.request, end.request_attributes, task)
+        return end.result(task)
+
+
+def _divert(task: Any) -> None:
+    """Makes the tracer's call of a task go to the thread's job. Other calls stay here: those of error callbacks, and
+    those that hooks make."""
+    kind = type(task)
+    plain = kind.__call__
+
+    def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        job = getattr(_thread, "job", None)
+        if job is None or job.run.task is not self:
+            return plain(self, *args, **kwargs)
+        _thread.job = None
+        return job.call()
+
+    kind.__call__ = call
 
 
 class ClusterPool(TaskPool):  # type: ignore[misc]
     """A pool for Celery's worker. ``--concurrency`` is how many tasks the cluster gets at once.
 
-    ``fields`` are those of the tasks on the cluster, e.g. ``requirements``; a Celery task adds its own ones with the
-    option ``rc_node``: ``@app.task(rc_node={"requirements": {"min_memory_gb": 4}})``.
+    ``fields`` are keywords as ``Executor`` takes them, e.g. ``software`` and ``requirements``. The setting ``rc_node``
+    adds to them, and so does a task's option: ``@app.task(rc_node={"requirements": {"min_memory_gb": 4}})``.
     """
 
     fields: Mapping[str, Any] = {}
 
     def on_start(self) -> None:
-        self._client = Client()
-        self._executors: dict[str, Executor] = {}
-        # Devices may have Celery itself, which would look for the broker.
-        self._modules = {"celery"}
-        self._lock = threading.Lock()
+        self._hostname = self.options.get("initargs", (None, None))[1]
+        fields = {**self.fields, **(self.app.conf.get("rc_node") or {})}
+        if self.options.get("maxtasksperchild") or self.options.get("max_memory_per_child"):
+            fields["warm"] = None
+        self._launcher = TaskLauncher(self.app, self._hostname, fields)
         self._jobs: set[_PoolJob] = set()
-        self._thread = threading.local()
-        for task in self.app.tasks.values():
-            # Celery's own tasks send others.
-            if not task.name.startswith("celery."):
-                # Automatic retries wrap the function, and are decided here.
-                name = "_orig_run" if hasattr(task, "_orig_run") else "run"
-                setattr(task, name, partial(self._run, task))
+        self._locks: dict[str, threading.RLock] = {}
 
     def on_apply(
         self,
@@ -117,71 +122,64 @@ class ClusterPool(TaskPool):  # type: ignore[misc]
         accept_callback: Any = None,
         soft_timeout: float | None = None,
         timeout: float | None = None,
-        **_: Any,
+        **more: Any,
     ) -> _PoolJob:
-        job = _PoolJob((soft_timeout, timeout))
-        request = getattr(accept_callback, "__self__", None)
+        name, _, request, *_ = args
+        task = self.app.tasks[name]
+        if name not in self._locks:
+            self._locks[name] = threading.RLock()
+            if name in _REMOTE_BUILT_INS or task.__module__ != "celery.app.builtins":
+                _divert(task)
+                task.__trace__ = trace.build_tracer(name, task, self.app.loader, self._hostname, app=self.app)
+        soft, hard = soft_timeout or self.options.get("soft_timeout"), timeout or self.options.get("timeout")
+        run = RemoteRun(self._launcher, task, (soft, hard), lambda: more["timeout_callback"](soft=True, timeout=soft))
+        job = _PoolJob(run, request, self._locks[name])
 
         def work() -> None:
             # It may have been revoked while it waited for a thread.
-            if request is None or not request.revoked():
-                self._thread.job = job
-                apply_target(target, args, kwargs, callback, accept_callback)
+            if hasattr(accept_callback, "__self__") and accept_callback.__self__.revoked():
+                return
+            accept_callback(os.getpid(), time.monotonic())
+            try:
+                result = job.trace(target, args, kwargs or {})
+            except ProcessEnded as end:
+                self._report(end.error, more["error_callback"])
+                if isinstance(end.error, TimeLimitExceeded):
+                    more["timeout_callback"](soft=False, timeout=hard)
+            except BaseException as error:
+                self._report(error, more["error_callback"])
+            else:
+                callback(result)
 
-        # Celery itself has only a weak reference.
+        def done(future: Any) -> None:
+            self._jobs.discard(job)
+            if not future.cancelled() and (error := future.exception()):
+                _log.error("Pool callback raised exception: %r", error, exc_info=error)
+
         self._jobs.add(job)
-        self.executor.submit(work).add_done_callback(lambda _: self._jobs.discard(job))
+        self.executor.submit(work).add_done_callback(done)
         return job
+
+    @staticmethod
+    def _report(error: BaseException | None, error_callback: Any) -> None:
+        if error is not None:
+            try:
+                raise error
+            except BaseException:
+                error_callback(ExceptionInfo())
 
     def terminate_job(self, pid: int, signal: Any = None) -> None:
         """Does nothing: the process is the worker itself. Celery calls ``terminate`` of the job, too."""
 
     def on_stop(self) -> None:
-        super().on_stop()
-        self._close()
+        self.executor.shutdown(cancel_futures=True)
+        self._launcher.close()
 
     def on_terminate(self) -> None:
+        self.executor.shutdown(wait=False, cancel_futures=True)
         for job in list(self._jobs):
             job.terminate()
         self.on_stop()
-
-    def _close(self) -> None:
-        for executor in self._executors.values():
-            executor.shutdown()
-        self._client.close()
-
-    def _executor(self, task: Any) -> Executor:
-        fields = {"name": task.name, **self.fields, **(getattr(task, "rc_node", None) or {})}
-        key = json.dumps(fields, sort_keys=True)
-        with self._lock:
-            if key not in self._executors:
-                executor = self._executors[key] = Executor(self._client, max_tasks_per_child=1, **fields)
-                # Modules that one task turned out to need are most likely needed by the others, too.
-                executor._modules = self._modules
-            return self._executors[key]
-
-    def _run(self, task: Any, *args: Any, **kwargs: Any) -> Any:
-        job = getattr(self._thread, "job", None) or _PoolJob()
-        executor = self._executor(task)
-        request = {name: getattr(task.request, name, None) for name in _REQUEST}
-        module = task.__module__
-        is_waiting = False
-        while True:
-            call = executor.submit(
-                _CallReference(module), _ModuleReference(module), task.name, request, job.limits, args, kwargs
-            )
-            try:
-                return job.result(call)
-            except Retry as error:
-                asked = error
-                break
-            except (NoDevice, NoNode, ConnectionLost) as error:
-                if not is_waiting:
-                    _log.warning("%s[%s] waits: %s", task.name, task.request.id, error)
-                is_waiting = True
-                time.sleep(_PAUSE_SECONDS)
-        # Sends the task again and raises, or raises what `self.retry` got if that was the last try.
-        return task.retry(**getattr(asked, "asked", {}))
 
 
 #: Another name, which settings of workers use.
