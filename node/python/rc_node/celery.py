@@ -28,6 +28,8 @@ from ._celery.remote import ProcessEnded, RemoteRun
 _log = get_logger(__name__)
 # These call the application's tasks. Celery's other tasks only send tasks and read results.
 _REMOTE_BUILT_INS = ("celery.map", "celery.starmap")
+# Each task needs a connection; a node serves 256, and others need some, too.
+_THREADS_MAX = 128
 _thread = threading.local()
 
 
@@ -103,6 +105,9 @@ class ClusterPool(TaskPool):  # type: ignore[misc]
     """
 
     fields: Mapping[str, Any] = {}
+
+    def __init__(self, limit: int | None = None, *args: Any, **options: Any) -> None:
+        super().__init__(min(limit or 1, _THREADS_MAX), *args, **options)
 
     def on_start(self) -> None:
         self._hostname = self.options.get("initargs", (None, None))[1]

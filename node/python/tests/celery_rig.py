@@ -30,7 +30,7 @@ def count_sent(headers, **_):
 
 def until(condition, why=str):
     """Waits until a condition holds. The limit only keeps a failure from hanging."""
-    end = time.monotonic() + float(os.environ.get("TMPWAIT", 4 * PATIENCE))
+    end = time.monotonic() + 4 * PATIENCE
     while not (value := condition()):
         if time.monotonic() > end:
             raise AssertionError(f"the condition never held: {why()}")
@@ -46,9 +46,10 @@ class WorkerRig:
         cleanup(directory.cleanup)
         self.cleanup, self.home, self.project = cleanup, Path(directory.name), project
         socket = self.home / "redis.sock"
-        self.run(["redis-server", "--port", "0", "--unixsocket", str(socket), "--save", "", "--dir", str(self.home)])
+        redis = ["redis-server", "--port", "0", "--unixsocket", str(socket), "--requirepass", "s3cret"]
+        self.run([*redis, "--save", "", "--dir", str(self.home)])
         until(socket.exists)
-        self.url = f"redis+socket://{socket}"
+        self.url = f"redis+socket://:s3cret@{socket}"
         self.app = Celery("tests", broker=self.url, backend=self.url, accept_content=["json", "pickle"])
         cleanup(self.app.close)
         # The tests ask for results. A subscription would outlive its Redis.

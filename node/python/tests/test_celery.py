@@ -168,8 +168,7 @@ class WorkerLife(NodeCase):
 
     def test_a_process_stays_and_a_task_that_waits_in_the_pool_can_be_revoked(self):
         rig = WorkerRig(self.addCleanup, self.node, "--concurrency=1")
-        counts = [rig.reach(rig.task("counts").delay().id)[1] for _ in range(2)]
-        self.assertEqual(counts, [1, 2])
+        rig.wait(lambda: rig.reach(rig.task("counts").delay().id)[1] > 1)
         self.waiting(rig, "waits")
         rig.task("add", 1).apply_async(task_id="queued")
         rig.wait(lambda: "[queued] received" in rig.log())

@@ -124,8 +124,9 @@ class WorkerBundle:
         entries: dict[str, Json] = {}
         with self._lock:
             if time.monotonic() - self._stored_at >= _STORED_SECONDS:
-                # Version 0.1.0 tells no version, and takes no read-only data.
-                self._has_data = all(device.get("version") for device in self._client.devices() if device["task_types"])
+                able = [device for device in self._client.devices() if "command" in device["task_types"]]
+                # Version 0.1.0 takes no read-only data.
+                self._has_data = not any((device.get("version") or "0.1.0").startswith("0.1.0") for device in able)
                 self._stored, self._stored_at = {}, time.monotonic()
             wanted = tuple(_listed(fields.pop("software", None)))
             if wanted not in self._software:

@@ -94,7 +94,8 @@ class WorkerRelay:
         Celery._get_backend = lambda app: backend(app)
         Celery.send_task = lambda app, *args, **options: self._send_task(app, *args, **options)
         Celery.producer_or_acquire = lambda *_, **__: nullcontext()
-        Celery._connection = lambda *_, **__: _refuse("connect to the broker")
+        Celery.connection_for_read = Celery.connection_for_write = lambda *_, **__: _refuse("connect to the broker")
+        Celery.connection = Celery.broker_connection = Celery.connection_for_write
         Celery.start = lambda *_, **__: _refuse('start a worker; put that below `if __name__ == "__main__":`')
         Control.broadcast = lambda _, *args, **options: self._broadcast(*args, **options)
         Task.send_event = lambda _, *args, **fields: self.call("task", "send_event", args, fields)

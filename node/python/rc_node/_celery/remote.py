@@ -48,6 +48,10 @@ class _DeviceLost(Exception):
     """The run will give no answer, through no fault of the task."""
 
 
+class _InputLost(_DeviceLost):
+    """The device could not get the task's files, so nothing has run."""
+
+
 @dataclass
 class RunEnd:
     """The device's answer: the result, and the attributes that the body has set."""
@@ -108,11 +112,12 @@ class RemoteRun:
                     return end
             except _DeviceLost as lost:
                 self._cancel()
+                self._check_terminated()
                 self._launcher.bundle.forget_blobs()
                 losses += 1
                 # A run without grants has no effect but its reports.
                 is_unseen = not self._has_started and self._is_watched and not self._launcher.has_grants(self.task)
-                if losses >= _LOSSES_MAX or not (self.task.acks_late or is_unseen):
+                if losses >= _LOSSES_MAX or not (self.task.acks_late or is_unseen or isinstance(lost, _InputLost)):
                     raise ProcessEnded(WorkerLostError(f"Worker exited prematurely: {lost}.")) from None
                 _log.warning("%s[%s] starts again: %s", self.task.name, self.task.request.id, lost)
             except BaseException:
@@ -232,6 +237,9 @@ class RemoteRun:
         except RequestRefused as error:
             raise _DeviceLost("its result was only on a device that went away") from error
 
+    def _attempts(self, outcome: TaskOutcome) -> list[Any]:
+        return list(self._patiently(lambda: self._client.task(outcome.task_id))["attempts"])
+
     def _conclude(self, outcome: TaskOutcome) -> RunEnd | None:
         value = outcome.value if isinstance(outcome.value, dict) else {}
         if not self._has_ended:
@@ -244,7 +252,7 @@ class RemoteRun:
         files = value.get("files")
         kind, *fields = pickle.loads(base64.b64decode(self._fetch(files[0]["blob"]) if files else outcome.stdout))
         if kind == "again":
-            attempts = self._patiently(lambda: self._client.task(outcome.task_id))["attempts"]
+            attempts = self._attempts(outcome)
             self._launcher.note_epoch(attempts[0]["epoch"])
             if self._has_started or any(attempt["outcome"] in _LOSSES for attempt in attempts):
                 raise _DeviceLost("its device went away")
@@ -276,6 +284,8 @@ class RemoteRun:
 
     def _failed(self, outcome: TaskOutcome, code: int | None) -> None:
         """Raises what a process without an answer means for the task, unless another device may do better."""
+        if outcome.error_class == "network_error" and code is None and len(self._attempts(outcome)) == 1:
+            raise _InputLost(outcome.error_message)
         if outcome.error_class in ("device_lost", "preempted", "network_error") and code is None:
             raise _DeviceLost(outcome.error_message)
         if outcome.status in ("cancelled", "timeout") or (code is None and not self._has_started):

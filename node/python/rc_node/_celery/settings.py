@@ -16,7 +16,7 @@ from .._errors import RemoteError
 from .._worker.state import UnsentValue
 from . import reports
 
-_SECRET_NAME = re.compile(r"TOKEN|SECRET|PASS|CREDENTIAL|DSN|(?<!routing_)KEY(_|$)", re.IGNORECASE)
+_SECRET_NAME = re.compile(r"SECRET|PASSW|CREDENTIAL|(^|_|API)(TOKEN|PASS|DSN|(?<!routing_)KEY)(_|$)", re.IGNORECASE)
 _PASSWORD_IN_URL = re.compile(r"(://[^/@\s]*:)[^/@\s]+@")
 _HINT = 'give the task a variable with its option rc_node={{"secrets": ["{0}"]}} or rc_node={{"env": {{"{0}": …}}}}'
 _WITHHELD = "withheld-by-rc-node"
