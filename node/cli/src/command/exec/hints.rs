@@ -71,6 +71,7 @@ mod tests {
                 cwd: None,
                 input: false,
                 terminal: false,
+                terminal_key: None,
                 script: None,
                 all: false,
                 later: None,
