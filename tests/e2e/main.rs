@@ -83,6 +83,7 @@ mod unchanged_bytes;
 mod urgent;
 #[path = "../rig/wait.rs"]
 mod wait;
+mod warm;
 mod watch;
 mod with;
 

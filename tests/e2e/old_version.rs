@@ -32,6 +32,12 @@ fn all_work_for_all(trio: &Trio) {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_runs_a_warm_command_cold() {
+    crate::warm::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
     crate::downloads::beside_release(&release().0);
 }

@@ -13,7 +13,7 @@ use serde_json::json;
 
 const PROGRAM: &str = "#!/bin/sh\necho ran\n";
 
-struct NoPeers;
+pub(crate) struct NoPeers;
 
 #[async_trait::async_trait]
 impl PeerNetwork for NoPeers {

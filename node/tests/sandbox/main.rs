@@ -18,3 +18,4 @@ mod processes;
 mod reuse;
 mod software;
 mod users;
+mod warm;

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{TaskContext, TaskError, TaskHandler, TaskInfo};
 use rc_node::sandbox::{Sandbox, SandboxConfig, SandboxTier};
+use rc_node_runner::handlers::command::WarmPool;
+use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::removal::remove_path;
 use rc_node_software::{
     EnvironmentSettings, EnvironmentStore, InstallError, LockSection, LockedPackage, SoftwareLock, SoftwarePlatform,
@@ -177,6 +179,9 @@ impl DeviceHome {
         environments.loaded().await;
         self.software.get_or_insert_with(|| TestDirectory(environments.directory().to_owned()));
         let handler = CommandHandler::new(Arc::clone(&sandbox), work_root, CommandGrants::default());
+        let warm = WarmState::default();
+        warm.follow(&rc_scheduler::Capacity::default());
+        let handler = handler.with_warm_pool(WarmPool::new(warm));
         TestDevice { handler: handler.with_environments(Arc::clone(&environments)), environments, sandbox }
     }
 }
@@ -188,7 +193,7 @@ impl TestDevice {
     }
 
     pub(super) async fn execute(&self, lock: Option<&str>, payload: Value) -> (TaskContext, Result<Value, TaskError>) {
-        let mut env = vec![("RC_TASK_ID".to_owned(), token())];
+        let mut env = vec![("RC_TASK_ID".to_owned(), token()), ("RC_WARM_SCOPE".to_owned(), "1:".to_owned())];
         env.extend(lock.map(|lock| ("RC_SOFTWARE".to_owned(), lock.to_owned())));
         let info = TaskInfo { task: "t".into(), attempt: 1, epoch: 1, traceparent: None, env };
         let ctx = TaskContext::new(info, quick(), CancellationToken::new(), None);

@@ -56,6 +56,21 @@ async fn locks_with_equal_sections_share_an_environment_until_both_are_removed()
 }
 
 #[tokio::test]
+async fn software_stays_as_long_as_a_warm_process_uses_it() {
+    let (dir, pack) = (TestDirectory::new(), pack_of(0, "a"));
+    let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
+    let device = home.start().await;
+    let lock = device.install(&pack).await.unwrap();
+    let warm = serde_json::json!({"argv": ["cat"], "env": {"RCNODE_WARM": "1h"}, "stdin": "a"});
+    device.execute(Some(&lock.id), warm).await.1.unwrap();
+    let (files, environments) = (device.directory_of(&lock), std::sync::Arc::clone(&device.environments));
+    environments.remove(&lock.id).await;
+    assert!(files.join("env/a").exists());
+    drop(device);
+    eventually("the files go with the process", async || !files.exists()).await;
+}
+
+#[tokio::test]
 async fn the_least_recently_used_goes_first_and_never_one_that_is_needed() {
     let (dir, [a, b, c]) = (TestDirectory::new(), ["a", "b", "c"].map(|name| pack_of(1, name)));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
