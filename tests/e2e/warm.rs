@@ -153,7 +153,11 @@ fn a_handler_that_misbehaves_or_changes_gets_a_new_process() {
 #[cfg(target_os = "linux")]
 fn a_process_ends_when_the_owner_takes_the_device_back_and_with_the_node() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut node = started(&dir, &declare(&dir));
+    let pid = dir.path().join("pid");
+    let note_pid = format!("[ \"$2\" = run ] && echo $$ >'{}'; exec \"$@\"", pid.display());
+    let mut node = Device::new(dir.path(), "attic", &["sh", "-c", &note_pid, "sh"]);
+    node.flags.clone_from(&device(&dir, "attic", &["--config", declare(&dir).to_str().expect("UTF-8")]).flags);
+    node.start();
     for (order, back) in [("pause", "resume"), ("drain", "undrain")] {
         assert_eq!(name(&node, &shell("name")), name(&node, &shell("name")));
         assert_eq!(node.say(&["peers", order, "attic"]).code, 0);
@@ -167,8 +171,30 @@ fn a_process_ends_when_the_owner_takes_the_device_back_and_with_the_node() {
     all_end(&dir);
     node.start();
     name(&node, &stubborn);
-    crate::trio::TODO_STOP;
+    let pid = fs::read_to_string(pid).expect("it wrote its number");
+    assert!(std::process::Command::new("kill").arg(pid.trim()).status().expect("it runs").success());
     all_end(&dir);
+}
+
+#[test]
+fn a_process_keeps_a_secret_hidden_and_a_new_value_gets_a_new_one() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let mut request = command("n=$((n + 1)); echo $n $(printf %s $KEY | rev) $KEY");
+    request["payload"]["secrets"] = json!(["KEY"]);
+    for value in ["first-value", "second-value"] {
+        let set = crate::device::finish(node.command(&["secret", "set", "--force", "KEY"]), value.as_bytes());
+        assert_eq!(set.code, 0, "{set:?}");
+        for call in 1..3 {
+            request["payload"]["timeout"] = (600 + call).into();
+            let (said, reversed) = (name(&node, &request), String::from_iter(value.chars().rev()));
+            assert!(said.starts_with(&format!("{call} {reversed} ")) && !said.contains(value), "{said}");
+        }
+    }
+    request["payload"] = json!({"argv": ["cat"], "env": {"RCNODE_WARM": "1h"}, "stdin": "a", "checkpoint": "state"});
+    let refused = node.api().call("POST", "/v1/tasks", &request.to_string(), PATIENCE).expect("an answer").json();
+    assert!(refused.to_string().contains("`checkpoint`"), "{refused}");
 }
 
 #[test]
