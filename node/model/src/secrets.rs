@@ -94,9 +94,6 @@ pub(crate) fn secrets_of<V>(
             _ if fields.value("terminal").is_some() => {
                 "a terminal cannot have secrets: any member could repeat the task and type into it".to_owned()
             }
-            _ if is_set(crate::warm::WARM_VARIABLE) => {
-                "a warm process cannot have secrets, because it outlives its task".to_owned()
-            }
             None if is_set(name) => format!("the variable {name} is also set by `env` (--env)"),
             Some(file) if taken.iter().any(|other| other.starts_with(file) || file.starts_with(other)) => {
                 format!("the path {} is used twice", file.display())

@@ -3,7 +3,7 @@
 use crate::command_payload::CommandPayload;
 use crate::task_types::built_in;
 #[cfg(unix)]
-use crate::{task_error::TaskError, task_types::command::CommandStdin};
+use crate::{payload_fields::PayloadFields, task_error::TaskError, task_types::command::CommandStdin};
 use rc_node_base::text::mentions;
 use rc_node_base::units::{parse_duration, show_duration};
 use rc_scheduler::{BlobHash, TaskSpec};
@@ -39,11 +39,15 @@ pub fn parse_idle_time(text: &str) -> Result<Duration, String> {
 /// Reads the idle time that a command asks for, if any, and checks its input as far as that is known.
 #[cfg(unix)]
 pub(crate) fn asked_for(
+    fields: &PayloadFields<'_>,
     env: &[(&str, std::borrow::Cow<'_, str>)],
     stdin: Option<&CommandStdin>,
 ) -> Result<Option<Duration>, TaskError> {
     let Some((_, time)) = env.iter().find(|(name, _)| *name == WARM_VARIABLE) else { return Ok(None) };
     let time = parse_idle_time(time).map_err(|why| TaskError::invalid(format!("`env.{WARM_VARIABLE}` {why}")))?;
+    if let Some(field) = ["checkpoint", "terminal"].into_iter().find(|field| fields.value(field).is_some()) {
+        return Err(TaskError::invalid(format!("a warm command ({WARM_VARIABLE}) cannot have a `{field}`")));
+    }
     let is_one_line = match stdin {
         Some(CommandStdin::Bytes(bytes)) => bytes.split_last().is_some_and(|(_, line)| !line.contains(&b'\n')),
         other => other.is_some(),

@@ -29,6 +29,12 @@ impl WarmState {
         self.idle_max.send_if_modified(|old| std::mem::replace(old, idle_max) != idle_max);
     }
 
+    /// Returns an affinity key if a process has it. Computes it only if there is any process.
+    pub fn listed(&self, key: impl FnOnce() -> Option<u32>) -> Option<u32> {
+        let keys = self.keys.borrow();
+        (!keys.is_empty()).then(key)?.filter(|key| keys.contains_key(key))
+    }
+
     /// Follows the affinity keys of the processes.
     pub fn keys(&self) -> watch::Receiver<BTreeMap<u32, usize>> {
         self.keys.subscribe()

@@ -9,8 +9,10 @@ use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_model::conventions::{is_followed, keeps_files};
+use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
 use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveService};
+use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::{BlobService, BodyBlobs};
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, MonoTime, NewTask,
@@ -27,6 +29,7 @@ pub(crate) struct LocalAttempts {
     executor: TaskExecutor,
     staging: BlobStaging,
     live: LiveService,
+    warm: WarmState,
     /// The start times of the attempts whose ends the scheduler has not been told.
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
     long_runs: LongRuns,
@@ -36,9 +39,9 @@ pub(crate) struct LocalAttempts {
 
 impl LocalAttempts {
     /// Starts without attempts.
-    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService) -> Self {
+    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService, warm: WarmState) -> Self {
         let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
-        Self { executor, staging, live, started_at, long_runs, has_started: false }
+        Self { executor, staging, live, warm, started_at, long_runs, has_started: false }
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
@@ -199,6 +202,13 @@ impl LocalAttempts {
                 let mut outcome = attempts::outcome(outcome, began, now.wall_ms, self.blobs().payload_bytes_max());
                 if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
                     outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
+                }
+                // The device's record tells the coordinator of a warm process only within a second.
+                let key = || affinity_key(view.spec(task)?, &view.record(task)?.resolve().submitted?.payload);
+                if let Some(key) = self.warm.listed(key)
+                    && outcome.body.len() < PAYLOAD_BYTES_MAX
+                {
+                    outcome.body = attempts::with_fields(&json!({ "warm_key": key }), &outcome.body);
                 }
                 self.ended(task, epoch, outcome, made, view)
             }

@@ -5,24 +5,38 @@ use rc_node_base::text::mentions;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::interpolate::{fill, used_names};
 use rc_node_model::task_data::{input_sizes, note_input_sizes};
+use rc_node_model::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobService, BodyBlobs};
-use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec};
+use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec, WarmProcess};
 use std::collections::BTreeMap;
 
 /// A payload is not filled beyond this length just to see which files it takes.
 const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
-pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm: |_, _| None };
+pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm };
 
 fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()
 }
 
 fn results(body: &[u8]) -> BlobSizes {
+    #[derive(serde::Deserialize)]
+    struct WarmBody {
+        warm_key: u32,
+    }
+    let may_have_key = body.starts_with(br#"{"warm_key""#) || BodyBlobs::may_be_in(body);
+    let warm_key = may_have_key.then(|| serde_json::from_slice(body).ok()).flatten().map(|it: WarmBody| it.warm_key);
     let BodyBlobs { body, made, .. } = BodyBlobs::of(body);
-    sizes(body.into_iter().chain(made))
+    let mut all = sizes(body.into_iter().chain(made));
+    all.extend(warm_key.map(|key| (key, 0)));
+    all
+}
+
+/// No task is certain to leave a process: its device may be too old, or short of memory.
+fn warm(spec: &TaskSpec, payload: &[u8]) -> Option<WarmProcess> {
+    Some(WarmProcess::new(affinity_key(spec, payload)?, false))
 }
 
 fn inputs(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> BlobSizes {

@@ -42,6 +42,7 @@ pub(crate) struct LocalDevice {
     pub(crate) environments: Option<LocalEnvironments>,
     pub(crate) kept: KeptDirs,
     pub(crate) terminals: TerminalHub,
+    pub(crate) warm: WarmState,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -131,7 +132,7 @@ impl LocalDevice {
             signal,
             internet,
             asks,
-            warm,
+            warm: warm.clone(),
             kept: kept.clone(),
             out,
         };
@@ -146,6 +147,7 @@ impl LocalDevice {
             environments,
             kept,
             terminals,
+            warm,
             monitor,
         })
     }

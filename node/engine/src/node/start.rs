@@ -262,7 +262,7 @@ fn build_driver(
     let driver = Driver {
         disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
-        attempts: LocalAttempts::new(executor, staging, services.live.clone()),
+        attempts: LocalAttempts::new(executor, staging, services.live.clone(), device.warm),
         capacity,
         membership: OwnMembership::new(services.registrar.clone(), network.statements),
         telemetry,

@@ -133,7 +133,7 @@ pub struct FetchView {
     pub bytes: u64,
     /// The time that fetching it would take, at the rates that the devices have measured.
     pub seconds: f64,
-    /// The amount that is subtracted from the score, less than 0.75.
+    /// The amount that is subtracted from the score: less than 0.75, and 0.5 more without a warm process.
     pub cost: f64,
     /// The same in words.
     pub text: String,
@@ -142,7 +142,10 @@ pub struct FetchView {
 impl FetchView {
     fn new(fetch: FetchEstimate) -> Self {
         let time = Duration::from_millis(fetch.time.as_ms());
-        let text = format!("would fetch {}, about {}", show_size(fetch.bytes), show_estimate(time));
+        let data = (fetch.bytes > 0 || !fetch.is_cold)
+            .then(|| format!("would fetch {}, about {}", show_size(fetch.bytes), show_estimate(time)));
+        let parts = data.into_iter().chain(fetch.is_cold.then(|| "has no warm process for it".to_owned()));
+        let text = Vec::from_iter(parts).join("; ");
         Self { bytes: fetch.bytes, seconds: time.as_secs_f64(), cost: unit(fetch.cost()), text }
     }
 }

@@ -193,7 +193,7 @@ impl CheckedCommand {
         Ok(Self {
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, stdin.is_some())?,
-            warm: crate::warm::asked_for(&env, stdin.as_ref())?,
+            warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),

@@ -47,7 +47,7 @@ impl StreamSpill {
     }
 
     /// Takes the next output, before the context does. Cancelling it discards the blob.
-    pub(super) async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
+    async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
         let kept_max = ctx.limits().output_bytes_max as u64;
         let before = self.bytes;
         self.bytes += chunk.len() as u64;

@@ -27,6 +27,7 @@ pub(super) use process::TASK_FILE;
 use process::WarmProcess;
 use rc_node_model::conventions::GPU_VARIABLE;
 use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_model::secrets::APPROVAL_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::TaskLimits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
@@ -88,14 +89,15 @@ impl CommandHandler {
         let task = idle_time.zip(affinity).map(|(idle_time, affinity)| {
             let fields = json.as_object().into_iter().flatten();
             let fields: Vec<_> = fields.filter(|(name, _)| !CALL_FIELDS.contains(&name.as_str())).collect();
-            // The share of the cores changes from task to task, and is only advice.
-            let is_shared = |name: &str| !ATTEMPT_VARIABLES.contains(&name) && name != "RC_CORES";
+            // The share of the cores changes from task to task, and is only advice. Each task has its own approval.
+            let is_shared =
+                |name: &str| !ATTEMPT_VARIABLES.contains(&name) && !["RC_CORES", APPROVAL_VARIABLE].contains(&name);
             let env: Vec<_> = ctx.env().iter().filter(|(name, _)| is_shared(name)).collect();
             let mut limits = TaskLimits { timeout: Duration::ZERO, ..ctx.limits().clone() };
             (limits.stop_grace, limits.sandbox.seconds) = (Duration::ZERO, None);
             // Data or software that was damaged and made again has another path.
             let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
-            let shared = format!("{:?}", (fields, env, limits, paths, &settings.own_program));
+            let shared = format!("{:?}", (fields, env, ctx.hidden_values(), limits, paths, &settings.own_program));
             WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
         });
         if let Some(gpu) = variable(ctx, GPU_VARIABLE) {

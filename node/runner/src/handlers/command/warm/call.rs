@@ -109,7 +109,8 @@ pub(super) async fn call(
     let count_lines = |chunk: &[u8]| {
         // Only the difference between one line and more matters.
         lines += chunk.iter().filter(|byte| **byte == b'\n').take(2).count();
-        is_whole = chunk.ends_with(b"\n");
+        // A filter such as `cat` repeats the blank.
+        is_whole = chunk.iter().rfind(|byte| **byte != b' ').map_or(is_whole, |last| *last == b'\n');
         if lines > 0 {
             answered.cancel();
         }
@@ -212,19 +213,19 @@ async fn collect(
         };
         let chunk = match read {
             Some(Ok(count @ 1..)) => &buffer[..count],
-            Some(_) => return,
+            Some(_) => break,
             None => {
                 left = Some(ioctl_fionread(&*pipe).map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)));
                 continue;
             }
         };
         left = left.map(|left| left - chunk.len());
-        spill.lock().await.write(ctx, stream, chunk).await;
-        ctx.output(stream, chunk);
+        spill.lock().await.pass_on(ctx, stream, chunk).await;
         note(chunk);
         // Slows the process down to the speed of its live readers.
         while !done.is_cancelled() && !ctx.has_room() {
             sleep(PAUSE).await;
         }
     }
+    spill.lock().await.pass_on(ctx, stream, &[]).await;
 }

@@ -1,11 +1,12 @@
 //! Keeps idle warm processes until a task takes one, and ends those that may not stay. Does not start processes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::io::ioctl_fionread;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -18,7 +19,7 @@ use rc_node_base::clock;
 /// Time between two measurements of an idle process.
 const IDLE_INTERVAL: Duration = Duration::from_secs(3);
 /// An idle process has no slot, so it may use at most one part in this many of a core.
-const IDLE_CPU_SHARE: u32 = 4;
+const IDLE_CPU_SHARE: u32 = 10;
 
 /// The idle processes of a device. Dropping it ends them.
 pub struct WarmPool {
@@ -117,11 +118,10 @@ async fn keep(
         let _ = tokio::io::copy(&mut *stderr, &mut tokio::io::sink()).await;
         std::future::pending::<()>().await;
     };
-    let mut byte = [0];
     let is_woken = tokio::select! {
         biased;
         _ = child.wait() => false,
-        _ = stdout.read(&mut byte) => false,
+        _ = is_blank(&mut *stdout) => false,
         woken = woken => woken.is_ok(),
         () = async { drop(idle_max.wait_for(|max| *max == 0).await) } => false,
         () = tokio::time::sleep(time) => false,
@@ -129,14 +129,25 @@ async fn keep(
         () = drop_stderr => false,
     };
     // The runtime may not have noticed the latest output yet.
-    if is_woken && ioctl_fionread(&*stdout) == Ok(0) {
-        let late = ioctl_fionread(&*stderr).unwrap_or(0);
-        if late == 0 || tokio::io::copy(&mut stderr.take(late), &mut tokio::io::sink()).await.is_ok() {
-            return Some(process);
-        }
+    let [printed, late] = [stdout.as_fd(), stderr.as_fd()].map(|pipe| ioctl_fionread(pipe).unwrap_or(0));
+    if is_woken
+        && is_blank(stdout.take(printed)).await
+        && (late == 0 || tokio::io::copy(&mut stderr.take(late), &mut tokio::io::sink()).await.is_ok())
+    {
+        return Some(process);
     }
     process.end().await;
     None
+}
+
+/// Reads to the end, or to the first byte that is not a blank: a filter such as `cat` repeats the one that it was sent.
+async fn is_blank(mut pipe: impl AsyncRead + Unpin) -> bool {
+    loop {
+        match pipe.read_u8().await {
+            Ok(b' ') => {}
+            read => return read.is_err(),
+        }
+    }
 }
 
 /// Returns when an idle process exceeds a limit of its tasks, keeps computing, or has been idle for `time`
