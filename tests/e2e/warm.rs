@@ -141,7 +141,7 @@ fn a_handler_that_misbehaves_or_changes_gets_a_new_process() {
         assert!(done["status"] == "failed" && done.to_string().contains(words), "{done:#}");
         assert!(is_new(), "{line}");
     }
-    let late = json!({"task_type": "shell", "payload": "sleep 600", "timeout": 0.2, "retry": {"max_retries": 0}});
+    let late = json!({"task_type": "shell", "payload": "sleep 600", "requirements": {"timeout_seconds": 0.2}, "retry": {"max_retries": 0}});
     assert_eq!(run(&node, &late)["status"], "timeout");
     assert!(is_new());
     let script = dir.path().join("shell.sh");

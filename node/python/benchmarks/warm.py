@@ -35,13 +35,12 @@ class EmbeddingModel:
         options.intra_op_num_threads = 1
         self.session = onnxruntime.InferenceSession(f"{directory}/{FILES[0]}", options)
         self.tokenizer = Tokenizer.from_file(f"{directory}/{FILES[1]}")
-        # The file would have each text padded to 128 tokens.
-        self.tokenizer.no_padding()
         self.load = uuid.uuid4().hex
 
     def embed(self, text):
         """Returns the vector, and the name of the load that computed it."""
-        ids = np.array([self.tokenizer.encode(text).ids], dtype=np.int64)
+        # The tokenizer pads each text with zeros, to 128 tokens.
+        ids = np.array([[token for token in self.tokenizer.encode(text).ids if token]], dtype=np.int64)
         inputs = {"input_ids": ids, "attention_mask": np.ones_like(ids), "token_type_ids": np.zeros_like(ids)}
         vector = self.session.run(None, inputs)[0][0].mean(axis=0)
         return vector / np.linalg.norm(vector), self.load
