@@ -134,7 +134,7 @@ fn the_device_knows_an_inline_file_after_the_command() {
     let said = shell(
         &node,
         home.path(),
-        "echo 'no-such-program | cat' > s; rc-node exec --in s -- sh s; echo $?; rc-node show last",
+        "echo 'no-such-program | cat' > s; rc-node exec --in s -- sh s || echo $?; rc-node show last",
     );
     assert!(said.out.starts_with("127\n") && said.out.contains("cannot find `no-such-program`"), "{said:?}");
 }

@@ -372,9 +372,6 @@ async fn cancel(session: &NodeSession, id: &str) {
     }
 }
 
-/// The exit code of shells for a program that is not there.
-const NOT_FOUND: u8 = 127;
-
 /// Prints output that was not printed yet, and returns the exit code.
 async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Result<u8, CliError> {
     let left = command_output(view);
@@ -408,10 +405,7 @@ async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Res
         // Success would hide that output is missing.
         Some(0) if own_end && missing.is_some() => Ok(ExitKind::ExecOurs.code()),
         // A shell has reported a missing program, and gone on.
-        Some(0) if failed_with(ErrorClass::Task) => {
-            failure(view).print();
-            Ok(NOT_FOUND)
-        }
+        Some(0) if failed_with(ErrorClass::Task) => Ok(hints::NOT_FOUND),
         Some(code) if own_end => Ok(exit_code(code)),
         _ => Err(failure(view)),
     }

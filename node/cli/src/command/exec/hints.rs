@@ -6,7 +6,7 @@ use rc_scheduler::shell_word;
 use std::path::{Component, Path};
 
 /// As in a shell: the program was not found.
-const NOT_FOUND: u8 = 127;
+pub(super) const NOT_FOUND: u8 = 127;
 
 /// Suggests a shell for a command that was typed as one word, which no program is called.
 pub(super) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
