@@ -26,8 +26,8 @@ fn trouble(trio: &Trio, name: &str, kind: Option<&str>) -> Value {
 fn a_run_that_waits_for_a_lost_device_holds_back_no_other() {
     let mut trio = Trio::start(&["--allow", "command"]);
     let flow = trio.nodes[0].dir.with_file_name("flow.json");
-    let steps = r#"{"tasks": [{"name": "a", "type": "echo"},
-        {"name": "b", "type": "echo", "after": ["a"], "requirements": {"only_devices": ["cellar"]}}]}"#;
+    let steps = r#"{"tasks": {"a": {"task_type": "echo"},
+        "b": {"task_type": "echo", "after": ["a"], "requirements": {"only_devices": ["cellar"]}}}}"#;
     fs::write(&flow, steps).expect("a file");
     add(&trio, 1, &["all", "every 10s", "--all", "--", "sh", "-c", "test $RC_DEVICE != cellar || sleep 600"]);
     until("the first run is only left on one device", PATIENCE, || match &runs(&trio, 0, "all")?[..] {

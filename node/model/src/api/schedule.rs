@@ -27,7 +27,7 @@ pub struct NewSchedule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<String>,
     /// A run is late if it has not ended this long after its due time: seconds, or a text such as `2h`.
-    #[serde(default, deserialize_with = "rc_node_base::units::seconds", skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
     pub late: Option<f64>,
     /// The task of each run, as for `POST /v1/tasks`.
