@@ -1,6 +1,6 @@
 """Compares warm workers with a Dask actor: 200 embeddings with all-MiniLM-L6-v2 (ONNX), one after the other.
 
-    pip install onnxruntime tokenizers huggingface_hub distributed
+    pip install onnxruntime 'tokenizers>=1' huggingface_hub distributed
     PYTHONPATH=node/python:node/python/tests python node/python/benchmarks/warm.py [MODEL_DIRECTORY]
 
 Three nodes and three Dask workers run on this machine, one system after the other. The nodes use this Python with its
@@ -8,6 +8,7 @@ packages, so the user of commands must be able to read it. Prints milliseconds f
 was loaded. Fails if a vector differs from the one that this process computes, or if a warm model was loaded twice.
 """
 
+import logging
 import os
 import shutil
 import statistics
@@ -34,7 +35,7 @@ class EmbeddingModel:
         options = onnxruntime.SessionOptions()
         options.intra_op_num_threads = 1
         self.session = onnxruntime.InferenceSession(f"{directory}/{FILES[0]}", options)
-        self.tokenizer = Tokenizer.from_file(f"{directory}/{FILES[1]}")
+        self.tokenizer = Tokenizer.from_file(f"{directory}/{FILES[1]}").compile()
         self.load = uuid.uuid4().hex
 
     def embed(self, text):
@@ -90,7 +91,7 @@ def dask(directory, expected):
     from distributed import Client, LocalCluster
 
     options = {"n_workers": NODES, "threads_per_worker": 1, "host": "127.0.0.1", "dashboard_address": None}
-    with LocalCluster(**options) as cluster, Client(cluster) as client:
+    with LocalCluster(silence_logs=logging.CRITICAL, **options) as cluster, Client(cluster) as client:
         # The first call waits for the model, as ours does.
         actor = cache(client.submit(EmbeddingModel, directory, actor=True).result)
         measure("Dask actor", lambda text: actor().embed(text).result(), expected)

@@ -44,9 +44,9 @@ impl ProcessMeter {
         sample.excess
     }
 
-    /// The memory of the process, and the CPU time that no task has reported yet.
+    /// The memory of the process, and the CPU time that no task has reported yet. A short task may have none.
     pub(super) fn unreported(&self) -> ResourceUsage {
-        let cpu_micros = Some(self.usage.cpu_micros.saturating_sub(self.reported_cpu_micros));
+        let cpu_micros = Some(self.usage.cpu_micros.saturating_sub(self.reported_cpu_micros)).filter(|used| *used > 0);
         ResourceUsage { cpu_micros, memory_bytes_max: Some(self.usage.memory_bytes).filter(|bytes| *bytes > 0) }
     }
 
