@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from ._aio import AsyncClient
     from ._executor import Executor
     from ._reports import MissingModule, ProcessDied
+    from .joblib import parallel_config as parallel_config
 
 __all__ = [
     "AsyncClient",
@@ -68,6 +69,11 @@ def __getattr__(name: str) -> Any:
         from ._executor import Executor
 
         return Executor
+    if name == "parallel_config":
+        # Not in `__all__`, because it needs joblib.
+        from .joblib import parallel_config
+
+        return parallel_config
     if name in ("MissingModule", "ProcessDied"):
         from . import _reports
 
