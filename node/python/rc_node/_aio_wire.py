@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Mapping
@@ -22,6 +23,8 @@ Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 _CONNECTIONS = 64
 # With more streams, the tasks of all are put into one.
 _WAITS = 8
+
+_inherited: list[object] = []
 
 
 class StreamedResponse:
@@ -77,8 +80,16 @@ class AsyncTransport:
         self._room: asyncio.Semaphore | None = None
         self._idle: list[Stream] = []
         self._waits = WaitMultiplexer(self)
+        self._pid = os.getpid()
+
+    def _leave_parent(self) -> None:
+        """After ``fork``, the connections are the parent's. Closing them would remove them from its event loop."""
+        if self._pid != os.getpid():
+            _inherited.append((self._idle, self._waits))
+            self._room, self._idle, self._waits, self._pid = None, [], WaitMultiplexer(self), os.getpid()
 
     async def close(self) -> None:
+        self._leave_parent()
         await self._waits.close()
         for _, writer in self._idle:
             writer.close()
@@ -114,6 +125,7 @@ class AsyncTransport:
         self, method: str, path: str, body: Any, headers: Mapping[str, str], wait: float | None
     ) -> AsyncIterator[StreamedResponse]:
         """Sends a request. ``body`` is bytes or an asynchronous iterator of them."""
+        self._leave_parent()
         self._room = self._room or asyncio.Semaphore(_CONNECTIONS)
         async with self._room:
             reader, writer = await self._connect()
@@ -202,6 +214,7 @@ class AsyncTransport:
 
     async def wait(self, task_id: str) -> TaskOutcome:
         """Waits for a task; thousands may wait at once."""
+        self._leave_parent()
         return await self._waits.wait(task_id)
 
 

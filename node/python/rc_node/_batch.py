@@ -178,6 +178,8 @@ class CallBatch:
 
     def _request(self, payload: Json) -> Json:
         fields = {"name": "python", **self._executor._fields}
+        # The program gets each failure as an exception, so only that of a long task is worth a notification.
+        fields["labels"] = {"notify": "if-long", **(fields.get("labels") or {})}
         if self.unfit:
             wanted = dict(fields.get("requirements") or {})
             fields["requirements"] = {**wanted, "exclude_devices": [*wanted.get("exclude_devices", []), *self.unfit]}

@@ -40,7 +40,11 @@ _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
 _KINDS_MAX, _REMOVED_MAX = 1_000, 10_000
+# Smaller results are only released, because sending the worker again costs about as much.
+_CACHED_BYTES_MAX = 256 * 1024
 _AT_WORK = ("idle", "working")
+
+_lane_of = threading.local()
 
 
 class Executor(BaseExecutor):
@@ -118,7 +122,7 @@ class Executor(BaseExecutor):
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
-        self._packer.reset_locks()
+        self._packer.reset()
 
     # The interface of `concurrent.futures`.
 
@@ -164,9 +168,13 @@ class Executor(BaseExecutor):
         """Takes no more calls; with ``wait``, returns when all have ended."""
         with self._lock:
             self._is_shut = True
-            waiting = [*self._queue, *(call for batch in self._batches for call in batch.futures()[1:])]
+            # Calls for which a process is free count as begun.
+            queued = list(self._queue)[max(self._lanes - len(self._batches), 0) :]
+            waiting = [*queued, *(call for batch in self._batches for call in batch.futures()[1:])]
         for call in waiting if cancel_futures else ():
             call.cancel()
+        if wait and getattr(_lane_of, "executor", None) is self:
+            raise RuntimeError("a callback cannot wait for the end of its own executor")
         try:
             with self._lock:
                 self._lock.wait_for(lambda: self._lanes == 0 or not wait)
@@ -222,15 +230,20 @@ class Executor(BaseExecutor):
                 own.close()
         if self._bar is not None:
             self._bar.close()
+        _lifetime.unwatch()
 
     def _free(self, outcome: TaskOutcome, job: PackedJob) -> None:
-        """Frees the blobs of an ended task. Removing takes its shared blobs along, so large ones delay or prevent it."""
+        """Frees the blobs of an ended task. Its shared blobs go along, so large ones delay or prevent that."""
         if self._fields.get("keep_files") or self._fields.get("idempotency_key"):
             return
         self._client._take(_command.release(outcome))
-        if job.has_large_state and not job.has_large_files:
+        files = (outcome.value.get("files") if isinstance(outcome.value, dict) else None) or []
+        is_long = outcome.truncated or sum(file["bytes"] for file in files) > _CACHED_BYTES_MAX
+        if job.has_large_files or not (job.has_large_state or job.has_own_blob or is_long):
+            return
+        if job.has_large_state or job.has_packages:
             self._kept.append(outcome.task_id)
-        elif (job.has_own_blob or outcome.truncated) and not job.has_large_files:
+        else:
             self._remove_files([outcome.task_id])
 
     def _remove_files(self, tasks: list[str]) -> None:
@@ -290,6 +303,7 @@ class Executor(BaseExecutor):
 
     def _lane(self) -> None:
         batch: CallBatch | None = None
+        _lane_of.executor = self
         while True:
             self._measure()
             with self._lock:
@@ -319,8 +333,9 @@ class Executor(BaseExecutor):
         slots, wanted = 0, self._fields.get("requirements") or {}
         with suppress(Error):
             able = [device for device in self._client.devices() if "command" in device["task_types"]]
-            # Version 0.1.0 tells no version, and takes no read-only data.
-            self._uses_data = bool(able) and all(device.get("version") for device in able)
+            # Version 0.1.0 takes no read-only data.
+            versions = [device.get("version") or "0.1.0" for device in able]
+            self._uses_data = bool(able) and not any(version.startswith("0.1.0") for version in versions)
             chosen = [each for each in able if {each["name"], each["id"]} & set(wanted.get("only_devices") or ())]
             able = chosen if len(chosen) == len(wanted.get("only_devices") or ()) > 0 else able
             self._able = {device["id"] for device in able}

@@ -16,9 +16,10 @@ from ._client import Client
 from ._errors import RemoteError
 from ._files import log
 from ._paths import AnyPath
+from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
-from ._snapshot import PickledValue, Plan, Snapshot, words_in
+from ._snapshot import Plan, Snapshot
 from ._worker.files import DATA, LINK
 from ._worker.main import RAW
 from ._worker.output import RESULTS
@@ -92,6 +93,7 @@ class PackedJob:
     #: It has large variables, which later jobs need too; and large files, which later programs may need.
     has_large_state: bool = False
     has_large_files: bool = False
+    has_packages: bool = False
 
 
 def _names(given: Any) -> list[Any]:
@@ -106,18 +108,18 @@ class JobPacker:
         self._software, local = _packages.pinned(_names(options.software))
         chosen = [(tuple(_names(options.packages)), True), (tuple(local), False)]
         self._archives = [_packages.archive(*which) for which in chosen if which[0]]
-        self._archives.append(_packages.runtime(options.is_task))
         self._named = [os.path.abspath(path) for path in _names(options.data)]
         for path in self._named:
             os.stat(path)
-        self._setting: CallSetting | None = None
         self._warned: set[str] = set()
-        self.reset_locks()
+        self.reset()
         self._blobs: dict[object, str] = {}
-        self._directories: dict[str, Json] = {}
+        self._directories: dict[str | int, Json] = {}
         self._wanted: set[str] = set()
 
-    def reset_locks(self) -> None:
+    def reset(self) -> None:
+        """Also follows ``fork``: the child has its own variables from then on."""
+        self._setting: CallSetting | None = None
         self._pickling, self._packing = threading.RLock(), threading.RLock()
 
     def close(self) -> None:
@@ -209,7 +211,7 @@ class JobPacker:
         if key not in self._blobs:
             self._blobs[key] = self.client.put_blob(source)
         job.has_large_files |= about is not None
-        job.has_large_state |= about is None and len(source) > 1 << 20
+        job.has_large_state |= about is None and len(source) > 1 << 20 and source not in self._archives
         name = f"{DATA}-{self._blobs[key][:20]}"
         files[name] = self._blobs[key]
         return name
@@ -217,17 +219,21 @@ class JobPacker:
     def _choose_files(self, calls: Sequence[PreparedCall], words: set[str]) -> tuple[list[str], int]:
         """The files beyond the project's archive that some calls get, and how many of the calls that serves."""
         project = calls[0].setting.project
-        chosen, room = dict.fromkeys(project.large), [LARGE_FILES_MAX - len(project.large), _MENTIONED_BYTES_MAX]
+        chosen = dict.fromkeys(project.large)
+        files_left, bytes_left = LARGE_FILES_MAX - len(chosen), _MENTIONED_BYTES_MAX
         for number, call in enumerate(calls):
-            if not project.stubs and not call.files:
-                continue
-            names = {*words_in(call.args.data), *(() if number else words)} & project.stubs.keys()
-            for path in [*call.files, *(path for name in sorted(names) for path in project.stubs[name])]:
-                size = (project.entries[path][1] if path not in call.files else 0) if path not in chosen else None
-                is_large = path in call.files or (size or 0) > _project.SMALL_BYTES_MAX
-                if size is not None and is_large <= room[0] and size <= room[1]:
-                    chosen[path], room = None, [room[0] - is_large, room[1] - size]
-                elif size is not None and number and size <= _MENTIONED_BYTES_MAX:
+            sizes = dict.fromkeys(call.files, _project.SMALL_BYTES_MAX + 1)
+            if project.stubs:
+                named = [] if number else [*words, *(f"{word}.py" for word in words)]
+                for name in sorted({*words_in(call.args.data), *named} & project.stubs.keys()):
+                    sizes.update({path: size for path, size in project.stubs[name].items() if path not in sizes})
+            for path, size in sizes.items():
+                is_large = size > _project.SMALL_BYTES_MAX
+                if path in chosen or size > _MENTIONED_BYTES_MAX:
+                    continue
+                if is_large <= files_left and size <= bytes_left:
+                    chosen[path], files_left, bytes_left = None, files_left - is_large, bytes_left - size
+                elif number:
                     return list(chosen), number
         return list(chosen), len(calls)
 
@@ -263,7 +269,10 @@ class JobPacker:
                 is_short = len(data) <= _PART_BYTES_MAX or len(files) >= _PARTS_MAX
                 return data if is_short else self._attach(job, files, data)
 
-            archives = [self._attach(job, files, data) for data in self._archives]
+            libraries = self._libraries() if uses_data else []
+            zipped = [*([] if uses_data else self._archives), _packages.runtime(self._options.is_task)]
+            archives = [*(entry["path"] for entry in libraries), *(self._attach(job, files, data) for data in zipped)]
+            job.has_packages = bool(self._archives)
             archive, changes = project.packed(dict(snapshot.sources), (256 if warm else 16) * 1024)
             fields: Json = {
                 "project": archive if len(archive) <= _PART_BYTES_MAX else self._attach(job, files, archive),
@@ -292,10 +301,17 @@ class JobPacker:
         job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives]}
         job.payload["out"] = ["**" if self._options.passes_files else RESULTS]
         more = {"env": env, "with": self._software, "in": [] if uses_data else entries}
-        more["data"] = [*(entries if uses_data else []), *directories]
+        more["data"] = [*(entries if uses_data else []), *libraries, *directories]
         job.payload.update({name: value for name, value in more.items() if value})
         self._add_input(job, pickle.dumps(fields, 4))
         return job
+
+    def _libraries(self) -> list[Json]:
+        for number, data in enumerate(self._archives):
+            if number not in self._directories:
+                entry = self.client._post("/v1/directories", _packages.as_directory(data))
+                self._directories[number] = {**entry, "path": f"{DATA}-packages-{number}"}
+        return [self._directories[number] for number in range(len(self._archives))]
 
     def _named_directories(self, changes: dict[str, _project.Entry]) -> list[Json]:
         for number, path in enumerate(self._named):
@@ -306,7 +322,7 @@ class JobPacker:
                         0
                     ]
                 changes[path] = (LINK, self._directories[path]["path"])
-        return list(self._directories.values())
+        return [self._directories[path] for path in self._named if path in self._directories]
 
     def _add_input(self, job: PackedJob, data: bytes) -> None:
         if len(data) * 4 // 3 <= _TEXT_BYTES_MAX:

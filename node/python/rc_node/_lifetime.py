@@ -17,26 +17,42 @@ if TYPE_CHECKING:
 
 # Time to cancel tasks before a signal ends the program.
 _CANCEL_SECONDS = 5.0
+_SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
-_executors: weakref.WeakSet[Executor] = weakref.WeakSet()
+_executors: set[weakref.ref[Executor]] = set()
 is_exiting = False
 
 
+def _all() -> list[Executor]:
+    # Unlike a `WeakSet`, a set can be copied while another thread adds to it.
+    return [executor for reference in list(_executors) if (executor := reference()) is not None]
+
+
 def watch(executor: Executor) -> None:
-    _executors.add(executor)
+    _executors.add(weakref.ref(executor, _executors.discard))
     # Only the main thread may set handlers. The program's own ones stay.
     with suppress(ValueError):
-        for number in (getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)):
+        for number in _SIGNALS:
             if signal.getsignal(number) == signal.SIG_DFL:
                 signal.signal(number, _terminate)
 
 
+def unwatch() -> None:
+    """Restores the default after the last executor, because a handler in Python waits for compiled code."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if is_main and all(executor._is_shut and not executor._lanes for executor in _all()):
+        with suppress(ValueError):
+            for number in _SIGNALS:
+                if signal.getsignal(number) is _terminate:
+                    signal.signal(number, signal.SIG_DFL)
+
+
 def _abandon() -> None:
-    for executor in list(_executors):
+    for executor in _all():
         executor._abandon()
     end = time.monotonic() + _CANCEL_SECONDS
     # A task that is being submitted is cancelled as soon as it has its id.
-    while any(executor._batches for executor in list(_executors)) and time.monotonic() < end:
+    while any(executor._batches for executor in _all()) and time.monotonic() < end:
         time.sleep(0.01)
 
 
@@ -58,7 +74,7 @@ def _exit() -> None:
     try:
         if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt) and not hasattr(sys, "ps1"):
             _abandon()
-        for executor in list(_executors):
+        for executor in _all():
             executor.shutdown()
     except KeyboardInterrupt:
         _abandon()
@@ -66,7 +82,7 @@ def _exit() -> None:
 
 
 def _forked() -> None:
-    for executor in list(_executors):
+    for executor in _all():
         executor._forget_calls()
 
 

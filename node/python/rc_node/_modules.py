@@ -3,6 +3,7 @@ the project; and those that travel by value, because importing them would do som
 
 from __future__ import annotations
 
+import ast
 import dis
 import hashlib
 import importlib.machinery
@@ -28,6 +29,8 @@ _READS = {"LOAD_GLOBAL", "LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS"}
 _WRITES = {"STORE_GLOBAL", "DELETE_GLOBAL"}
 _FUTURE_ANNOTATIONS = 0x1000000
 _WORD = re.compile(r"[\w.-]+")
+
+_scripts: set[str] = set()
 
 
 @cache
@@ -119,7 +122,7 @@ class SourceFile:
 
     @cached_property
     def key(self) -> str:
-        return f"{self.file}#{hashlib.sha256(self.packed).hexdigest()[:16]}"
+        return f"{hashlib.sha256(self.packed).hexdigest()[:16]}#{self.file}"
 
     @cached_property
     def words(self) -> set[str]:
@@ -171,13 +174,25 @@ def place(code: CodeType, file: str) -> tuple[SourceFile, tuple[Any, ...]] | Non
     if source is None or (code not in alike and not (is_cell and len(alike) == 1)):
         return None
     rank = alike.index(code) if code in alike else 0
+    if not is_cell and is_installed(os.path.dirname(file)):
+        source = _statement(source, code.co_firstlineno)
     return source, (source.key, flags, code.co_firstlineno, rank, len(alike), sorted(code.co_names))
+
+
+def _statement(source: SourceFile, line: int) -> SourceFile:
+    """The statement around a line of a library. The rest is long, and an older Python may not know its syntax."""
+    ends = [0, *(statement.end_lineno or 0 for statement in ast.parse(source.text).body)]
+    start, end = next(pair for pair in zip(ends, ends[1:]) if pair[1] >= line)
+    return SourceFile(source.file, b"", "\n" * start + "\n".join(source.text.split("\n")[start:end]) + "\n", [])
 
 
 def imports_as_loaded(name: str, module: ModuleType) -> bool:
     """Whether importing one of the user's modules now would give the functions that it has."""
     location = locations(module)[0]
-    if root_of(name, location) is None:
+    # A module that submits calls at its top level is a script.
+    if getattr(module.__spec__, "_initializing", False):
+        _scripts.add(name)
+    if name in _scripts or root_of(name, location) is None:
         return False
     if type(getattr(module, "__loader__", None)) is not importlib.machinery.SourceFileLoader:
         return True

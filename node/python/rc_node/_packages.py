@@ -103,7 +103,7 @@ def runtime(is_for_task: bool) -> bytes:
     for name in _modules.OWN_PACKAGES:
         files.update(_tree(Path(HERE).with_name(name), name))
     # An executor removes its blobs, and sends a task again that has lost them. Other tasks get a blob of their own.
-    return b"task" * is_for_task + _archive(files)
+    return b"task" * is_for_task + _archive(files, compiled=PACKAGES[1])
 
 
 @cache
@@ -123,8 +123,25 @@ def archive(packages: tuple[str, ...], with_required: bool) -> bytes:
     return _archive(files)
 
 
-def _archive(files: dict[str, str]) -> bytes:
-    """The same files give the same bytes, so that devices keep one copy."""
+def as_directory(zipped: bytes) -> io.BytesIO:
+    """An archive as a ``tar`` for ``/v1/directories``: packages that open their own files fail inside a zip."""
+    import tarfile
+
+    made = io.BytesIO()
+    with zipfile.ZipFile(io.BytesIO(zipped)) as source, tarfile.open(fileobj=made, mode="w:") as tar:
+        for name in source.namelist():
+            if not name.endswith("/"):
+                directory, _, file = name.rpartition("/")
+                cached = f"{directory}/__pycache__/{file[:-4]}.{sys.implementation.cache_tag}.pyc".lstrip("/")
+                member, content = tarfile.TarInfo(cached if name.endswith(".pyc") else name), source.read(name)
+                member.size = len(content)
+                tar.addfile(member, io.BytesIO(content))
+    made.seek(0)
+    return made
+
+
+def _archive(files: dict[str, str], compiled: str = "") -> bytes:
+    """Modules whose names begin with ``compiled`` get bytecode. The same files give the same bytes."""
     made = io.BytesIO()
     with zipfile.ZipFile(made, "w") as target:
         # `zipimport` finds a package without `__init__.py` only by the entry of its directory.
@@ -133,7 +150,8 @@ def _archive(files: dict[str, str]) -> bytes:
         for name, path in sorted(files.items()):
             target.writestr(zipfile.ZipInfo(name), Path(path).read_bytes(), zipfile.ZIP_DEFLATED, 1)
             with suppress(SyntaxError, ValueError):
-                code = SourceFileLoader(name, path).get_code(name) if name.endswith(".py") else None
+                is_compiled = name.endswith(".py") and name.startswith(compiled)
+                code = SourceFileLoader(name, path).get_code(name) if is_compiled else None
                 if code is not None:
                     target.writestr(zipfile.ZipInfo(name + "c"), _modules.bytecode(code), zipfile.ZIP_DEFLATED, 1)
     return made.getvalue()

@@ -85,8 +85,8 @@ class ProjectFiles:
         self.entries: dict[str, Entry] = {}
         #: The large files that all calls get.
         self.large = [path for path in self.named if not os.path.isdir(path)]
-        #: The stubs that may travel, by their names.
-        self.stubs: dict[str, list[str]] = {}
+        #: The paths and lengths of the stubs that may travel, by their names.
+        self.stubs: dict[str, dict[str, int]] = {}
         self._wanted: list[str] = []
         self._sources: dict[str, _modules.SourceFile] = {}
         self._stamps: dict[str, tuple[int, ...]] | None = None
@@ -197,8 +197,8 @@ class ProjectFiles:
             self._room[1] -= about.st_size if entry else 0
             date = 0 if self._is_minimal else about.st_mtime_ns
             self.entries[path] = entry or (STUB, about.st_size, about.st_mode & 0o777, date)
-            if entry is None and not is_ignored:
-                self.stubs.setdefault(os.path.basename(path), []).append(path)
+            if entry is None and not is_ignored and path not in self._sources:
+                self.stubs.setdefault(os.path.basename(path), {})[path] = about.st_size
         return False
 
     def small(self, path: str) -> Entry | None:

@@ -12,177 +12,37 @@ import argparse
 import io
 import os
 import pickle
-import re
 import sys
-import threading
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Iterable
-from concurrent.futures import Executor, Future
 from contextlib import suppress
-from dataclasses import dataclass, field
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
 from . import _modules
-from ._client import Client
+from ._picklers import (
+    CallPickler,
+    Key,
+    LimitedBuffer,
+    PathPickler,
+    PickledValue,
+    SegmentPickler,
+    SegmentTooLong,
+    words_in,
+)
 from ._worker import rebuild
-from ._worker.reduce import ValuePickler, is_definition, is_named
-from ._worker.state import IMPORT, MAKE, SOURCE
+from ._worker.reduce import is_definition, is_named
+from ._worker.state import IMPORT, MAKE
 
-#: A module and the name of a variable; or ``IMPORT``, ``MAKE`` or ``SOURCE`` and what it applies to.
-Key = tuple[str, str]
 #: Segments in the order in which they are read, and whether the call cannot do without each.
 Plan = tuple[tuple[Key, bool], ...]
 
 #: Objects of these types stay as the import of the user's module makes them on the device.
 IMPORTED_TYPES: list[type] = []
-_NEVER_SENT = (Client, Executor, Future, threading.Thread)
-# Code with one of these words may use any variable of its module.
-_DYNAMIC = {"globals", "eval", "exec", "modules", "__main__", "__subclasses__", "get_type_hints", "f_globals"}
 _CONTAINERS = (dict, list, set, OrderedDict, defaultdict, Counter)
 _UNSHARED = (str, bytes, tuple, frozenset, ModuleType, CodeType, BuiltinFunctionType)
 _MODULE_ATTRIBUTES = ("__file__", "__package__", "__doc__", "__path__")
 _NO_VARIABLES = {*_MODULE_ATTRIBUTES, "__name__", "__spec__", "__loader__", "__builtins__", "__warningregistry__"}
-# A larger variable is taken when a call first needs it, not in advance.
-_EARLY_BYTES_MAX = 1 << 20
-_WORDS_BYTES_MAX = 1 << 16
-_WORD = re.compile(rb"[\w.-]+")
-
-
-def words_in(data: bytes) -> set[str]:
-    """The words of the strings in a pickle, among others."""
-    return {word.decode() for word in _WORD.findall(data[:_WORDS_BYTES_MAX])}
-
-
-@dataclass
-class PickledValue:
-    """A segment, a function or arguments."""
-
-    data: bytes = b""
-    #: The segments that it refers to, and whether it cannot do without each.
-    needs: dict[Key, bool] = field(default_factory=dict)
-    words: set[str] = field(default_factory=set)
-    #: The variables that its functions assign.
-    assigns: set[Key] = field(default_factory=set)
-    #: The objects that must live as long as it is used.
-    kept: list[Any] = field(default_factory=list)
-    #: It has a function that the standard pool could not send, and that uses variables.
-    has_lambda: bool = False
-    #: The name of a variable's type; empty if the device's import may give the variable any other.
-    kind: str = ""
-    #: Why a variable cannot travel.
-    refusal: str = ""
-
-
-class _TooLong(Exception):
-    pass
-
-
-class _LimitedBuffer(io.BytesIO):
-    def write(self, data: Any) -> int:
-        if self.tell() + len(data) > _EARLY_BYTES_MAX:
-            raise _TooLong
-        return super().write(data)
-
-
-class _CallPickler(ValuePickler):
-    """Pickles a function or arguments as the standard pool does, and notes the segments that they need."""
-
-    def __init__(self, file: io.BytesIO, snapshot: Snapshot) -> None:
-        super().__init__(file)
-        self.snapshot, self.made = snapshot, PickledValue(kept=self.classes)
-
-    def is_importable(self, thing: Any) -> bool:
-        if not is_named(thing):
-            return False
-        self.made.needs.update(self.snapshot.module_needs(thing.__module__))
-        if self.snapshot.is_by_value(thing.__module__):
-            self.made.needs[thing.__module__, thing.__qualname__.partition(".")[0]] = True
-        return True
-
-    def module_of(self, function: FunctionType) -> Any:
-        name, module = self.snapshot.namespace(function.__globals__)
-        used, assigned, words = _modules.usage(function.__code__)
-        self.made.words |= words
-        variables = vars(module)
-        self.made.has_lambda |= self.snapshot.is_own(name) and any(each in variables for each in used)
-        if self.snapshot.is_by_value(name):
-            if words & _DYNAMIC:
-                self.made.needs.update(
-                    {(name, each): False for each in variables if (name, each) not in self.made.needs}
-                )
-            self.made.needs.update({(name, each): True for each in used})
-            self.made.assigns.update((name, each) for each in assigned)
-        # `import a.b` binds only `a`.
-        values = [variables.get(each) for each in used] + [_content(cell) for cell in function.__closure__ or ()]
-        packages = [value.__name__ for value in values if type(value) is ModuleType]
-        for package in packages:
-            below = [f"{package}.{word}" for word in sorted(words) if f"{package}.{word}" in sys.modules]
-            packages += below
-            self.made.needs.update({(IMPORT, each): False for each in below if not self.snapshot.is_by_value(each)})
-        return module
-
-    def module(self, module: ModuleType) -> Any:
-        name = self.snapshot.namespace(vars(module), module)[0]
-        self.made.needs.update(self.snapshot.module_needs(name))
-        return (rebuild.made_module if self.snapshot.is_by_value(name) else rebuild.imported), (name,)
-
-    def place(self, code: CodeType) -> tuple[Any, ...] | None:
-        found = _modules.place(code, code.co_filename)
-        if found is None:
-            return None
-        self.snapshot.segments.setdefault((SOURCE, found[0].key), PickledValue(found[0].packed))
-        self.made.needs[SOURCE, found[0].key] = False
-        return found[1]
-
-    def instance(self, thing: Any) -> Any:
-        if issubclass(type(thing), _NEVER_SENT):
-            raise pickle.PicklingError(f"cannot pickle {type(thing).__name__!r} object")
-        holder = self.snapshot.holder(thing)
-        if holder is None:
-            return NotImplemented
-        self.made.needs.update(self.snapshot.module_needs(holder[0]))
-        return rebuild.imported, holder
-
-
-class _PathPickler(_CallPickler):
-    """Also marks the paths into the project. That is slower, because it looks at each object."""
-
-    def persistent_id(self, thing: Any) -> Any:
-        if type(thing) is str and (thing + "/").startswith(self.snapshot.roots):
-            return "path", thing.encode("utf-8", "surrogatepass")
-        return None
-
-
-class _SegmentPickler(_PathPickler):
-    """Pickles a variable."""
-
-    _globals: Any = None
-
-    def is_importable(self, thing: Any) -> bool:
-        return not self.snapshot.is_by_value(getattr(thing, "__module__", "")) and super().is_importable(thing)
-
-    def module(self, module: ModuleType) -> Any:
-        reduced = super().module(module)
-        if reduced[0] is rebuild.made_module and module is not self._globals:
-            self.made.needs.update({(reduced[1][0], each): False for each in vars(module)} | self.made.needs)
-        return reduced
-
-    def module_of(self, function: FunctionType) -> Any:
-        self._globals = super().module_of(function)
-        return self._globals
-
-    def persistent_id(self, thing: Any) -> Any:
-        number = id(thing)
-        if number in self.snapshot.shared:
-            key, index = self.snapshot.shared[number]
-            self.made.needs.setdefault(key, False)
-            return "shared", *key, index
-        if number in self.snapshot.held and not self.snapshot.is_by_value(self.snapshot.held[number][0][0]):
-            key = self.snapshot.held[number][0]
-            self.made.needs.update(self.snapshot.module_needs(key[0]))
-            return "held", *key, type(thing)
-        return super().persistent_id(thing) if type(thing) is str else None
 
 
 class Snapshot:
@@ -272,11 +132,11 @@ class Snapshot:
     def dumps(self, value: Any) -> PickledValue:
         """Pickles a function or arguments."""
         self._look_at_modules()
-        made = self._dumped(_CallPickler, value)[0]
-        return self._dumped(_PathPickler, value)[0] if any(mark in made.data for mark in self._marks) else made
+        made = self._dumped(CallPickler, value)[0]
+        return self._dumped(PathPickler, value)[0] if any(mark in made.data for mark in self._marks) else made
 
-    def _dumped(self, kind: type[_CallPickler], value: Any, is_early: bool = False) -> tuple[PickledValue, Any]:
-        file = _LimitedBuffer() if is_early else io.BytesIO()
+    def _dumped(self, kind: type[CallPickler], value: Any, is_early: bool = False) -> tuple[PickledValue, Any]:
+        file = LimitedBuffer() if is_early else io.BytesIO()
         pickler = kind(file, self)
         pickler.dump(value)
         made = pickler.made
@@ -299,7 +159,7 @@ class Snapshot:
         todo = [key for key in todo if vars(sys.modules["__main__"])[key[1]].__module__ == "__main__"]
         for key in todo:
             if key not in self.segments and key[0] == "__main__":
-                with suppress(_TooLong):
+                with suppress(SegmentTooLong):
                     todo += [each for each, is_required in self._take(key, is_early=True).needs.items() if is_required]
 
     def _take(self, key: Key, is_early: bool = False) -> PickledValue:
@@ -313,8 +173,8 @@ class Snapshot:
             return PickledValue()
         value = self._values[key] = variables[key[1]]
         try:
-            made, pickler = self._dumped(_SegmentPickler, self._parts(key, value), is_early)
-        except _TooLong:
+            made, pickler = self._dumped(SegmentPickler, self._parts(key, value), is_early)
+        except SegmentTooLong:
             del self._values[key]
             raise
         except Exception as error:
@@ -327,6 +187,9 @@ class Snapshot:
         made.words |= words_in(made.data) if not is_definition(value) else set()
         made.needs.update(self.module_needs(key[0]))
         made.kind = "" if is_definition(value) or issubclass(type(value), ModuleType) else type(value).__name__
+        if any(step == MAKE for step, _ in made.needs):
+            # It holds something of the script, so no import can make it.
+            made.kind = MAKE
         self.segments[key] = made
         return made
 
@@ -339,7 +202,7 @@ class Snapshot:
         """The segment of a variable that cannot be pickled; the import of a module may make it."""
         holder = self._bound.get(id(value), key)
         if holder != key and not self.is_by_value(holder[0]):
-            made = self._dumped(_CallPickler, (_ImportedValue(holder), None, None))[0]
+            made = self._dumped(CallPickler, (_ImportedValue(holder), None, None))[0]
             made.needs.update(self.module_needs(holder[0]))
             return made
         return PickledValue(refusal=f"the variable {key[1]} cannot be sent to another device: {error}")
@@ -373,7 +236,7 @@ class Snapshot:
         module = self._module(name)
         if step == MAKE:
             attributes = {each: vars(module)[each] for each in _MODULE_ATTRIBUTES if each in vars(module)}
-            made = self._dumped(_PathPickler, attributes)[0]
+            made = self._dumped(PathPickler, attributes)[0]
             if name in self._own:
                 made.needs.update({(name, each): False for each, _ in _variables(module)})
             return made
@@ -455,13 +318,6 @@ class _ImportedValue:
 
 def _variables(module: ModuleType) -> list[tuple[str, Any]]:
     return [(name, value) for name, value in list(vars(module).items()) if not name.startswith(("__", "@"))]
-
-
-def _content(cell: Any) -> Any:
-    try:
-        return cell.cell_contents
-    except ValueError:
-        return None
 
 
 def _is_filled_in_place(value: Any) -> bool:

@@ -55,14 +55,18 @@ class ProjectCopy:
             sys.addaudithook(self._audit)
         os.stat, os.lstat = GuardedStat(os.stat, self._missed), GuardedStat(os.lstat, self._missed)
 
-    def update(self, entries: "dict[str, tuple[Any, ...]]") -> None:
-        """Writes the entries that are new to this process."""
+    def update(self, entries: "dict[str, tuple[Any, ...]]", can_ask: bool = True) -> None:
+        """Writes the entries that are new to this process. If no caller waits, directories are as they are."""
         self._is_watching = False
         for path in sorted(entries):
             if self._entries.get(path) != entries[path]:
                 self._entries[path] = entries[path]
-                self._write(path, *entries[path])
+                self._write(path, *(entries[path] if can_ask or entries[path][0] != CLOSED else (DIRECTORY,)))
         self._is_watching = True
+
+    def undo(self) -> None:
+        """Restores the entries that have changed, and forgets all other changes."""
+        self.update({path: self._entries.pop(path) for path, *_ in self.changes() if path in self._entries})
 
     def _write(self, path: str, kind: int, content: "Any" = None, mode: int = 0, date_ns: int = 0) -> None:
         here = self.prefix + path
@@ -83,7 +87,12 @@ class ProjectCopy:
             os.symlink(os.path.join(self.home, content), here)
         else:
             with open(here, "wb") as file:
-                file.write(content) if kind == FILE else file.truncate(content)
+                try:
+                    file.write(content) if kind == FILE else file.truncate(content)
+                except OSError:
+                    # The task may have a limit for the length of files.
+                    if kind == FILE:
+                        raise
             # Other programs must fail to read a stub.
             os.chmod(here, mode | 0o600 if kind == FILE else 0o200)
             os.utime(here, ns=(date_ns, date_ns))

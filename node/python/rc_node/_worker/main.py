@@ -82,7 +82,7 @@ class CallRunner:
     def run(self, job: "dict[str, Any]") -> None:
         self.channel.begin()
         base = {} if self.job else pickle.loads(self.part(job["project"]))
-        self.files.update({**base, **job["changes"]})
+        self.files.update({**base, **job["changes"]}, can_ask=not job["is_task"])
         sys.path[:0] = [path for path in (self.files.prefix + path for path in job["path"]) if path not in sys.path]
         variables = self.state.loads(job["variables"])
         # The initializer may have changed those of earlier jobs.
@@ -143,8 +143,8 @@ class CallRunner:
 
     def _load(self, plan: int, data: "bytes | str") -> "Any":
         segments = self.job["segments"]
-        # The caller has seen what its modules print when they are imported.
-        self.channel.is_muted = True
+        # The caller has imported its modules before, so their output and their files must not reach it again.
+        self.channel.is_muted, was_changed = True, self.files.is_changed
         try:
             self.state.restore(
                 self.job["plans"][plan], lambda key: (self.part(segments[key][0]), segments[key][1], segments[key][2])
@@ -154,6 +154,8 @@ class CallRunner:
         finally:
             self.channel.flush()
             self.channel.is_muted = False
+            if self.files.is_changed and not was_changed:
+                self.files.undo()
 
     def _call(self, functions: "Any", function: "Any", plan: int, args: bytes, skipped: int) -> "tuple[Any, ...]":
         self.channel.printed, self.channel.skipped = 0, skipped
@@ -198,8 +200,9 @@ class CallRunner:
         import traceback
 
         for key in rebuild.sources:
-            file = key.rpartition("#")[0]
-            linecache.cache[file] = (0, None, rebuild.source_text(key).splitlines(True), file)
+            file = key.partition("#")[2]
+            lines = rebuild.source_text(key).splitlines(True)
+            linecache.cache.update({name: (0, None, lines, name) for name in (file, self.files.prefix + file)})
         trace = error.__traceback__ and error.__traceback__.tb_next
         text = "".join(traceback.format_exception(type(error), error, trace)).replace(self.files.prefix, "")
         short = f"{type(error).__name__}: {error if _has_text(error) else '?'}".replace(self.files.prefix, "")

@@ -216,6 +216,13 @@ def fill_class(kind: "Any", state: "dict[str, Any]") -> None:
         type.__setattr__(kind, name, value)
     for name, attributes in state.get("members", {}).items():
         vars(kind[name]).update(attributes)
+    if "protocol" in state:
+        # Each version of Python prepares a protocol in its own way.
+        typing = imported("typing")
+        vars(typing.Protocol)["__init_subclass__"].__func__(kind)
+        type(typing.Protocol).__init__(kind, kind.__name__, kind.__bases__, {})  # type: ignore[misc,unused-ignore]
+        if state["protocol"]:
+            typing.runtime_checkable(kind)
     for subclass in state.get("registered", ()):
         imported("abc").ABCMeta.register(kind, subclass)
 

@@ -34,6 +34,7 @@ _SINGLETONS = {type(value): value for value in (None, Ellipsis, NotImplemented)}
 # Python makes these anew for each class.
 _MADE = {"__dict__", "__weakref__", "_abc_impl", "__annotate_func__", "__annotations_cache__"}
 _TUPLE_MADE = {"__new__", "_make", "_replace", "__replace__", "__repr__", "_asdict", "__getnewargs__"}
+_PROTOCOL_MADE = {"__protocol_attrs__", "__non_callable_proto_members__", "__firstlineno__", "__static_attributes__"}
 _ENUM_KEPT = {"_missing_", "_generate_next_value_"}
 
 _tokens: weakref.WeakKeyDictionary[type, str] = weakref.WeakKeyDictionary()
@@ -157,6 +158,12 @@ class ValuePickler(pickle.Pickler):
             made = (rebuild.plain_class, *head, body)
         if "__dataclass_fields__" in attributes:
             state["dataclass"] = _dataclass(kind, attributes)
+        if "_is_protocol" in attributes:
+            state["protocol"] = attributes["_is_protocol"] and attributes.get("_is_runtime_protocol", False)
+            for name in list(attributes):
+                is_hook = name in ("__init__", "__subclasshook__") and getattr(kind, name).__module__ == "typing"
+                if is_hook or name in _PROTOCOL_MADE:
+                    del attributes[name]
         if "_abc_impl" in vars(kind):
             registered = [reference() for reference in vars(abc)["_get_dump"](kind)[0]]
             state["registered"] = [subclass for subclass in registered if subclass is not None]

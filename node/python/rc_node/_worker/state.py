@@ -98,7 +98,7 @@ class ModuleState:
             if module not in lacking:
                 vars(sys.modules[module])[name] = flag
         for key, is_required in plan:
-            if is_required and key in self._failures:
+            if key in self._failures and (is_required or isinstance(self._failures[key], rebuild.OtherPython)):
                 raise self._failures[key]
 
     def _prepare(self, key: "Key", data: bytes) -> None:
