@@ -1,6 +1,6 @@
 """Compares `Executor` with Dask and Parsl: many small calls, and calls of 100 ms, on three nodes with two slots each.
 
-    pip install dask distributed parsl cloudpickle
+    pip install dask distributed parsl
     PYTHONPATH=node/python:node/python/tests python node/python/benchmarks/executor.py
 
 All run on this machine, one after the other. Prints seconds: the first call, and then the best of three rounds.

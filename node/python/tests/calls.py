@@ -26,6 +26,15 @@ def long(length):
     return b"\xff" * length
 
 
+class Box:
+    def __init__(self, content):
+        self.content = content
+
+
+def same(value):
+    return value
+
+
 class Odd(Exception):
     def __init__(self, one, two):
         super().__init__(f"{one} and {two}")

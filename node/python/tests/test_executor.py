@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import io
-import sys
 import unittest
 from contextlib import redirect_stderr
 
@@ -69,6 +68,7 @@ class Functions(NodeCase):
         failed = [n for n, end in enumerate(ends) if end.exception(PATIENCE) is not None]
         self.assertEqual(failed, [3])
         self.assertIn("code 9", str(ends[3].exception()))
+        self.assertIsInstance(ends[3].exception(), rc_node.TaskFailed)
 
     def test_long_results(self):
         lengths = [0, 40_000, 60_000, 2_000_000]
@@ -98,13 +98,12 @@ class Functions(NodeCase):
     def test_what_cannot_be_sent_says_why(self):
         executor = self.executor()
         self.assertIsNotNone(executor.submit(calls.square, open).exception(PATIENCE))
-        self.assertIsNotNone(executor.submit(calls.square, sys.stdout).exception(PATIENCE))
+        self.assertIn("'Client'", str(executor.submit(calls.square, self.client).exception(PATIENCE)))
         error = self.executor(python="no-such-python").submit(calls.square, 1).exception(PATIENCE)
         self.assertIn("no-such-python", str(error))
 
     def test_a_script_may_define_the_functions(self):
-        for first in ("", "import sys; sys.modules['cloudpickle'] = None"):
-            self.assertEqual(self.script(first + SCRIPT), "[11, 22]\n", first)
+        self.assertEqual(self.script(SCRIPT), "[11, 22]\n")
 
     def test_what_the_devices_lack_is_named(self):
         error = self.executor(requirements={"required_tags": ["fast"]}).submit(abs, 1).exception(PATIENCE)
