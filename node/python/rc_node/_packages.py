@@ -103,7 +103,7 @@ def runtime(is_for_task: bool) -> bytes:
     for name in _modules.OWN_PACKAGES:
         files.update(_tree(Path(HERE).with_name(name), name))
     # An executor removes its blobs, and sends a task again that has lost them. Other tasks get a blob of their own.
-    return b"task" * is_for_task + _archive(files, compiled=PACKAGES[1])
+    return b"task" * is_for_task + _archive(files, compiled="" if is_for_task else PACKAGES[1])
 
 
 @cache
