@@ -12,6 +12,8 @@
 
 mod affinity;
 #[cfg(unix)]
+mod freeze;
+#[cfg(unix)]
 mod groups;
 #[cfg(unix)]
 mod launcher;
@@ -98,6 +100,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use affinity::pin_thread;
+#[cfg(unix)]
+pub use freeze::{FreezeGuard, TaskProcesses, WriteAccess, WrittenFile};
 #[cfg(unix)]
 pub use groups::{CgroupFactory, GroupLimits, MemoryKills, TaskCgroup};
 #[cfg(unix)]

@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::freeze::{SPARE_GROUP, TaskProcesses};
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
@@ -158,12 +159,29 @@ impl SandboxedProcess {
     /// Returns a function that suspends all processes of the task (`true`) or lets them go on, and returns whether that
     /// worked. Takes a millisecond or more. Do not call it after [`wait`](Self::wait) has returned.
     pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static + use<> {
-        let (pid, tier) = (self.id(), self.tier);
+        let processes = self.processes();
+        move |suspend| processes.suspend(suspend)
+    }
+
+    /// All processes of the task. Clones of one such value do not undo each other's suspension or freeze.
+    #[doc(hidden)]
+    pub fn processes(&self) -> TaskProcesses {
         let claim = self.spawned().map(SpawnedProgram::claimer);
-        move |suspend| {
-            let has_ended = claim.as_ref().is_some_and(|claim| !claim());
-            has_ended || tree::signal(Path::new("/proc"), pid, tier, if suspend { Signal::STOP } else { Signal::CONT })
+        TaskProcesses::new(self.id(), self.tier, move || claim.as_ref().is_none_or(|claim| claim()))
+    }
+
+    /// Sends SIGTERM to all processes, which may be frozen. None is killed when the leader ends, unless
+    /// [`wait`](Self::wait) is called, so a program can finish although the script that started it has not. Call
+    /// [`TaskProcesses::kill`] afterwards.
+    #[doc(hidden)]
+    pub async fn terminate(&mut self, processes: &TaskProcesses) {
+        let spawned = self.spawned().filter(|_| self.tier != SandboxTier::Namespaces);
+        for signal in [SPARE_GROUP, libc::SIGTERM, libc::SIGCONT] {
+            spawned.inspect(|program| program.signal(signal));
         }
+        let (by_spawner, processes) = (spawned.is_some(), processes.clone());
+        // An error means that the runtime is shutting down.
+        let _ = tokio::task::spawn_blocking(move || processes.terminate(by_spawner)).await;
     }
 
     /// Returns a function that tells whether all processes of the task only wait for input from pipes, or for each

@@ -86,7 +86,7 @@ pub(super) fn awaits_input(proc: &Path, leader: i32, tier: SandboxTier) -> bool 
     reads
 }
 
-fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
+pub(super) fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     match tier {
         SandboxTier::Namespaces => below(proc, leader),
         SandboxTier::Limits | SandboxTier::Filters => group(proc, leader),

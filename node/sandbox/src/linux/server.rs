@@ -30,6 +30,8 @@ const OOM_SCORE_ADJ: &str = "500";
 struct RunningChild {
     id: u64,
     namespaces: bool,
+    /// The node kills the rest of the group itself.
+    is_spared: bool,
     report: OwnedFd,
 }
 
@@ -199,7 +201,7 @@ impl SpawnerServer {
             Ok(0) => start.execute(&self.site),
             Ok(pid) => {
                 ProgramReport::Pid(pid).send(&report);
-                self.children.insert(pid, RunningChild { id, namespaces, report });
+                self.children.insert(pid, RunningChild { id, namespaces, is_spared: false, report });
             }
             Err(error) => start.report(&(LaunchStep::Clone, error)),
         }
@@ -209,8 +211,9 @@ impl SpawnerServer {
         Ok(())
     }
 
-    fn signal(&self, id: u64, signal: i32) {
-        if let Some((pid, child)) = self.children.iter().find(|(_, child)| child.id == id) {
+    fn signal(&mut self, id: u64, signal: i32) {
+        if let Some((pid, child)) = self.children.iter_mut().find(|(_, child)| child.id == id) {
+            child.is_spared |= signal == crate::freeze::SPARE_GROUP;
             send_signal(*pid, child.namespaces, signal);
         }
     }
@@ -231,7 +234,7 @@ impl SpawnerServer {
                 return;
             }
             let child = self.children.remove(&pid);
-            if child.as_ref().is_some_and(|child| !child.namespaces) {
+            if child.as_ref().is_some_and(|child| !child.namespaces && !child.is_spared) {
                 // The group's id cannot be reused before its leader is collected.
                 send_signal(pid, false, libc::SIGKILL);
                 kill_session("/proc".as_ref(), pid);

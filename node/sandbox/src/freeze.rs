@@ -1,0 +1,299 @@
+//! Holds all processes of a task still, tells which files they have open for writing, and asks them to end in a way
+//! that lets each of them finish. Does not know why.
+
+use super::SandboxTier;
+use super::tree::{self, members};
+use rc_node_base::processes::ProcessStat;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A process stops only after its system call, which may wait for a slow disk.
+const FREEZE_TIME_MAX: Duration = Duration::from_secs(2);
+const POLL_PAUSE: Duration = Duration::from_micros(300);
+/// Time for a signal to take effect where its effect cannot be seen.
+const BLIND_PAUSE: Duration = Duration::from_millis(50);
+
+/// The number that, in place of a signal, tells the spawner to let a group outlive its leader.
+pub(super) const SPARE_GROUP: i32 = 0;
+
+/// A way in which a process has a file open for writing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WriteAccess {
+    /// For appending.
+    Append,
+    /// For writing only.
+    Write,
+    /// For reading and writing.
+    Update,
+    /// As shared memory.
+    Mapped,
+}
+
+/// A file that a process of a task has open for writing.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct WrittenFile {
+    /// Its path, as the process sees it.
+    pub path: PathBuf,
+    /// How it is open.
+    pub access: WriteAccess,
+    /// Whether the process handles, ignores or blocks SIGTERM, and so can finish the file.
+    pub survives_sigterm: bool,
+}
+
+/// The reasons for which the processes stand still.
+#[derive(Debug, Default)]
+struct StopReasons {
+    freezes: usize,
+    is_suspended: bool,
+    /// The processes that were asked to end. Without a namespace, one whose parent has ended may not be found again.
+    terminated: BTreeSet<i32>,
+}
+
+/// All processes of a running task. Its functions block. Do not use it after the leader was collected.
+#[derive(Clone)]
+pub struct TaskProcesses {
+    leader: i32,
+    tier: SandboxTier,
+    /// Returns whether the processes are still this task's; they then stay so.
+    claim: Arc<dyn Fn() -> bool + Send + Sync>,
+    reasons: Arc<Mutex<StopReasons>>,
+}
+
+/// Lets the processes go on when it is dropped.
+pub struct FreezeGuard(TaskProcesses);
+
+impl FreezeGuard {
+    /// Whether the task still has processes. One that was killed has left its files as they were, and none open.
+    pub fn is_task_alive(&self) -> bool {
+        !TaskProcesses::are_visible() || self.0.is_any_alive()
+    }
+}
+
+impl Drop for FreezeGuard {
+    fn drop(&mut self) {
+        let mut reasons = self.0.reasons();
+        reasons.freezes -= 1;
+        if reasons.freezes == 0 && !reasons.is_suspended {
+            self.0.signal_group(Signal::CONT);
+            // Children first, so that no parent finds one stopped.
+            self.0.pids(&reasons).into_iter().rev().for_each(|pid| send(pid, Signal::CONT));
+        }
+    }
+}
+
+fn proc() -> &'static Path {
+    Path::new("/proc")
+}
+
+fn send(pid: i32, signal: Signal) {
+    // It may have ended. One that cannot be signalled does not stop, which the caller notices.
+    let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, signal));
+}
+
+/// The state and the parent of a process or thread; they follow its name, which may contain anything.
+fn state_of(dir: &Path) -> Option<(u8, i32)> {
+    let stat = fs::read(dir.join("stat")).ok()?;
+    let rest = str::from_utf8(&stat[stat.iter().rposition(|byte| *byte == b')')? + 1..]).ok()?;
+    let mut fields = rest.split_whitespace();
+    Some((fields.next()?.bytes().next()?, fields.next()?.parse().ok()?))
+}
+
+/// Whether a thread of the process is in none of these states.
+fn has_thread_outside(pid: i32, states: &[u8]) -> bool {
+    let mut threads = fs::read_dir(proc().join(format!("{pid}/task"))).into_iter().flatten().flatten();
+    threads.any(|thread| state_of(&thread.path()).is_some_and(|(state, _)| !states.contains(&state)))
+}
+
+fn is_running(pid: i32) -> bool {
+    has_thread_outside(pid, b"TtZX")
+}
+
+fn is_alive(pid: i32) -> bool {
+    has_thread_outside(pid, b"ZX")
+}
+
+impl TaskProcesses {
+    pub(super) fn new(leader: i32, tier: SandboxTier, claim: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { leader, tier, claim: Arc::new(claim), reasons: Arc::default() }
+    }
+
+    fn reasons(&self) -> MutexGuard<'_, StopReasons> {
+        self.reasons.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether this system shows processes.
+    pub fn are_visible() -> bool {
+        proc().join("self/task").exists()
+    }
+
+    /// The processes, without the init process of a namespace.
+    fn pids(&self, reasons: &StopReasons) -> BTreeSet<i32> {
+        if !(self.claim)() {
+            return BTreeSet::new();
+        }
+        let mut pids = members(proc(), self.leader, self.tier);
+        if self.tier == SandboxTier::Namespaces {
+            pids.remove(&self.leader);
+        }
+        pids.extend(reasons.terminated.iter().filter(|pid| is_alive(**pid)));
+        pids
+    }
+
+    fn signal_group(&self, signal: Signal) {
+        if self.tier != SandboxTier::Namespaces && (self.claim)() {
+            let _ = Pid::from_raw(self.leader).map(|group| kill_process_group(group, signal));
+        }
+    }
+
+    /// Suspends the processes or lets them go on, unless they are frozen. Returns whether that worked.
+    pub fn suspend(&self, suspend: bool) -> bool {
+        let mut reasons = self.reasons();
+        reasons.is_suspended = suspend;
+        if !(self.claim)() {
+            return true;
+        }
+        if !suspend && reasons.freezes > 0 {
+            if self.tier == SandboxTier::Namespaces {
+                send(self.leader, Signal::CONT);
+            }
+            return true;
+        }
+        tree::signal(proc(), self.leader, self.tier, if suspend { Signal::STOP } else { Signal::CONT })
+    }
+
+    /// Stops the processes, and returns when none of them is in a system call any more. `None` if that takes too long.
+    pub fn freeze(&self) -> Option<FreezeGuard> {
+        self.reasons().freezes += 1;
+        let (guard, until) = (FreezeGuard(self.clone()), Instant::now() + FREEZE_TIME_MAX);
+        if !Self::are_visible() {
+            self.signal_group(Signal::STOP);
+            std::thread::sleep(BLIND_PAUSE);
+            return Some(guard);
+        }
+        let mut earlier = None;
+        loop {
+            let pids = self.pids(&self.reasons());
+            let running: BTreeSet<_> = pids.iter().copied().filter(|pid| is_running(*pid)).collect();
+            // A process may fork and end between the search and the look at its state.
+            if running.is_empty() && earlier.as_ref() == Some(&pids) {
+                return Some(guard);
+            }
+            // Parents first: after `vfork`, a parent cannot stop before its child has started its program.
+            let parent = |pid: &i32| state_of(&proc().join(pid.to_string())).map_or(0, |(_, parent)| parent);
+            let mut stopping: Vec<_> = running.iter().copied().filter(|pid| !running.contains(&parent(pid))).collect();
+            while !stopping.is_empty() && Instant::now() < until {
+                stopping.iter().for_each(|pid| send(*pid, Signal::STOP));
+                std::thread::sleep(POLL_PAUSE);
+                stopping.retain(|pid| is_running(*pid));
+            }
+            if Instant::now() >= until {
+                return None;
+            }
+            earlier = Some(pids);
+        }
+    }
+
+    /// The files below a directory that the processes have open for writing; `None` if the system does not tell.
+    pub fn written_files(&self, below: &Path) -> Option<Vec<WrittenFile>> {
+        let mut files = Vec::new();
+        let pids = Self::are_visible().then(|| self.pids(&self.reasons()))?;
+        for pid in pids {
+            if written_by(pid, below, &mut files).is_err() && is_alive(pid) {
+                return None;
+            }
+        }
+        Some(files)
+    }
+
+    /// Whether any process has not ended.
+    pub fn is_any_alive(&self) -> bool {
+        let pids = self.pids(&self.reasons());
+        pids.into_iter().any(is_alive)
+    }
+
+    /// Sends SIGTERM to each process. The init process of a namespace would kill them all when the first one has ended,
+    /// so it stands still until [`Self::kill`]. `by_spawner`: the spawner was told to signal the group and to let it go on.
+    pub(super) fn terminate(&self, by_spawner: bool) {
+        if by_spawner {
+            let until = Instant::now() + FREEZE_TIME_MAX;
+            while is_alive(self.leader) && !is_running(self.leader) && Instant::now() < until {
+                std::thread::sleep(POLL_PAUSE);
+            }
+        } else {
+            self.signal_group(Signal::TERM);
+        }
+        let mut reasons = self.reasons();
+        let pids = self.pids(&reasons);
+        if self.tier == SandboxTier::Namespaces && !pids.is_empty() {
+            send(self.leader, Signal::STOP);
+        }
+        let group = |pid: &i32| ProcessStat::read(&proc().join(pid.to_string())).map(|stat| stat.group);
+        let is_missed =
+            |pid: &&i32| self.tier == SandboxTier::Namespaces || group(pid).is_some_and(|it| it != self.leader);
+        pids.iter().filter(is_missed).for_each(|pid| send(*pid, Signal::TERM));
+        reasons.terminated = pids;
+    }
+
+    /// Kills all processes, and lets the init process of a namespace report how the first one has ended.
+    pub fn kill(&self) {
+        let pids = self.pids(&self.reasons());
+        self.signal_group(Signal::KILL);
+        pids.into_iter().for_each(|pid| send(pid, Signal::KILL));
+        if self.tier == SandboxTier::Namespaces && (self.claim)() {
+            send(self.leader, Signal::CONT);
+        }
+    }
+}
+
+/// The number after `name` in a file of `/proc`.
+fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
+    u64::from_str_radix(text.lines().find_map(|line| line.strip_prefix(name))?.trim(), radix).ok()
+}
+
+fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Result<()> {
+    // A main thread that has ended before the others shows no files.
+    let mut threads = fs::read_dir(proc().join(format!("{pid}/task")))?.flatten().map(|thread| thread.path());
+    let Some(dir) = threads.find(|dir| state_of(dir).is_some_and(|(state, _)| !b"ZX".contains(&state))) else {
+        return Ok(());
+    };
+    let status = String::from_utf8_lossy(&fs::read(dir.join("status"))?).into_owned();
+    let has_sigterm = |name| field(&status, name, 16).is_some_and(|mask| mask >> (libc::SIGTERM - 1) & 1 == 1);
+    let survives_sigterm = ["SigCgt:", "SigIgn:", "SigBlk:"].into_iter().any(has_sigterm);
+    for entry in fs::read_dir(dir.join("fd"))? {
+        let name = entry?.file_name();
+        let path = match fs::read_link(dir.join("fd").join(&name)) {
+            // It was closed a moment ago.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            path => path?,
+        };
+        let info = path.starts_with(below).then(|| fs::read_to_string(dir.join("fdinfo").join(&name)).ok()).flatten();
+        let Some(flags) = info.and_then(|info| i32::try_from(field(&info, "flags:", 8)?).ok()) else { continue };
+        let access = match flags & (libc::O_WRONLY | libc::O_RDWR) {
+            0 => continue,
+            _ if flags & libc::O_APPEND != 0 => WriteAccess::Append,
+            libc::O_WRONLY => WriteAccess::Write,
+            _ => WriteAccess::Update,
+        };
+        files.push(WrittenFile { path, access, survives_sigterm });
+    }
+    for line in fs::read(dir.join("maps"))?.split(|byte| *byte == b'\n') {
+        // Columns: addresses, permissions, offset, device, inode, path.
+        let columns: Vec<_> = line.splitn(6, |byte| *byte == b' ').collect();
+        if let [_, [_, b'w', _, b's'], _, _, _, path] = columns[..]
+            && let path = Path::new(OsStr::from_bytes(path.trim_ascii_start()))
+            && path.starts_with(below)
+        {
+            files.push(WrittenFile { path: path.to_owned(), access: WriteAccess::Mapped, survives_sigterm });
+        }
+    }
+    Ok(())
+}
