@@ -54,11 +54,13 @@ pub trait BlobSink {
 struct CachedSink<'a, S> {
     sink: &'a S,
     cache: HashCache,
+    /// Spares the sink a file that it has, at the price of reading a new one twice.
+    always_hashes: bool,
 }
 
 impl<'a, S: BlobSink> CachedSink<'a, S> {
     fn new(sink: &'a S, cache_dir: &Path, path: &Path) -> Self {
-        Self { sink, cache: HashCache::load(cache_dir, path) }
+        Self { sink, cache: HashCache::load(cache_dir, path), always_hashes: false }
     }
 
     /// The blobs that these keys stood for the last time, as far as the sink still has them. It is not asked about
@@ -101,7 +103,7 @@ impl<'a, S: BlobSink> CachedSink<'a, S> {
         let is_settled = stamp.is_settled(SystemTime::now());
         let mut found = None;
         // Any other file is probably new, and hashing it first would read it twice.
-        if self.cache.has_length(stamp.bytes) {
+        if self.always_hashes || self.cache.has_length(stamp.bytes) {
             let (file, path) = (file.try_clone().map_err(TreeError::read(shown))?, shown.to_owned());
             let hash = blocking(move || hash_of(&file, stamp.bytes).map_err(TreeError::read(&path))).await?;
             found = (!self.lacks(hash).await?).then_some(BlobRef { hash, bytes: stamp.bytes });
@@ -170,12 +172,18 @@ pub async fn store_file<S: BlobSink>(
     Ok(blob)
 }
 
+/// The directory of a tree, and the only user whose files are read.
+type TreeTop<'a> = (&'a Path, Option<u32>);
+
 /// Opens the file of an entry, and brings the entry up to date: the walk may have been minutes ago.
-fn open_entry(top: &Path, entry: &mut TreeEntry) -> io::Result<(File, FileStamp)> {
+fn open_entry((top, owner): TreeTop<'_>, entry: &mut TreeEntry) -> io::Result<(File, FileStamp)> {
     let file = system::open_regular(&top.join(system::path_of(&entry.path)))?;
     let about = file.metadata()?;
     if !about.is_file() {
         return Err(changed_while_read());
+    }
+    if owner.is_some_and(|owner| !system::is_owned_by(&about, owner)) {
+        return Err(io::Error::other("it belongs to another user"));
     }
     let stamp = FileStamp::of(&about);
     entry.mode = system::mode(&about);
@@ -190,7 +198,7 @@ fn set_blob(entry: &mut TreeEntry, blob: BlobRef) {
 }
 
 /// Appends a small file to a pack. Returns its stamp, unless it has changed meanwhile.
-fn pack_file(top: &Path, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
+fn pack_file(top: TreeTop<'_>, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
     let ((file, stamp), begin) = (open_entry(top, entry)?, pack.len());
     // The limit keeps a file that has grown since the walk from filling the memory.
     if stamp.bytes > 4 * LARGE_BYTES {
@@ -222,7 +230,8 @@ impl LocalTree {
     /// # Errors
     /// The sink fails, or a file cannot be read or is changed while it is read.
     pub async fn store<S: BlobSink>(&self, sink: &S, cache_dir: &Path) -> Result<StoredTree, TreeFailure<S::Error>> {
-        let (cached, mut root) = (CachedSink::new(sink, cache_dir, &self.top), RootBuilder::default());
+        let cached = CachedSink { always_hashes: self.is_exact, ..CachedSink::new(sink, cache_dir, &self.top) };
+        let mut root = RootBuilder::default();
         let all = stream::iter(segments(&self.entries)).map(|range| self.store_segment(&cached, range));
         let mut all = all.buffered(SEGMENTS_AHEAD);
         while let Some(stored) = all.next().await {
@@ -253,7 +262,7 @@ impl LocalTree {
                 set_blob(entry, blob);
             } else if entry.large().is_some() {
                 let shown = self.shown(&entry.path);
-                let (file, stamp) = open_entry(&self.top, entry).map_err(TreeError::read(&shown))?;
+                let (file, stamp) = open_entry((&self.top, self.owner), entry).map_err(TreeError::read(&shown))?;
                 let blob = cached.put_large(&entry.path, &shown, &file, stamp).await?;
                 set_blob(entry, blob);
             }
@@ -265,8 +274,9 @@ impl LocalTree {
         {
             return Ok((blob, SegmentIndex { pack, ..index }));
         }
-        let (top, shown) = (self.top.clone(), self.shown.clone());
-        let (mut index, pack, is_as_walked) = blocking(move || read_pack(&top, &shown, index, &stamps)).await?;
+        let (top, owner, shown) = (self.top.clone(), self.owner, self.shown.clone());
+        let (mut index, pack, is_as_walked) =
+            blocking(move || read_pack((&top, owner), &shown, index, &stamps)).await?;
         if !pack.is_empty() {
             index.pack = Some(cached.put_made(pack, &self.shown).await?);
         }
@@ -281,7 +291,7 @@ impl LocalTree {
 
 /// Reads the small files of a segment. Returns the index with their hashes, the pack, and whether all have these stamps.
 fn read_pack(
-    top: &Path,
+    top: TreeTop<'_>,
     shown: &Path,
     mut index: SegmentIndex,
     stamps: &[Option<FileStamp>],

@@ -36,6 +36,10 @@ mod unix {
         about.mode() & MODE_BITS
     }
 
+    pub(crate) fn is_owned_by(about: &Metadata, user: u32) -> bool {
+        about.uid() == user
+    }
+
     /// The numbers of a file's file system and of the file in it, and whether it has further names.
     pub(crate) fn identity(about: &Metadata) -> ((u64, u64), bool) {
         ((about.dev(), about.ino()), about.nlink() > 1)
@@ -88,6 +92,10 @@ mod windows {
     /// Replaces the characters with which a name could lead elsewhere.
     pub(crate) fn path_of(bytes: &[u8]) -> PathBuf {
         String::from_utf8_lossy(bytes).replace(['\\', ':'], "_").replace('/', "\\").into()
+    }
+
+    pub(crate) const fn is_owned_by(_: &Metadata, _: u32) -> bool {
+        true
     }
 
     /// Reads a path of this device, which may have a drive.

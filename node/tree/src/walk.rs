@@ -35,6 +35,11 @@ pub struct WalkOptions {
     pub data_dir: Option<PathBuf>,
     /// The files that go along.
     pub selection: TreeSelection,
+    /// Makes an image of a program's state: no name or pattern leaves anything out, only links that lead outside stay
+    /// behind, and a file is written to the sink only if its content is new there.
+    pub is_exact: bool,
+    /// The only user whose files are read.
+    pub owner: Option<u32>,
 }
 
 /// The files of a directory that go along, besides the choices of `.rcignore`.
@@ -68,6 +73,8 @@ pub struct LocalTree {
     pub(crate) entries: Vec<TreeEntry>,
     /// For each entry; `None` if it has just been changed.
     pub(crate) stamps: Vec<Option<FileStamp>>,
+    pub(crate) is_exact: bool,
+    pub(crate) owner: Option<u32>,
     /// The sentences for the user about things that are left out unasked.
     pub notices: Vec<String>,
 }
@@ -104,12 +111,17 @@ impl LocalTree {
             return Err(TreeError::Unconfirmed(doubt.to_owned()));
         }
         let about = fs::metadata(&top).map_err(TreeError::read(dir))?;
-        let ignores = IgnoreStack::above(&top, options.selection != TreeSelection::Data)?;
+        let ignores = match options.is_exact {
+            true => IgnoreStack::default(),
+            false => IgnoreStack::above(&top, options.selection != TreeSelection::Data)?,
+        };
         let tree = Self {
             shown: dir.to_owned(),
             top: top.clone(),
             entries: Vec::new(),
             stamps: Vec::new(),
+            is_exact: options.is_exact,
+            owner: options.owner,
             notices: Vec::new(),
         };
         let mut walker =
@@ -140,6 +152,13 @@ impl LocalTree {
         self
     }
 
+    /// Has these files read whatever their dates say.
+    pub fn read_again(&mut self, is_meant: impl Fn(&Path) -> bool) {
+        for (entry, stamp) in self.entries.iter().zip(&mut self.stamps) {
+            stamp.take_if(|_| is_meant(&system::path_of(&entry.path)));
+        }
+    }
+
     /// Whether a path below the directory goes along, or leads through a symbolic link that does.
     #[must_use]
     pub fn contains(&self, path: &Path) -> bool {
@@ -166,6 +185,14 @@ impl LocalTree {
 /// Whether rc-node has made a file for itself: backups, and results that are still arriving.
 fn is_own(name: &[u8]) -> bool {
     name == BACKUP_DIR.as_bytes() || name.starts_with(b".rc-node-") && name.ends_with(b".part")
+}
+
+/// Whether the target of the link `path` stays inside the tree, if those of all other links do.
+fn stays_inside(path: &[u8], target: &[u8]) -> bool {
+    let parts = || target.split(|byte| *byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
+    let climbs = parts().take_while(|part| *part == b"..").count();
+    let is_plain = !target.starts_with(b"/") && parts().skip(climbs).all(|part| part != b"..");
+    is_plain && climbs < path.split(|byte| *byte == b'/').count()
 }
 
 impl TreeWalker<'_> {
@@ -200,6 +227,9 @@ impl TreeWalker<'_> {
             if target.len() > TARGET_BYTES_MAX {
                 return Err(TreeError::Limit(format!("the target of the link {} is too long", shown.display())));
             }
+            if self.options.is_exact && !stays_inside(&path, &target) {
+                return Ok(());
+            }
             let is_outside = || local.canonicalize().is_ok_and(|real| !real.starts_with(&self.tree.top));
             if self.options.selection == TreeSelection::Data && is_outside() {
                 let advice = "its target does not go along; `cp -rL` makes a directory without links";
@@ -228,13 +258,16 @@ impl TreeWalker<'_> {
         let names = fs::read_dir(local).and_then(|entries| entries.map(named).collect::<io::Result<Vec<_>>>());
         let mut names = names.map_err(TreeError::read(&self.tree.shown(dir)))?;
         names.sort_unstable();
-        self.ignores.enter(local)?;
+        let is_filtered = !self.options.is_exact;
+        if is_filtered {
+            self.ignores.enter(local)?;
+        }
         for (name, local_name, is_dir) in names {
             let local = local.join(local_name);
-            if is_own(&name) || is_dir && self.data_dir.as_ref() == Some(&local) {
+            if is_filtered && is_own(&name) || is_dir && self.data_dir.as_ref() == Some(&local) {
                 continue;
             }
-            if self.ignores.is_ignored(&local, is_dir) {
+            if is_filtered && self.ignores.is_ignored(&local, is_dir) {
                 self.has_ignored |= name != b".git";
                 continue;
             }
