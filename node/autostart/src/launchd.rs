@@ -46,6 +46,8 @@ fn text(start: &ServiceLaunch, log: &str) -> String {
     keys += &key("ProgramArguments", &format!("<array>\n{command}  </array>"));
     keys += &key("RunAtLoad", "<true/>");
     keys += &key("KeepAlive", "<dict><key>SuccessfulExit</key><false/></dict>");
+    // A node that stops saves the checkpoints of its tasks.
+    keys += &key("ExitTimeOut", "<integer>90</integer>");
     keys += &key("StandardOutPath", &string(log));
     keys += &key("StandardErrorPath", &string(log));
     if let Some(user) = &start.user {

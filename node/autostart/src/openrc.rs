@@ -34,7 +34,7 @@ fn text(start: &ServiceLaunch) -> String {
          supervisor=supervise-daemon\n\
          command={}\n\
          command_args={}\n\
-         respawn_delay=10\nrespawn_max=0\n\
+         respawn_delay=10\nrespawn_max=0\nretry=TERM/90/KILL/5\n\
          output_log={LOG}\nerror_log={LOG}\n",
         shell_word(&shell_line(&program)),
         shell_word(&arguments.join(" ")),

@@ -132,7 +132,8 @@ Limits:
   cpu.max off         above this CPU usage in percent it accepts no new tasks
   mem.max off         above this memory usage in percent it accepts no new tasks
   max_tasks off       tasks that it runs at once; off: as --max-concurrent-tasks says
-  upload.max off      rate at which it sends files to other devices, e.g. 2MB/s or 16Mbit/s")]
+  upload.max off      rate at which it sends files to other devices, e.g. 2MB/s or 16Mbit/s
+  stop.grace 20       seconds in which a command with --checkpoint may save when it is stopped")]
     Set {
         /// Limits to set, e.g. battery.min=30; NAME=default removes a setting
         #[arg(value_name = "NAME=VALUE", required = true)]

@@ -65,6 +65,8 @@ keys! {
     MaxTasks "max_tasks" "" "1 to 1024, or off to use --max-concurrent-tasks",
     /// Bytes of files that it sends to other devices in a second.
     UploadMax "upload.max" "" "a rate such as 2MB/s or 16Mbit/s, at least 50kB/s, or off",
+    /// Seconds in which a command with checkpoints may save when it is stopped.
+    StopGrace "stop.grace" " s" "0 to 60 seconds",
 }
 
 impl LimitKey {
@@ -150,6 +152,7 @@ pub struct PolicyRules {
     pub(super) mem_max: Option<u8>,
     pub(super) max_tasks: Option<u32>,
     pub(super) upload_max: Option<u64>,
+    stop_grace_s: u32,
 }
 
 /// The bytes a second of a rate in lower case. They are whole kB or KiB, so that the rate is shown and saved exactly.
@@ -179,6 +182,7 @@ impl PolicyRules {
             mem_max: None,
             max_tasks: None,
             upload_max: None,
+            stop_grace_s: 20,
         }
     }
 
@@ -246,6 +250,7 @@ impl PolicyRules {
             LimitKey::MemMax => self.mem_max = if off { None } else { Some(percent(1..=99)?) },
             LimitKey::MaxTasks => self.max_tasks = if off { None } else { Some(number("", 1..=TASKS_MAX)?) },
             LimitKey::UploadMax => self.upload_max = if off { None } else { Some(rate(&text).ok_or_else(error)?) },
+            LimitKey::StopGrace => self.stop_grace_s = if text == "1m" { 60 } else { number("s", 0..=60)? },
         }
         Ok(())
     }
@@ -267,6 +272,7 @@ impl PolicyRules {
             LimitKey::MemMax => or_off(self.mem_max),
             LimitKey::MaxTasks => or_off(self.max_tasks),
             LimitKey::UploadMax => or_off(self.upload_max.map(|rate| format!("{}/s", show_limit(rate)))),
+            LimitKey::StopGrace => self.stop_grace_s.to_string(),
         }
     }
 

@@ -339,7 +339,7 @@ fn limits_are_read_shown_and_checked() {
         PolicyRules::new(false).with(&limits?)
     };
     let shown = |rules: &PolicyRules| LimitKey::ALL.iter().map(|key| rules.get(*key)).collect::<Vec<_>>().join(" | ");
-    assert_eq!(shown(&PolicyRules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off | off");
+    assert_eq!(shown(&PolicyRules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off | off | 20");
     let all = [
         ("battery.min", "30 %"),
         ("charge_only", "ON"),
@@ -347,9 +347,10 @@ fn limits_are_read_shown_and_checked() {
         ("windows", "Sat-Sun  8:00-9:00,22:00-24:00"),
         ("cpu.max", "50%"),
         ("max_tasks", "3"),
+        ("stop.grace", "5 s"),
     ];
     let set_all = set(&all).unwrap();
-    assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3 | off");
+    assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3 | off | 5");
     for (typed, rate) in [
         ("2MiB", "2 MiB/s"),
         ("2 MB/s", "2 MB/s"),
@@ -388,6 +389,7 @@ fn limits_are_read_shown_and_checked() {
         ("mem.max", "0"),
         ("max_tasks", "0"),
         ("max_tasks", "2000"),
+        ("stop.grace", "61"),
         ("upload.max", "2"),
         ("upload.max", "49kB/s"),
         ("upload.max", "fast"),
