@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Time limit for announcing the shutdown to the other devices.
-const GOODBYE_TIME_MAX: Duration = Duration::from_secs(10);
+const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
 
 /// Runs the program with the process's arguments.
 #[must_use]

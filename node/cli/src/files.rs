@@ -72,6 +72,7 @@ pub(super) struct CommandFiles {
     outs: Vec<String>,
     env: Vec<String>,
     secrets: Vec<String>,
+    checkpoint: Option<(String, Option<f64>)>,
     /// The entries of `--with`.
     pub(super) with: Vec<String>,
     options: SendOptions,
@@ -211,6 +212,7 @@ impl CommandFiles {
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
             secrets: flags.secrets.clone(),
+            checkpoint: flags.checkpoint(),
             with: flags.with.clone(),
             options: SendOptions { is_confirmed: flags.yes, is_keyed: false },
             inline: InlineInputs::default(),
@@ -232,6 +234,7 @@ impl CommandFiles {
             && self.outs.is_empty()
             && self.env.is_empty()
             && self.secrets.is_empty()
+            && self.checkpoint.is_none()
             && self.with.is_empty()
     }
 
@@ -350,6 +353,10 @@ impl CommandFiles {
             {
                 field.set([given, flags.clone()].concat());
             }
+        }
+        if let Some((dir, every)) = self.checkpoint.clone() {
+            payload.checkpoint.set(dir);
+            every.into_iter().for_each(|every| payload.checkpoint_every.set(every));
         }
         if !self.data.is_empty() {
             let given = payload.data.clone().read().unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Prints data on stdout in the chosen format. The columns are defined next to each kind of data.
 
 mod batch;
+mod checkpoint;
 mod explain_rows;
 mod extra;
 mod flags;

@@ -14,6 +14,7 @@ mod blob_replicas;
 mod blob_staging;
 mod boot_summary;
 mod capacity;
+mod checkpoints;
 mod device_records;
 mod disk;
 mod effects;

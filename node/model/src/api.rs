@@ -5,6 +5,7 @@ mod arrival;
 mod batch;
 mod blob;
 mod body;
+mod checkpoint;
 mod cluster;
 mod command_line;
 mod event;
@@ -52,6 +53,7 @@ pub use batch::{
 };
 pub use blob::{BlobList, BlobView, BlobsView};
 pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_json, parse_line, parse_tasks};
+pub use checkpoint::CheckpointView;
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub use command_line::{input, is_long, shorten};
 pub use event::EventView;

@@ -10,9 +10,13 @@ use std::collections::BTreeMap;
 /// The capability of a device that takes secrets. Its owner can withdraw it.
 pub const SECRETS_CAPABILITY: &str = "secrets";
 
+/// The capability of a device that makes and restores checkpoints.
+pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
+
 /// Fields of a command's payload, each with the capability that it requires.
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
+    ("checkpoint", CHECKPOINT_CAPABILITY),
     ("secrets", SECRETS_CAPABILITY),
     ("terminal", "terminal"),
 ];

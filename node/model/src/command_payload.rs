@@ -20,6 +20,12 @@ pub struct CommandPayload<'a> {
     /// The program and its arguments.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub argv: LazyField<'a, Vec<String>>,
+    /// The directory with the command's state, which is there again when the task starts anew.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub checkpoint: LazyField<'a, String>,
+    /// Seconds between two copies of that directory.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub checkpoint_every: LazyField<'a, f64>,
     /// A line for the shell, in place of `argv`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub command: LazyField<'a, String>,

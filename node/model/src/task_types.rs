@@ -2,6 +2,8 @@
 //! request is checked before any device is chosen.
 
 #[cfg(unix)]
+pub mod checkpoint;
+#[cfg(unix)]
 pub mod command;
 #[cfg(unix)]
 pub mod data;
@@ -65,11 +67,11 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         missing: missing(true, cfg!(unix)),
         own_limits: false,
         check: if_built!(unix, command::CHECK),
-        texts: &["command", "cwd", "stdin"],
+        texts: &["command", "checkpoint", "cwd", "stdin"],
         text_lists: &["argv", "env", "with"],
         line: &["command", "argv"],
         needs: PayloadNeeds::Program,
-        quantities: &[("timeout", Seconds), ("shell", Switch)],
+        quantities: &[("timeout", Seconds), ("checkpoint_every", Seconds), ("shell", Switch)],
         ..TypeDescriptor::on_request("command")
     },
     TypeDescriptor {

@@ -156,10 +156,13 @@ class AsyncClient:
         cwd: str | None = None,
         timeout: float | None = None,
         on_log: Callable[[LogLine], object] | None = None,
+        checkpoint: str | None = None,
+        checkpoint_every: float | str | None = None,
         **fields: Any,
     ) -> CompletedCommand:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
         payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
+        payload.update(_command.checkpoint(checkpoint, checkpoint_every))
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(
             CompletedCommand,

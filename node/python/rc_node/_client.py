@@ -155,6 +155,8 @@ class Client:
         cwd: str | None = None,
         timeout: float | None = None,
         on_log: Callable[[LogLine], object] | None = None,
+        checkpoint: str | None = None,
+        checkpoint_every: float | str | None = None,
         **fields: Any,
     ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
@@ -168,8 +170,12 @@ class Client:
         Files that match a pattern of ``out`` come back into ``out_dir``; with ``backup``, a file there that the command
         has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the wait is interrupted,
         the command is cancelled.
+
+        ``checkpoint`` names a directory with the command's state, which is there again when it starts anew; it is
+        copied every ``checkpoint_every`` seconds.
         """
         payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
+        payload.update(_command.checkpoint(checkpoint, checkpoint_every))
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(CompletedCommand, self._take(_command.run(payload, inputs, Path(out_dir), backup, on_log, fields)))
 

@@ -227,6 +227,12 @@ def payload(
     return {**fields, **{name: value for name, value in more.items() if value}}
 
 
+def checkpoint(directory: str | None, every: float | str | None) -> Json:
+    """The fields of a payload that ask for checkpoints."""
+    given = {"checkpoint": directory, "checkpoint_every": every}
+    return {name: value for name, value in given.items() if value is not None}
+
+
 def fields(given: Mapping[str, Any], timeout: float | None) -> Json:
     """The fields of a command's task, besides its payload."""
     result = {"retry": {"retry_on": _RETRY_ON}, **given}

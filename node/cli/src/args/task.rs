@@ -44,6 +44,12 @@ pub(crate) struct CommandFlags {
     /// Give the command this secret of `rc-node secret` as a variable, or as a private file in its directory; may be repeated
     #[arg(long = "secret", value_name = "NAME[:FILE]", help_heading = "Files of a command")]
     pub(crate) secrets: Vec<String>,
+    /// Keep copies of this directory, in which the command saves its state; it is there again when the task starts anew, also on another device
+    #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
+    pub(crate) checkpoint: Option<String>,
+    /// The time between two of those copies [default: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "checkpoint", help_heading = "Files of a command")]
+    pub(crate) checkpoint_every: Option<Duration>,
     /// Send a directory without asking, even if it is huge or your home directory
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) yes: bool,
@@ -58,9 +64,15 @@ pub(crate) struct BackupFlag {
 }
 
 impl CommandFlags {
+    /// The directory of `--checkpoint`, with its interval in seconds.
+    pub(crate) fn checkpoint(&self) -> Option<(String, Option<f64>)> {
+        Some((self.checkpoint.clone()?, self.checkpoint_every.map(|every| every.as_secs_f64())))
+    }
+
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
-        let has_files = !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty());
+        let has_files =
+            !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty() && self.checkpoint.is_none());
         has_files || self.stdin.is_some() || !self.env.is_empty() || !self.with.is_empty() || !self.secrets.is_empty()
     }
 }

@@ -110,6 +110,9 @@ pub(crate) struct ResultArgs {
     /// Write the files that the command left (see `submit --out`) to this directory
     #[arg(long, value_name = "DIR")]
     pub(crate) out: Option<PathBuf>,
+    /// Write the newest checkpoint of a task that is open or has failed to this new directory, and print no result
+    #[arg(long, value_name = "DIR", conflicts_with = "out")]
+    pub(crate) checkpoint: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) task: IdArgs,
     #[command(flatten)]

@@ -35,6 +35,9 @@ pub(super) fn apply(
         payload.set_env(texts("--env", &env)?);
     }
     payload.with = Some(flags.with.clone()).filter(|with| !with.is_empty()).into();
+    if let Some((dir, every)) = flags.checkpoint() {
+        (payload.checkpoint, payload.checkpoint_every) = (Some(replaced(&dir, value, number)).into(), every.into());
+    }
     payload.secrets = Some(flags.secrets.clone()).filter(|secrets| !secrets.is_empty()).into();
     let (mut ins, mut data) = (Vec::new(), Vec::new());
     for word in flags.data.iter().map(|flag| text(flag)) {

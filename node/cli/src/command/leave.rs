@@ -16,7 +16,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Time for the other devices to be found, if the node has just been started.
 const FIND_TIME_MAX: Duration = Duration::from_secs(10);
 /// Time for the node to stop.
-const STOP_TIME_MAX: Duration = Duration::from_secs(30);
+const STOP_TIME_MAX: Duration = Duration::from_secs(90);
 
 pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
     if !identity::has_cluster(&place.data_dir) {

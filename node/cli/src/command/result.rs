@@ -9,20 +9,25 @@ use crate::output::{FormatPrinter, OutputFormat, result_card};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession, next};
 use crate::software::error_words;
+use crate::stored::fetch_directory;
 use crate::watch::is_end;
 use data_encoding::BASE64;
-use rc_node_model::api::ResultView;
+use rc_node_model::api::{ResultView, TaskDetail};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::command_result::ResultOutput;
 use rc_node_model::handler::STREAM_BYTES_MAX;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::RESULT;
+use rc_node_model::routes::{RESULT, TASK};
 use rc_scheduler::Status;
 use std::io::Write;
+use std::path::Path;
 
 pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
+    if let Some(dir) = &args.checkpoint {
+        return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
+    }
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
     let mut output = FormatPrinter::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
@@ -37,6 +42,27 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
     }
     Ok(code)
+}
+
+/// Writes the newest checkpoint of a task to a directory.
+async fn checkpoint(place: &NodePaths, task: &TaskDetail, dir: &Path) -> Result<u8, CliError> {
+    let view = task.checkpoint.as_ref();
+    let Some((number, blob)) = view.and_then(|view| view.number.zip(view.blob.as_ref())) else {
+        let why = match (view, task.status()) {
+            (Some(view), _) => {
+                view.problem.as_deref().unwrap_or("it has made none yet, or they are on offline devices")
+            }
+            (None, Some(Status::Completed | Status::Cancelled)) => {
+                "checkpoints are removed when a task completes or is cancelled"
+            }
+            (None, _) => "it was submitted without --checkpoint",
+        };
+        let what = format!("task {} has no checkpoint", task.task_id);
+        return Err(CliError::new(ExitKind::Failed, what, why, "rc-node help checkpoints"));
+    };
+    fetched(fetch_directory(place, blob, dir)).await?;
+    ProgressReporter::stderr().notice(&format!("rc-node: wrote checkpoint {number} to {}", dir.display()));
+    Ok(ExitKind::Ok.code())
 }
 
 /// One stream of a command's output.

@@ -16,8 +16,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Longest wait for a node that was told to stop: it says goodbye to the other devices and closes its storage.
-const STOP_TIME_MAX: Duration = Duration::from_secs(20);
+/// Longest wait for a node that was told to stop: it saves checkpoints, says goodbye and closes its storage.
+const STOP_TIME_MAX: Duration = Duration::from_secs(90);
 /// The log in the data directory, where the service manager keeps none.
 const LOG_FILE: &str = "service.log";
 

@@ -1,7 +1,7 @@
 //! Table columns of tasks, devices, results and the node itself.
 
 use super::extra::DisplayedExtra;
-use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, address, error_line};
+use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, address, checkpoint, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
@@ -63,6 +63,9 @@ impl TableRow for TaskView {
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let error = self.error.as_ref().map(error_line);
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
+        let saved = self.checkpoint.as_ref().map(|view| checkpoint::note(view, style));
+        let note =
+            saved.into_iter().chain(Some(note).filter(|note| !note.is_empty())).rev().collect::<Vec<_>>().join("; ");
         vec![
             StyledCell::new(&self.task_id),
             StyledCell::some(self.task_type.as_ref()),
@@ -349,6 +352,9 @@ impl DetailCard for TaskDetail {
             ("requirements", StyledCell::new(super::flags::flags(&self.requirements))),
             ("payload", StyledCell::some(self.payload.as_ref().map(|raw| clip(raw.get(), wide)))),
         ];
+        let saved = self.checkpoint.iter().flat_map(|view| checkpoint::lines(view, style));
+        let at = lines.iter().position(|(name, _)| *name == "resources").unwrap_or(0);
+        lines.splice(at..at, saved.map(|(name, text)| (name, StyledCell::new(text))));
         if wide {
             lines.extend([
                 ("retry", StyledCell::new(super::flags::flags(&self.retry))),

@@ -3,6 +3,7 @@
 //! and end later, and report their transfers meanwhile.
 
 use super::attempts;
+use super::checkpoints::has_checkpoints;
 use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
 use super::task_blobs;
@@ -12,6 +13,7 @@ use crate::secrets::SecretService;
 use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
+use rc_node_checkpoint::CheckpointService;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
@@ -74,6 +76,7 @@ pub(crate) struct BlobStaging {
     downloads: DownloadService,
     pub(super) secrets: Arc<SecretService>,
     pub(super) kept: KeptDirs,
+    pub(super) checkpoints: CheckpointService,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
@@ -88,9 +91,22 @@ impl BlobStaging {
         downloads: DownloadService,
         secrets: Arc<SecretService>,
         kept: KeptDirs,
+        checkpoints: CheckpointService,
     ) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
-        (Self { blobs, downloads, secrets, kept, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
+        (
+            Self {
+                blobs,
+                downloads,
+                secrets,
+                kept,
+                checkpoints,
+                fetching: HashMap::new(),
+                storing: HashMap::new(),
+                tell,
+            },
+            events,
+        )
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
@@ -104,17 +120,19 @@ impl BlobStaging {
             && mentions(&start.payload, b"\"data\"");
         let needs_check = TaskApproval::of(&start.spec).is_some();
         needs_check
+            || has_checkpoints(&start.spec)
             || reads_blobs
             || may_have_urls
             || start.spec.all_blobs().next().is_some()
             || !start.inputs.is_empty()
     }
 
-    /// Fetches the data of an attempt, however long that takes.
-    pub(super) fn fetch(&mut self, start: StartAttempt) {
+    /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
+    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell, kept) = (self.blobs.clone(), self.tell.clone(), self.kept.clone());
         let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
+        let checkpoints = self.checkpoints.clone();
         let fetch = boxed::spawn(async move {
             let progress = watch::Sender::new(None);
             let current = watch::Sender::new(None);
@@ -136,7 +154,12 @@ impl BlobStaging {
             let urls = UrlTransfers { blobs: &blobs, downloads: &downloads, current: &current, progress: &progress };
             let all = async {
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
-                urls.resolved(&start.spec.task_type, payload(&blobs, &secrets, &start, &current).await?).await
+                let payload =
+                    urls.resolved(&start.spec.task_type, payload(&blobs, &secrets, &start, &current).await?).await?;
+                if has_checkpoints(&start.spec) {
+                    checkpoints.prepare(task, epoch.0, is_first, &current).await.map_err(PayloadError::Blob)?;
+                }
+                Ok(payload)
             };
             let payload = reporting(all, report).await;
             // An error means that the node has stopped.

@@ -1,9 +1,10 @@
 //! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at
 //! once.
 
+use super::checkpoints::has_checkpoints;
 use super::state::Driver;
 use super::task_blobs;
-use rc_scheduler::{DiskEntry, Effect, SchedulerEvent, SchedulerInput};
+use rc_scheduler::{DiskEntry, Effect, Fact, SchedulerEvent, SchedulerInput};
 
 impl Driver {
     /// Gives the scheduler an input and carries out all resulting effects.
@@ -44,6 +45,12 @@ impl Driver {
                     task_blobs::note(self.attempts.blobs(), *task, fact, view);
                     task_blobs::note_removal(self.attempts.kept_dirs(), *task, fact, view);
                     self.tasks.note(*task, fact, view);
+                    // The end of a task is committed, or its files are removed.
+                    if matches!(fact, Fact::Committed(_) | Fact::Unknown { .. })
+                        && view.spec(*task).is_some_and(has_checkpoints)
+                    {
+                        self.attempts.checkpoints().task_ended(*task);
+                    }
                 }
                 DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {
                     self.attempts.blobs().forget(*task);

@@ -2,6 +2,7 @@
 //! waits for the answers. Uses the scheduler's types and knows nothing about HTTP, JSON or terminals.
 
 use super::answer::{ReplySender, answer};
+use super::checkpoints::CheckpointCluster;
 use super::request::DriverRequest;
 use super::schedules::ScheduleSignals;
 use super::state::Driver;
@@ -73,6 +74,15 @@ impl NodeHandle {
         services.counter.ask(Arc::new(weak.clone()));
         services.stores.set_records(Box::new(weak.clone()));
         services.checkup.set_driver(Box::new(weak.clone()));
+        let cluster = CheckpointCluster {
+            driver: weak.clone(),
+            registrar: services.registrar.clone(),
+            policy: services.policy.clone(),
+        };
+        services
+            .checkpoints
+            .on_trouble(cluster.clone().listener(services.notify.notifier.clone(), services.name.clone()));
+        services.checkpoints.set_cluster(Box::new(cluster));
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
         services.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
         Self {

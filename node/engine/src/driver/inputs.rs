@@ -2,6 +2,7 @@
 
 use super::answer::ReplySender;
 use super::blob_staging::StagingEvent;
+use super::checkpoints::has_checkpoints;
 use super::device_records::{self, DEVICE_CELL};
 use super::keys;
 use super::links::log_rejection;
@@ -168,7 +169,9 @@ impl Driver {
 
     /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
     pub(super) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
-        if !self.shutdown.begin(caller) {
+        let view = self.core.view();
+        let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(has_checkpoints));
+        if !self.shutdown.begin(caller, is_saving) {
             return;
         }
         self.capacity.stop();

@@ -8,6 +8,7 @@ use super::{attempts, overdue, url_data};
 use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
+use rc_node_checkpoint::CheckpointService;
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
@@ -15,7 +16,7 @@ use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveService};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::{BlobService, BodyBlobs};
 use rc_scheduler::{
-    AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, MonoTime, NewTask,
+    AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
     PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
 };
 use serde_json::json;
@@ -56,8 +57,16 @@ impl LocalAttempts {
         &self.staging.kept
     }
 
+    pub(super) const fn checkpoints(&self) -> &CheckpointService {
+        &self.staging.checkpoints
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.started_at.is_empty()
+    }
+
+    pub(super) fn tasks(&self) -> impl Iterator<Item = TaskId> + '_ {
+        self.started_at.keys().map(|(task, _)| *task)
     }
 
     pub(super) fn contains(&self, task: TaskId, epoch: Epoch) -> bool {
@@ -91,7 +100,9 @@ impl LocalAttempts {
         self.started_at.insert((start.task, start.epoch), now);
         self.has_started = true;
         if self.staging.needs_fetch(&start) {
-            self.staging.fetch(start);
+            let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
+            let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
+            self.staging.fetch(start, is_first);
         } else {
             self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);
         }

@@ -11,6 +11,7 @@ use crate::driver::{
 };
 use crate::software::{LocalEnvironments, SoftwareOffer};
 use rc_node_base::{boxed, clock};
+use rc_node_checkpoint::CheckpointService;
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
 use rc_node_device::identity::{IDENTITY_FILE, IdentityError};
@@ -27,7 +28,7 @@ use rc_node_workdirs::KeptDirs;
 use rc_p2p::Keypair;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 use tokio::sync::mpsc;
 
 /// This device, ready for work.
@@ -43,6 +44,8 @@ pub(crate) struct LocalDevice {
     pub(crate) kept: KeptDirs,
     pub(crate) terminals: TerminalHub,
     pub(crate) warm: WarmState,
+    /// Shared with the handler of commands, and filled when the network runs.
+    pub(crate) checkpoints: Arc<OnceLock<CheckpointService>>,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -78,6 +81,7 @@ impl LocalDevice {
         let sandbox = SandboxReport::default();
         sampler.set_sandbox_level(sandbox.tier.map_or(0, |tier| tier as u8));
         let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
+        let checkpoints = Arc::default();
         let hosts: Arc<MemberAddresses> = Arc::default();
         #[cfg(unix)]
         let hardware =
@@ -101,7 +105,7 @@ impl LocalDevice {
         let command = shelter.map(|shelter| {
             let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
             let handler = handler.with_kept_dirs(kept.clone()).with_terminals(terminals.clone());
-            handler.with_hardware(hardware).with_warm_pool(pool)
+            handler.with_hardware(hardware).with_warm_pool(pool).with_checkpoints(Arc::clone(&checkpoints))
         });
         #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
@@ -148,6 +152,7 @@ impl LocalDevice {
             kept,
             terminals,
             warm,
+            checkpoints,
             monitor,
         })
     }

@@ -24,6 +24,7 @@ use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_base::network::{PeerNetwork, device_id};
 use rc_node_base::{boxed, clock};
+use rc_node_checkpoint::{CheckpointService, NoteShelf};
 use rc_node_config::NodeConfig;
 use rc_node_device::identity;
 use rc_node_device::policy::OrderSender;
@@ -39,6 +40,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
+/// The notes of checkpoints, in the data directory.
+const CHECKPOINTS_DIR: &str = "checkpoints";
 /// Batches waiting for the disk; each is one write of the scheduler.
 const DISK_QUEUE_MAX: usize = 1024;
 /// Executor events waiting for the driver.
@@ -170,6 +173,9 @@ async fn start_services(
     stored: &mut RestoredNode,
 ) -> Result<NodeServices, NodeError> {
     let (id, client, listening) = (stored.core.view().me(), &network.client, network.listening.subscribe());
+    let notes_dir = config.data_dir.join(CHECKPOINTS_DIR);
+    let notes = tokio::task::spawn_blocking(move || NoteShelf::open(&notes_dir)).await?;
+    stored.blobs.extend(notes.claims());
     let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
     let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
     boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
@@ -180,7 +186,9 @@ async fn start_services(
     let downloads = tokio::task::spawn_blocking(move || DownloadService::open(peers, store, policy, permit)).await?;
     let software = SoftwareService::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
     let software = software.await?;
+    let checkpoints = CheckpointService::new(id, notes, blobs.clone(), Arc::clone(&shared));
     Ok(NodeServices {
+        checkpoints: device.checkpoints.get_or_init(|| checkpoints).clone(),
         software,
         secrets: SecretService::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
         stores: StoreExchange::new(id, blobs.clone(), device.kept.clone(), Arc::clone(&shared)),
@@ -244,6 +252,7 @@ fn build_driver(
         services.downloads.clone(),
         Arc::clone(&services.secrets),
         device.kept,
+        services.checkpoints.clone(),
     );
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.

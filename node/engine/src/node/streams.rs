@@ -49,7 +49,7 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(services.commands.kept, Box::new(stream)).await,
         Some(StreamKind::Terminal) => services.commands.terminals.serve(Box::new(stream)).await,
-        Some(StreamKind::Checkpoints) => {}
+        Some(StreamKind::Checkpoints) => services.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.

@@ -9,6 +9,7 @@ use crate::notifications::NotifyService;
 use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
+use rc_node_checkpoint::CheckpointService;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_runner::live::LiveService;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(crate) struct NodeServices {
     pub(crate) blobs: BlobService,
+    pub(crate) checkpoints: CheckpointService,
     pub(crate) downloads: DownloadService,
     pub(crate) software: Arc<SoftwareService>,
     pub(crate) secrets: Arc<crate::secrets::SecretService>,

@@ -52,7 +52,14 @@ impl<N: NodeApi> ClusterService<N> {
         let is_cut = reports.len() >= LIST_MAX as usize;
         reports.retain(|report| wanted.wants(report) && (with_stored || !only_stores(report)));
         let names = self.names().await;
-        let views = reports.iter().take(limit as usize).map(|report| TaskView::new(report, &names)).collect();
+        let shown = &reports[..reports.len().min(limit as usize)];
+        let mut views: Vec<_> = shown.iter().map(|report| TaskView::new(report, &names)).collect();
+        if let Some(node) = self.node().driver_handle() {
+            views
+                .iter_mut()
+                .zip(node.checkpoints(shown, &names).await)
+                .for_each(|(view, found)| view.checkpoint = found);
+        }
         Ok(TaskListing {
             tasks: views,
             has_more: reports.len() > limit as usize,

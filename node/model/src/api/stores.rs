@@ -76,7 +76,7 @@ pub struct HoldingView {
     pub blob: String,
     /// Its length; of a directory, that of all its parts.
     pub bytes: u64,
-    /// Why it is there: `open_task`, `result`, `awaited_result`, `in_use`, `fresh`, `ended_input` or `cached`.
+    /// Why it is there: `open_task`, `checkpoint`, `result`, `awaited_result`, `in_use`, `fresh`, `ended_input` or `cached`.
     pub reason: String,
     /// The reason in plain words.
     pub reason_text: String,

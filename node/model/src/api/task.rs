@@ -1,7 +1,7 @@
 //! Tasks in answers: accepted, in a list, in detail, and with their history.
 
 use super::command_line::command_line;
-use super::{DeviceNames, ErrorView, UsageView};
+use super::{CheckpointView, DeviceNames, ErrorView, UsageView};
 use crate::command_payload::CommandPayload;
 use crate::inline_files::{INPUTS_FIELD, InlineFiles};
 use crate::log_event::AttemptProgress;
@@ -93,6 +93,9 @@ pub struct TaskView {
     pub progress: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_text: Option<String>,
+    /// Only for a task that asks for checkpoints and may run again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<CheckpointView>,
     pub submitted_at: Option<String>,
     pub started_at: Option<String>,
     pub finished_at: Option<String>,
@@ -123,6 +126,9 @@ pub struct TaskDetail {
     pub progress: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_text: Option<String>,
+    /// Only for a task that asks for checkpoints and may run again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<CheckpointView>,
     /// Resources that the running attempt uses, as reported by its device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_usage: Option<UsageView>,
@@ -287,6 +293,7 @@ impl TaskView {
             attempt: counts.map(|attempt| attempt.attempt),
             progress: report.progress,
             progress_text: report.progress_text.clone(),
+            checkpoint: None,
             submitted_at: submitted_at(report),
             started_at: counts.and_then(|a| a.started_wall_ms).and_then(known),
             finished_at: counts.and_then(|a| a.finished_wall_ms).and_then(known),
@@ -321,6 +328,7 @@ impl TaskDetail {
             error: error(report),
             progress: report.progress,
             progress_text: report.progress_text.clone(),
+            checkpoint: None,
             resource_usage: None,
             disks: report.disks,
             submitted_at: submitted_at(report),

@@ -119,6 +119,7 @@ struct TaskContextInner {
     memory_bytes: AtomicU64,
     /// The grace time of the current stop; before a stop, the one from `limits`.
     stop_grace_ms: AtomicU64,
+    saves_on_stop: AtomicBool,
     suspension: Arc<SuspensionState>,
 }
 
@@ -150,6 +151,7 @@ impl TaskContext {
             cpu_micros,
             memory_bytes,
             stop_grace_ms,
+            saves_on_stop: AtomicBool::new(false),
             suspension: Arc::default(),
         };
         Self { shared: Arc::new(shared) }
@@ -297,6 +299,19 @@ impl TaskContext {
     #[doc(hidden)]
     pub fn set_stop_grace(&self, grace: Duration) {
         self.shared.stop_grace_ms.store(millis(grace), Ordering::Relaxed);
+    }
+
+    /// A handler sets this if it saves the task's state when it is stopped. The executor then waits for it, or takes
+    /// it back if no attempt will resume from that state.
+    #[doc(hidden)]
+    pub fn set_saves_on_stop(&self, saves: bool) {
+        self.shared.saves_on_stop.store(saves && !self.is_cancelled(), Ordering::Relaxed);
+    }
+
+    /// Whether the handler is to save the task's state when it is stopped.
+    #[doc(hidden)]
+    pub fn saves_on_stop(&self) -> bool {
+        self.shared.saves_on_stop.load(Ordering::Relaxed)
     }
 
     /// Reports progress, 0 to 100 percent.

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
 use crate::inline_files::decoded;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
@@ -22,7 +23,7 @@ use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 17] = [
+const FIELDS: [&str; 19] = [
     "command",
     "shell",
     "argv",
@@ -40,6 +41,8 @@ const FIELDS: [&str; 17] = [
     "with",
     "secrets",
     "terminal",
+    "checkpoint",
+    "checkpoint_every",
 ];
 
 pub(super) const CHECK: PayloadCheck =
@@ -98,6 +101,8 @@ pub struct CheckedCommand {
     pub software: SoftwareRequest,
     /// The time for which its process may stay for further tasks.
     pub warm: Option<Duration>,
+    /// The directory with its state.
+    pub checkpoint: Option<CheckpointOptions>,
     /// The secrets that it gets.
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
@@ -193,6 +198,7 @@ impl CheckedCommand {
         Ok(Self {
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, stdin.is_some())?,
+            checkpoint: checkpoint(&fields, &data)?,
             warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,

@@ -23,6 +23,9 @@ use rc_node_model::task_limits::TaskLimits;
 /// Longest text of a progress report, bytes.
 const PROGRESS_TEXT_BYTES_MAX: usize = 256;
 
+/// Time for a handler to save a task's state and have it copied, which may be gigabytes on a slow link.
+const SAVING_TIME_MAX: Duration = Duration::from_hours(6);
+
 /// Why the attempt has to end, and when it is abandoned if it does not.
 #[derive(Clone, Copy)]
 pub(super) struct AttemptDeadline {
@@ -110,7 +113,11 @@ impl RunningAttempt {
 
     fn request_end(&self, why: InterruptCause, grace: Duration) {
         let now = Instant::now();
-        let abandon_at = now.checked_add(grace.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
+        if matches!(why, InterruptCause::Stopped(AttemptStopReason::Cancelled | AttemptStopReason::LeaseLost)) {
+            self.ctx.set_saves_on_stop(false);
+        }
+        let patience = if self.ctx.saves_on_stop() { SAVING_TIME_MAX } else { grace };
+        let abandon_at = now.checked_add(patience.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
         let mut end = self.end();
         match end.as_mut() {
             Some(end) => end.abandon_at = end.abandon_at.min(abandon_at),

@@ -13,6 +13,7 @@
 //! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
+mod checkpoint;
 mod conclusion;
 mod data;
 mod environment;
@@ -43,6 +44,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
+use checkpoint::CheckpointSlot;
 use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
@@ -102,6 +104,7 @@ pub struct CommandHandler {
     terminals: TerminalHub,
     path: OsString,
     warm: Option<warm::WarmSettings>,
+    checkpoints: CheckpointSlot,
 }
 
 /// A command whose process has started.
@@ -130,6 +133,7 @@ impl CommandHandler {
             secrets: None,
             kept: KeptDirs::default(),
             terminals: TerminalHub::default(),
+            checkpoints: CheckpointSlot::default(),
             path,
             warm: None,
         }
@@ -350,23 +354,35 @@ impl CommandHandler {
         data: &TaskData,
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
-        let session = self.accept_terminal(ctx, &payload).await?;
-        let launched = self.launch(ctx, &payload, &inputs, (data, environment), session.as_ref(), |_| {}).await;
-        let LaunchedCommand { process, bounds, group } =
-            launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
-        let stdin = match payload.stdin.take() {
-            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
-            Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
-            None => None,
+        let mut session = self.accept_terminal(ctx, &payload).await?;
+        let (runs_once, mut checkpoints) = (session.is_some(), self.restore(ctx, &payload, &inputs).await?);
+        let (ended, killed) = loop {
+            let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
+            let launched = self.launch(ctx, &payload, &inputs, (data, environment), session.as_ref(), adjust).await;
+            let LaunchedCommand { process, bounds, group } =
+                launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
+            let stdin = match if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() } {
+                Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+                Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
+                None => None,
+            };
+            let memory_kills = bounds.memory_kills.clone();
+            let (timeout, saved) = (payload.timeout, checkpoints.as_deref_mut());
+            let supervised = |process| supervise(ctx, process, stdin, timeout, bounds, saved);
+            let mut ended = terminal::attend(ctx, session.take(), process, supervised).await;
+            let killed = memory_kills.count() > 0;
+            if let Some(group) = group {
+                group.remove().await;
+            }
+            let (Some(checkpoints), Ok(end)) = (&mut checkpoints, &mut ended) else { break (ended, killed) };
+            if !Box::pin(checkpoints.starts_again(end, killed)).await {
+                break (ended, killed);
+            }
         };
-        let memory_kills = bounds.memory_kills.clone();
-        let (timeout, runs_once) = (payload.timeout, session.is_some());
-        let ended = terminal::attend(ctx, session, process, |it| supervise(ctx, it, stdin, timeout, bounds)).await;
-        let killed = memory_kills.count() > 0;
-        if let Some(group) = group {
-            group.remove().await;
-        }
         let done = conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed).await;
+        if let Some(checkpoints) = checkpoints {
+            Box::pin(checkpoints.finish(done.is_ok())).await;
+        }
         ctx.set_device_fault(ctx.device_fault().filter(|_| !runs_once));
         done
     }

@@ -75,7 +75,8 @@ async fn inline_room<N: NodeApi>(State(app): State<AppState<N>>) -> Json<InlineR
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {
     let blobs = of(&app)?;
-    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats()).with_reasons(&blobs.holdings());
+    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats())
+        .with_reasons(&blobs.holdings(), |task| rc_node_checkpoint::checkpointed_task(task).is_some());
     Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 

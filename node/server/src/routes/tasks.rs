@@ -73,7 +73,12 @@ pub(super) async fn show<N: NodeApi>(
         // The answer has only their hashes, which the user may pass on. A full store must not hide the task.
         drop(files.store(blobs).await);
     }
-    Ok(([traceresponse(&report)], Json(TaskDetail::new(&report, &app.names().await).with_live(live))))
+    let names = app.names().await;
+    let mut detail = TaskDetail::new(&report, &names).with_live(live);
+    if let Some(node) = app.node().driver_handle().filter(|_| query.live != Some(false)) {
+        detail.checkpoint = node.checkpoints(std::slice::from_ref(&report), &names).await.pop().flatten();
+    }
+    Ok(([traceresponse(&report)], Json(detail)))
 }
 
 /// Returns a task's result. With `wait`, waits up to this many seconds for the end; then returns the current state.

@@ -193,6 +193,8 @@ impl FileCommand {
             env: files.env,
             with: files.with,
             secrets: files.secrets,
+            checkpoint: files.checkpoint,
+            checkpoint_every: files.checkpoint_every,
             ..CommandFlags::default()
         };
         let mut input = CommandFiles::open(&rest, false)?;
@@ -278,6 +280,11 @@ impl FileCommand {
         };
         self.input.apply(&mut payload, false)?;
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
+        if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
+            // Below the directory in which the command starts.
+            let here = String::from_utf8_lossy(&layout.there(&self.here)).into_owned();
+            payload.checkpoint.set(format!("{here}/{dir}"));
+        }
         payload.cwd.set(cwd);
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);

@@ -48,6 +48,8 @@ pub(super) struct CommandArgs {
     #[serde(default)]
     secrets: Vec<String>,
     #[serde(default)]
+    checkpoint: Option<String>,
+    #[serde(default)]
     stdin: Option<String>,
     /// Text files for the command's directory, by name.
     #[serde(default)]
@@ -103,6 +105,7 @@ pub(super) async fn command(
         let hint = format!("the user can allow it: rc-node mcp --secret {name}");
         return Err(CliError::usage(format!("the assistant may not use the secret {name}"), hint));
     }
+    payload.checkpoint = args.checkpoint.into();
     payload.secrets = Some(args.secrets).filter(|secrets| !secrets.is_empty()).into();
     let mut data = Vec::new();
     for word in &args.data {

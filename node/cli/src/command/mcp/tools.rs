@@ -115,6 +115,7 @@ fn running() -> [Tool; 3] {
                      wheels such as pip:pillow>=10. Where a message suggests --with X, add X here"
                 ),
                 "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),
+                "checkpoint": text("A directory in which a long command saves its state; it is there again after a restart"),
                 "stdin": text("The command's standard input"),
                 "files": {
                     "type": "object",

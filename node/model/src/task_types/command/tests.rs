@@ -54,6 +54,7 @@ fn both_forms_are_read() {
         warm: None,
         secrets: Vec::new(),
         terminal: None,
+        checkpoint: None,
         output_globs: vec!["*.png".into()],
     };
     assert_eq!(CheckedCommand::read(&full).unwrap(), expected);

@@ -47,12 +47,16 @@ pub(super) struct PipePumps {
 }
 
 impl PipePumps {
-    /// Takes the pipes of a process and moves data until they close.
-    pub(super) fn start(ctx: &TaskContext, process: &mut SandboxedProcess, input: Option<StdinFeed>) -> Self {
+    /// Takes the pipes of a process and moves data until they close. `whole` may have earlier output.
+    pub(super) fn start(
+        ctx: &TaskContext,
+        process: &mut SandboxedProcess,
+        input: Option<StdinFeed>,
+        whole: OutputSpill,
+    ) -> Self {
         let mut readers = Vec::with_capacity(2);
         let ended = Arc::new(AtomicBool::new(false));
         let (out, err) = (process.stdout.take(), process.stderr.take());
-        let whole = OutputSpill::default();
         let (ctx, last) = (|| ctx.clone(), || Arc::clone(&ended));
         readers.extend(
             out.map(|pipe| boxed::spawn(read(ctx(), OutputStream::Stdout, pipe, last(), whole.stdout.clone()))),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
@@ -34,6 +35,7 @@ pub(super) async fn supervise(
     stdin: Option<StdinFeed>,
     timeout: Option<Duration>,
     bounds: UsageLimits,
+    mut checkpoints: Option<&mut CommandCheckpoints>,
 ) -> Result<CommandEnd, TaskError> {
     let marks = marks(ctx);
     let mut peak = PeakUsage::default();
@@ -43,11 +45,20 @@ pub(super) async fn supervise(
             (Some(peak.cpu_micros), Some(peak.memory_bytes).filter(|bytes| *bytes > 0));
         ctx.seen_usage(ResourceUsage { cpu_micros, memory_bytes_max });
     };
-    let suspensions = ctx.suspension().follow(process.suspender());
-    let pumps = PipePumps::start(ctx, &mut process, stdin);
+    let processes = process.processes();
+    let suspended = processes.clone();
+    let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
+    let (output, spent) = checkpoints.as_ref().map(|it| (it.output.clone(), it.elapsed())).unwrap_or_default();
+    let pumps = PipePumps::start(ctx, &mut process, stdin, output);
+    let copies = async {
+        match &mut checkpoints {
+            Some(checkpoints) => Box::pin(checkpoints.watch(&processes)).await,
+            None => std::future::pending().await,
+        }
+    };
     let time_up = async {
         match timeout {
-            Some(timeout) => tokio::time::sleep(timeout).await,
+            Some(timeout) => tokio::time::sleep(timeout.saturating_sub(spent)).await,
             None => std::future::pending().await,
         }
     };
@@ -58,6 +69,7 @@ pub(super) async fn supervise(
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
         what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
         () = suspensions => Ok(CommandEndCause::Stopped),
+        () = copies => Ok(CommandEndCause::Stopped),
     };
     let why = match why {
         Ok(why) => why,
@@ -76,7 +88,10 @@ pub(super) async fn supervise(
     } else {
         // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
         // use it.
-        if !matches!(why, CommandEndCause::OverLimit(_)) && !ctx.suspension().is_wanted() {
+        let has_grace = !matches!(why, CommandEndCause::OverLimit(_));
+        if let Some(checkpoints) = checkpoints.filter(|_| has_grace && ctx.saves_on_stop()) {
+            Box::pin(checkpoints.stop(&mut process, &processes)).await;
+        } else if has_grace && !ctx.suspension().is_wanted() {
             process.signal_group(Signal::TERM);
             // Whether it ended or not, all remaining processes are killed next.
             let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;

@@ -1,0 +1,307 @@
+//! The checkpoints of one attempt: restores its state, copies it from time to time, and stops the command so that the
+//! state can be copied a last time.
+
+use crate::locked;
+use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
+use crate::open_files::{BusyFile, OpenFileWatcher};
+use crate::resume::ResumePoint;
+use crate::sender::{CheckpointSender, FailingStep};
+use crate::service::CheckpointService;
+use crate::state_dir::{SnapshotBlobs, SnapshotError, StateDirectory};
+use rc_node_base::{boxed, clock};
+use rc_node_sandbox::{FreezeGuard, SandboxedProcess, TaskProcesses};
+use rc_scheduler::TaskId;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The command stands still for at most one part in this many of its time.
+const FROZEN_SHARE: u32 = 20;
+/// Pause between two looks at the open files, and between two tries once the user was told that they fail.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// Shortest and longest pause between two searches for a moment without a half-written file.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The user is told when a checkpoint is overdue by its interval, but not sooner than this.
+const OVERDUE_MIN: Duration = Duration::from_secs(10);
+/// Time to wait for such a moment before SIGTERM, and before SIGKILL.
+const SIGTERM_PATIENCE: Duration = Duration::from_secs(6);
+const SIGKILL_PATIENCE: Duration = Duration::from_secs(2);
+
+/// Makes the checkpoints of one attempt.
+pub struct AttemptCheckpoints {
+    sender: Arc<CheckpointSender>,
+    sending: AbortOnDropHandle<()>,
+    dir: StateDirectory,
+    cache_dir: PathBuf,
+    watcher: Arc<Mutex<OpenFileWatcher>>,
+    start: ResumePoint,
+    began: Instant,
+    /// The number of the last checkpoint.
+    number: u64,
+    every: Duration,
+    due: Instant,
+    next_try: Instant,
+    /// The time that the last copy took.
+    copy_time: Duration,
+    /// Other devices are told to wait for the last checkpoint.
+    is_saving: bool,
+}
+
+impl CheckpointService {
+    /// Begins the checkpoints of an attempt that was [prepared](Self::prepare), one `every` so often.
+    #[must_use]
+    pub fn begin(&self, task: TaskId, epoch: u64, dir: StateDirectory, every: Duration) -> AttemptCheckpoints {
+        let prepared = locked(&self.0.prepared).remove(&task).filter(|(prepared_for, _)| *prepared_for == epoch);
+        let first = || ResumePoint { note: AttemptNote { epoch, ..AttemptNote::default() }, ..ResumePoint::default() };
+        let start = prepared.map_or_else(first, |(_, start)| start);
+        let from = start.from.as_ref().map(|(note, _)| *note);
+        let sender = Arc::new(CheckpointSender::new(self.clone(), task, start.note.clone(), from));
+        let (background, now) = (Arc::clone(&sender), Instant::now());
+        AttemptCheckpoints {
+            sending: AbortOnDropHandle::new(boxed::spawn(async move { background.run().await })),
+            sender,
+            cache_dir: self.0.shelf.scratch_dir(task, epoch),
+            watcher: Arc::new(Mutex::new(OpenFileWatcher::new(dir.clone()))),
+            dir,
+            number: start.number,
+            start,
+            began: now,
+            every,
+            due: now + every,
+            next_try: now + every,
+            copy_time: Duration::ZERO,
+            is_saving: false,
+        }
+    }
+}
+
+impl Drop for AttemptCheckpoints {
+    fn drop(&mut self) {
+        let mut saving = locked(&self.sender.service.0.saving);
+        saving.retain(|task| !self.is_saving || *task != self.sender.task);
+        drop(saving);
+        // It has one small file.
+        drop(std::fs::remove_dir_all(&self.cache_dir));
+    }
+}
+
+impl AttemptCheckpoints {
+    /// The checkpoint that the directory was restored from, or was last copied to.
+    #[must_use]
+    pub fn latest(&self) -> Option<CheckpointNote> {
+        self.sender.latest()
+    }
+
+    /// Makes the directory with this mode. A checkpoint replaces all that is there.
+    ///
+    /// # Errors
+    /// A file or a link is in the way, or the files cannot be written.
+    pub async fn restore(&mut self, mode: u32) -> io::Result<()> {
+        let (dir, from, blobs) = (self.dir.clone(), self.latest(), &self.sender.service.0.blobs);
+        spawn_blocking(move || dir.create(from.is_some(), mode)).await.map_err(io::Error::other)??;
+        if let Some(note) = from {
+            self.dir.restore(blobs, note.root.hash).await?;
+            // Its note protects it from now on, for as long as it is worth keeping.
+            self.start.from = None;
+            self.sender.wake.notify_one();
+        }
+        self.began = Instant::now();
+        (self.due, self.next_try) = (self.began + self.every, self.began + self.every);
+        Ok(())
+    }
+
+    /// Makes checkpoints while the command runs. Returns the cause when they begin to fail; call it again then.
+    pub async fn watch(&mut self, processes: &TaskProcesses) -> String {
+        loop {
+            sleep_until(self.next_try.min(Instant::now() + LOOK_PAUSE)).await;
+            let began = Instant::now();
+            if began < self.next_try {
+                let (watcher, processes) = (Arc::clone(&self.watcher), processes.clone());
+                drop(spawn_blocking(move || locked(&watcher).look(&processes, false)).await);
+                continue;
+            }
+            let saved = match self.freeze(processes).await {
+                (frozen @ Some(_), busy) if busy.is_empty() => self.copy(frozen).await,
+                (_, busy) => Err(SnapshotError::Busy(explain(&busy))),
+            };
+            let took = began.elapsed();
+            if matches!(saved, Err(SnapshotError::Busy(_))) {
+                let is_overdue = began >= self.due + self.every.max(OVERDUE_MIN);
+                let least = if is_overdue { LOOK_PAUSE } else { RETRY_PAUSE_MIN };
+                self.next_try = began + (took * FROZEN_SHARE).clamp(least, RETRY_PAUSE_MAX + took);
+                if !is_overdue {
+                    continue;
+                }
+            } else {
+                // One slow copy says little: the first one has all files.
+                let usual = took.min(std::mem::replace(&mut self.copy_time, took));
+                self.due = (began + self.every.max(usual * FROZEN_SHARE)).max(Instant::now() + self.every / 2);
+                self.next_try = self.due;
+            }
+            if let Some(cause) = self.report(saved).await {
+                return cause;
+            }
+        }
+    }
+
+    /// Freezes the command if that is possible, and finds its half-written files.
+    async fn freeze(&self, processes: &TaskProcesses) -> (Option<FreezeGuard>, Vec<BusyFile>) {
+        let (watcher, processes) = (Arc::clone(&self.watcher), processes.clone());
+        let look = move || {
+            let frozen = processes.freeze();
+            let busy = locked(&watcher).look(&processes, frozen.is_some());
+            (frozen, busy)
+        };
+        spawn_blocking(look).await.unwrap_or_default()
+    }
+
+    /// The same at a moment without such files, if one comes in time.
+    async fn freeze_at_rest(
+        &self,
+        processes: &TaskProcesses,
+        patience: Duration,
+    ) -> (Option<FreezeGuard>, Vec<BusyFile>) {
+        let until = Instant::now() + patience;
+        loop {
+            let (frozen, busy) = self.freeze(processes).await;
+            if frozen.is_some() && busy.is_empty() || Instant::now() >= until {
+                return (frozen, busy);
+            }
+            drop(frozen);
+            sleep(RETRY_PAUSE_MIN / 2).await;
+        }
+    }
+
+    /// Stores the directory, and then lets the command go on. Returns whether there is a new checkpoint.
+    async fn copy(&mut self, frozen: Option<FreezeGuard>) -> Result<bool, SnapshotError> {
+        let (service, task) = (self.sender.service.clone(), self.sender.task);
+        let (sink, mapped) = (SnapshotBlobs::new(&service.0.blobs, task), locked(&self.watcher).mapped.clone());
+        let (run_ms, made_ms) = (u64::try_from(self.began.elapsed().as_millis()).unwrap_or(0), clock::now().wall_ms);
+        let mut stored = self.dir.store(&sink, &self.cache_dir, &mapped).await;
+        if let (Err(SnapshotError::Full(_)), Some(latest)) = (&stored, self.latest()) {
+            // New work is worth more than the checkpoint before the last.
+            drop(service.change(task, move |notes| notes.checkpoints.retain(|it| it.rank() >= latest.rank())).await);
+            stored = self.dir.store(&sink, &self.cache_dir, &mapped).await;
+        }
+        if !spawn_blocking(move || frozen.is_none_or(|frozen| frozen.is_task_alive())).await.unwrap_or(false) {
+            return Err(SnapshotError::Busy("the command has ended".to_owned()));
+        }
+        let Some((root, bytes)) = stored?.filter(|(root, _)| self.latest().is_none_or(|latest| latest.root != *root))
+        else {
+            // The last one may lack copies, because devices were offline.
+            self.sender.wake.notify_one();
+            return Ok(false);
+        };
+        self.number = self.number.saturating_add(1);
+        let (number, epoch, run_ms) =
+            (self.number, self.start.note.epoch, self.start.run_ms.saturating_add(run_ms + 1));
+        let note = CheckpointNote { number, epoch, run_ms, made_ms, root, bytes, failures: 0 };
+        let (sender, _pin) = (Arc::clone(&self.sender), service.0.blobs.pin([root.hash]));
+        // A stop must not come between storing the note and remembering it.
+        let noted = tokio::spawn(async move {
+            let written = service.merge(task, TaskNotes::of(Some(note), None)).await;
+            sender.set_latest(note);
+            drop(sink);
+            written
+        });
+        let written = noted.await.map_err(io::Error::other).flatten();
+        written.map(|()| true).map_err(|error| SnapshotError::Failed(format!("cannot write its note: {error}")))
+    }
+
+    /// Notes whether a checkpoint was made. Returns the cause if that has begun to fail.
+    async fn report(&self, saved: Result<bool, SnapshotError>) -> Option<String> {
+        let cause = saved.err().map(|error| format!("no checkpoint is made: {error}"));
+        self.sender.set_problem(FailingStep::Saving, cause.clone()).await.then_some(cause).flatten()
+    }
+
+    /// Makes a checkpoint while no process of the command exists. Returns whether the state has changed, as far as is
+    /// known, and the cause if checkpoints have begun to fail.
+    pub async fn save(&mut self) -> (bool, Option<String>) {
+        let saved = self.copy(None).await;
+        self.due = Instant::now() + self.every;
+        self.next_try = self.due;
+        (!matches!(saved, Ok(false)), self.report(saved).await)
+    }
+
+    /// Ends the command: SIGTERM at a moment without a half-written file, the owner's grace time for all its processes to save, and
+    /// SIGKILL at such a moment. A command that `is_suspended` gets no time.
+    ///
+    /// # Errors
+    /// A file may be half-written, so the directory must not be [saved](Self::save).
+    pub async fn stop(
+        &mut self,
+        process: &mut SandboxedProcess,
+        processes: &TaskProcesses,
+        is_suspended: bool,
+    ) -> Result<(), String> {
+        self.is_saving = true;
+        locked(&self.sender.service.0.saving).push(self.sender.task);
+        let grace = self.sender.service.stop_grace().await;
+        let (mut torn, mut has_ended) = (Vec::new(), false);
+        if !is_suspended {
+            let (frozen, busy) = self.freeze_at_rest(processes, grace.clamp(SIGKILL_PATIENCE, SIGTERM_PATIENCE)).await;
+            torn.extend(busy.into_iter().filter(|file| !file.survives_sigterm));
+            process.terminate(processes).await;
+            drop(frozen);
+            has_ended = timeout(grace, all_ended(process, processes)).await.is_ok();
+        }
+        let mut frozen = None;
+        if !has_ended {
+            let patience = if is_suspended { Duration::ZERO } else { SIGKILL_PATIENCE };
+            let (guard, busy) = self.freeze_at_rest(processes, patience).await;
+            frozen = guard;
+            torn.extend(busy);
+        }
+        let killed = processes.clone();
+        let is_known = has_ended || frozen.is_some();
+        drop(spawn_blocking(move || (killed.kill(), drop(frozen))).await);
+        // A fault or a lack of memory may have ended it while it saved.
+        let signal = process.wait().await.ok().and_then(|exit| exit.signal()).filter(|_| has_ended);
+        let cause = match signal.filter(|signal| *signal != rustix::process::Signal::TERM.as_raw()) {
+            Some(signal) => format!("the command was killed by signal {signal} while it saved"),
+            None if torn.is_empty() && is_known => return Ok(()),
+            None => explain(&torn),
+        };
+        let cause = format!("no last checkpoint was made: {cause}");
+        self.sender.set_problem(FailingStep::Saving, Some(cause.clone())).await;
+        Err(cause)
+    }
+
+    /// Waits until other devices have the last checkpoint. `has_failed`: the command failed by itself, for which the
+    /// state that it started from may be the cause.
+    pub async fn finish(self, has_failed: bool) {
+        self.sending.abort();
+        if let Some(note) = self.latest().filter(|_| has_failed && self.number == self.start.number) {
+            let note = CheckpointNote { failures: note.failures.saturating_add(1), ..note };
+            drop(self.sender.service.merge(self.sender.task, TaskNotes::of(Some(note), None)).await);
+            self.sender.set_latest(note);
+        }
+        self.sender.send().await;
+    }
+}
+
+async fn all_ended(process: &mut SandboxedProcess, processes: &TaskProcesses) {
+    if !TaskProcesses::are_visible() {
+        return drop(process.wait().await);
+    }
+    let mut pause = Duration::from_millis(2);
+    loop {
+        sleep(pause).await;
+        let processes = processes.clone();
+        if !spawn_blocking(move || processes.is_any_alive()).await.unwrap_or(false) {
+            return;
+        }
+        pause = (pause * 2).min(Duration::from_millis(100));
+    }
+}
+
+fn explain(busy: &[BusyFile]) -> String {
+    let advice = "so a copy could be half-written; close it after each save, or see `rc-node help checkpoints`";
+    busy.first()
+        .map_or_else(|| "the command does not stand still".to_owned(), |file| format!("{}, {advice}", file.cause))
+}
