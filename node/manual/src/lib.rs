@@ -59,6 +59,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "task-types"
     "files"
     "software"
+    "checkpoints"
     "storage"
     "batches-and-flows"
     "schedules"
