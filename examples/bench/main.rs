@@ -6,6 +6,7 @@
 
 mod balance;
 mod blobs;
+mod checkpoints;
 mod cluster;
 mod commands;
 mod cost;
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
     let mut args = std::env::args().skip(2);
     let ended = match what.as_str() {
         "balance" => balance::run(args),
+        "checkpoints" => checkpoints::run(args),
         "cluster" => cluster::run(args),
         "commands" => commands::run(args),
         "load" => load::run(args),
@@ -59,7 +61,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };

@@ -12,6 +12,7 @@ mod cancel;
 mod certified;
 #[path = "../rig/channel.rs"]
 mod channel;
+mod checkpoints;
 mod damage;
 mod data;
 mod departures;

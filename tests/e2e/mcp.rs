@@ -92,6 +92,8 @@ fn an_assistant_runs_commands_and_leaves_nothing_behind() {
     stderr:
     err
     ");
+    let resumes = json!({ "command": "cat state/a && exit; echo saved > state/a; exit 85", "checkpoint": "state" });
+    assert!(matches!(server.call("run_command", &resumes), (text, false) if text.contains("stdout:\nsaved")));
     let (text, failed) = server.call("run_command", &json!({ "comand": "true" }));
     assert!(failed, "{text}");
     assert_snapshot!(normalise(&text), @"

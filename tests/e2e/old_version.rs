@@ -50,6 +50,12 @@ fn a_signal_to_mcp_cancels_a_command_on_an_old_device() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
+    crate::checkpoints::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
     crate::speed::overtakes(Some(&release().0));
 }

@@ -8,6 +8,7 @@ mod api;
 mod cancel;
 #[path = "../rig/channel.rs"]
 mod channel;
+mod checkpoints;
 mod clock;
 mod copies;
 #[path = "../rig/device.rs"]

@@ -1,7 +1,7 @@
 //! Files move once, and only to where they are needed. The limits leave room for headers and for the devices' other
 //! messages, which weigh more beside files of this size than beside real ones.
 
-mod cases;
+pub mod cases;
 
 use crate::net::Link;
 use cases::{ELSEWHERE, HERE};

@@ -200,6 +200,10 @@ class Commands(NodeCase):
         )
         self.assertEqual(there, here)
 
+    def test_a_command_resumes_from_its_checkpoint(self):
+        line = "cat state/a && exit; echo saved > state/a; exit 85"
+        self.assertEqual(self.client.run(line, checkpoint="state/", checkpoint_every="1m").check().text, "saved\n")
+
     def test_no_file_is_lost_and_a_missing_one_is_named(self):
         root = self.directory / "kept"
         root.mkdir()

@@ -5,6 +5,7 @@
 mod cell;
 
 mod bombs;
+mod checkpoints;
 mod data;
 mod environment;
 #[path = "../../../tests/rig/eventually.rs"]

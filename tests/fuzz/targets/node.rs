@@ -248,6 +248,15 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "terminal_frames" => {
             || vec![b"\x02\0\x06\0\x18\0\x50vt\x01\0\x02ls\x09\0\x08\0\0\0\0\0\0\0\x02\x0a\0\0".into()]
         }
+        "checkpoint_stream" => || {
+            let (task, blob) = ("01arz3ndektsv4rrffq69g5fav", "0b".repeat(32));
+            let note = format!(
+                r#"{{"number":1,"epoch":2,"run_ms":3,"made_ms":4,"root":{{"blob":"{blob}","bytes":5}},"bytes":6,"failures":0}}"#
+            );
+            let notes = format!(r#"{{"checkpoints":[{note}],"attempt":{{"epoch":2,"sequence":1,"problem":"x"}}}}"#);
+            let answer = format!(r#"[{{"task":"{task}","notes":{notes},"whole":["{blob}"],"is_saving":false}}]"#);
+            vec![format!(r#"{{"keep":["{task}",{notes}]}}"#).into_bytes(), answer.into_bytes()]
+        },
         "blob_arrival" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
             let answer = r#"{"bytes_done":1,"bytes":2,"is_complete":false}"#;

@@ -149,3 +149,34 @@ pub fn left_of_films(lan: &Lan, bytes: u64) -> f64 {
     let used = |store: Value| store["used"].as_u64().expect("a number");
     lan.devices.iter().map(|device| used(device.json(&["blob", "ls"]))).sum::<u64>() as f64 / bytes as f64
 }
+
+/// A state of `files` files, of which one changes. Returns the bytes that its next checkpoint sends, as a multiple of
+/// that file.
+pub fn checkpoint_after_a_change(lan: &Lan, files: usize, file_bytes: u64) -> f64 {
+    let job = format!(
+        "new() {{ head -c {file_bytes} /dev/urandom > state/$1; }}
+        if [ -z \"$RC_CHECKPOINT\" ]; then for n in $(seq {files}); do new $n; done; exit 85; fi
+        trap 'new 1; exit' TERM; echo ready; sleep 10000 & wait"
+    );
+    let host = &lan.hosts[0];
+    host.write("job.sh", job);
+    let id = host.run(&format!("rc-node exec --detach {HERE} --in job.sh --checkpoint state -- sh job.sh"));
+    let has_copies = |number: u64| {
+        until("three devices have the checkpoint", 5 * PATIENCE, || {
+            let task = host.say(&format!("rc-node show {id} -o json")).json();
+            let is_copied = task["checkpoint"]["devices"].as_array().is_some_and(|devices| devices.len() == 3);
+            let is_ready = number > 1 || host.run(&format!("rc-node logs {id}")).contains("ready");
+            if task["checkpoint"]["number"] == number && is_copied && is_ready {
+                Ok(())
+            } else {
+                Err(format!("{task:#}"))
+            }
+        });
+    };
+    has_copies(1);
+    let change = || {
+        host.run("rc-node policy pause");
+        has_copies(2);
+    };
+    growth(lan, file_bytes, sent, change)[0]
+}

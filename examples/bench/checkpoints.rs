@@ -1,0 +1,67 @@
+//! Measures the work that a task with checkpoints loses, and the bytes that a checkpoint sends. Needs root.
+//!
+//! `checkpoints [--quick]`: a count of 120 s that saves every second is reclaimed five times; another one loses its node;
+//! 10 MB of a state of 1 GB change. With `--quick`: 12 s, and a twentieth of the state.
+
+use super::lan::{Lan, PATIENCE};
+use super::rig::movement;
+use super::{BenchArgs, BenchResult, figure};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+const RECLAIMS: u32 = 5;
+
+/// Counts seconds up to its argument, and prints where it starts and each count.
+const COUNT: &str = "n=$(cat state/n || echo 0); echo from $n
+    while [ $n -lt $1 ]; do sleep 1; n=$((n + 1)); echo $n > state/n; echo $n; done";
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let (seconds, every, file_bytes) = match args.next().as_deref() {
+        None => (120, 5, 10_000_000),
+        Some("--quick") => (12, 1, 500_000),
+        Some(other) => return Err(format!("{other}: unknown; --quick").into()),
+    };
+    let cluster = || movement::cluster(3, &[]).ok_or("this machine cannot make a LAN");
+    let mut lan = cluster()?;
+    lan.hosts[0].write("count.sh", COUNT);
+    let submit = |lan: &Lan, flags: &str| {
+        lan.hosts[0]
+            .run(&format!("rc-node exec --detach --in count.sh --checkpoint state {flags} -- sh count.sh {seconds}"))
+    };
+
+    let (began, id) = (Instant::now(), submit(&lan, ""));
+    for reclaim in 1..=RECLAIMS {
+        sleep((Duration::from_secs(seconds) * reclaim / (RECLAIMS + 1)).saturating_sub(began.elapsed()));
+        lan.hosts[lan.runner(0, &id)].run("rc-node policy pause 1s");
+    }
+    lan.hosts[0].run(&format!("rc-node wait {id}"));
+    figure("count_s", seconds as f64);
+    figure("count_reclaimed_five_times_s", began.elapsed().as_secs_f64());
+    if last_count(&lan.hosts[0].run(&format!("rc-node result {id}"))) != Some(seconds) {
+        return Err("the count is wrong".into());
+    }
+
+    let id = submit(&lan, &format!("--checkpoint-every {every}s --only-device barn,cellar"));
+    // The worst moment is just before a checkpoint.
+    sleep(Duration::from_secs(3 * every) - Duration::from_millis(100));
+    let (at, logs) = (lan.runner(0, &id), format!("rc-node logs {id}"));
+    let counted = last_count(&lan.hosts[0].run(&logs)).ok_or("it has not counted")?;
+    lan.devices[at].kill();
+    let (resumed, _) = super::wait::until("it resumes", PATIENCE, || {
+        let printed = lan.hosts[0].say(&logs).out;
+        let mut starts = printed.lines().filter_map(|line| line.strip_prefix("from ")?.parse::<u64>().ok());
+        starts.find(|from| *from > 0).ok_or_else(|| printed.clone())
+    });
+    figure("interval_s", every as f64);
+    figure("lost_with_its_node_s", counted.saturating_sub(resumed) as f64);
+    drop(lan);
+
+    figure("state_mb", file_bytes as f64 / 1e4);
+    figure("changed_mb", file_bytes as f64 / 1e6);
+    figure("sent_mb", movement::checkpoint_after_a_change(&cluster()?, 100, file_bytes) * file_bytes as f64 / 1e6);
+    Ok(())
+}
+
+fn last_count(output: &str) -> Option<u64> {
+    output.lines().rev().find_map(|line| line.parse().ok())
+}
