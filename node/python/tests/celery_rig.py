@@ -130,6 +130,6 @@ def plain(value):
     """A value as text, without what differs from run to run."""
     text = UUID.sub("ID", value if isinstance(value, str) else json.dumps(value, default=repr, sort_keys=True))
     text = re.sub(r"x{100,}", lambda found: f"{len(found[0])} x", text)
-    text = re.sub(r"0x[0-9a-f]+|in [\d.e-]+s:", "…", text)
+    text = re.sub(r"0x[0-9a-f]+|\"pid\": \d+|in [\d.e-]+s:", "…", text)
     text = re.sub(r"( Job: \d+| on one)\.", ".", text)
     return re.sub(rf"[^\s\"]*{os.sep}(store{os.sep}tasks.py)", r"\1", text)

@@ -169,11 +169,13 @@ class WorkerLife(NodeCase):
     def test_a_process_stays_and_a_task_that_waits_in_the_pool_can_be_revoked(self):
         rig = WorkerRig(self.addCleanup, self.node, "--concurrency=1")
         rig.wait(lambda: rig.reach(rig.task("counts").delay().id)[1] > 1)
-        self.waiting(rig, "waits")
+        self.waiting(rig, "lingers")
+        # Its retry is held back while it runs.
+        self.assertFalse([entry for entry in rig.journal() if entry[1] == "published"])
         rig.task("add", 1).apply_async(task_id="queued")
         rig.wait(lambda: "[queued] received" in rig.log())
         rig.app.control.revoke("queued")
-        rig.app.control.revoke("waits", terminate=True)
+        rig.app.control.revoke("lingers", terminate=True)
         rig.wait(lambda: ["queued", "revoked", False] in rig.journal())
         self.assertNotIn(["queued", "prerun", "store.tasks.add"], rig.journal())
 

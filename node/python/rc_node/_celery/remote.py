@@ -10,6 +10,7 @@ import sys
 import threading
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Callable
 
 from billiard.common import human_status
@@ -107,6 +108,8 @@ class RemoteRun:
             self._reader, self._offset, self._shown = reports.ReportReader(), 0, 0
             self._has_started = self._has_called = self._has_ended = False
             self._is_watched = True
+            # A retry waits for the end of this run. If it ended first, the state RETRY would replace its FAILURE.
+            self._successors: list[Callable[[], object]] = []
             try:
                 if (end := self._try({**call, "limits": self._limits})) is not None:
                     return end
@@ -225,11 +228,15 @@ class RemoteRun:
             with suppress(OSError):
                 os.write(2, fields[0])
         elif kind == "call":
-            self._has_called = True
             target, method, data = fields
             args, kwargs = reports.loads(data, task)
             owners = {"app": task.app, "control": task.app.control, "task": task, "backend": task.backend}
-            getattr(owners.get(target, task.app.backend), method)(*args, **kwargs)
+            action = partial(getattr(owners.get(target, task.app.backend), method), *args, **kwargs)
+            if method == "send_task" and kwargs["task_id"] == task.request.id:
+                self._successors.append(action)
+            else:
+                self._has_called = True
+                action()
 
     def _fetch(self, blob: str) -> bytes:
         try:
@@ -269,6 +276,8 @@ class RemoteRun:
         else:
             *fields, changes = fields
             _project.write(changes)
+            for send in self._successors:
+                send()
             return RunEnd(outcome.device, kind, *fields)
         return None
 

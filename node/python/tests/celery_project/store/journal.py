@@ -3,6 +3,8 @@
 import json
 import logging
 import os
+import time
+from pathlib import Path
 
 from celery import current_task, signals
 
@@ -34,6 +36,9 @@ def published(sender, headers, routing_key, **_):
 @signals.task_prerun.connect
 def began(task_id, task, **_):
     note(task_id, "prerun", task.name)
+    # Celery stores RETRY after it has sent the retry, whose own end must not come first.
+    while Path(os.environ["JOURNAL"]).read_text().count(f'["{task_id}", "retry"') < task.request.retries:
+        time.sleep(0.01)
 
 
 @signals.task_postrun.connect

@@ -239,6 +239,12 @@ for name, function, fields in (("dies", dies, {}), ("waits", waits, {}), ("store
     declare(name=f"{name}_rejecting", acks_late=True, reject_on_worker_lost=True)
 
 
+@app.task(bind=True)
+def lingers(self):
+    self.retry(countdown=0, throw=False)
+    waits(self)
+
+
 @app.task
 def counts():
     prepared["runs"] = prepared.get("runs", 0) + 1
