@@ -5,12 +5,13 @@ import hashlib
 import os
 import re
 import signal
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
 from celery_rig import WorkerRig, until
-from support import PATIENCE, Node, NodeCase, cluster
+from support import PATIENCE, Node, NodeCase, cluster, environment
 
 MANUAL = Path(__file__).parents[2] / "docs/celery.md"
 PROJECT = """
@@ -18,6 +19,8 @@ import os
 from celery import Celery, signals
 
 app = Celery("jobs", broker=os.environ["BROKER"], backend=os.environ["BROKER"])
+# The devices cannot import it.
+app.config_from_object("settings")
 app.conf.update(api_key=os.environ["PAYMENT_TOKEN"], shop="https://me:" + os.environ["PAYMENT_TOKEN"] + "@shop/")
 
 @signals.task_prerun.connect
@@ -40,6 +43,14 @@ def measures(self, name, has_effect):
 def reads():
     import tqdm
     return [open(".env").read(), tqdm.__name__]
+
+@app.task(rc_node={"secrets": ["PAYMENT_TOKEN"]})
+def pays():
+    return [app.conf.currency, app.conf.api_key[::-1]]
+
+@app.task(base=app.Task if "RC_TASK_EPOCH" in os.environ else type("Audited", (app.Task,), {"__module__": "jobs"}))
+def differs():
+    pass
 
 @app.task(rc_node={"software": ["tqdm"]})
 def installs():
@@ -142,6 +153,7 @@ class WorkerLife(NodeCase):
             "other": "y" * 300_000,
             ".env": "1",
         }
+        files["settings.py"] = "import temporalio\ncurrency = 'EUR'"
         for name, text in files.items():
             (project / name).write_text(text)
         rig = WorkerRig(self.addCleanup, self.node, "--logfile", project / "worker.log", project=project, app="jobs")
@@ -156,6 +168,10 @@ class WorkerLife(NodeCase):
         self.assertRegex(str(run("measures", "other", True)[1]), r"needs .*other, which was not sent.*\"data\"")
         self.assertIn("it is hidden", str(run("measures", ".env", False)[1]))
         self.assertEqual(run("reads"), ("SUCCESS", ["1", "tqdm"]))
+        self.assertIn("Audited", str(run("differs")[1]))
+        store = self.node.command("secret", "set", "PAYMENT_TOKEN")
+        subprocess.run(store, input=b"s3cret", env=environment(self.home), check=True, capture_output=True)
+        self.assertEqual(run("pays"), ("SUCCESS", ["EUR", "terc3s"]))
         payloads = [self.client.task(task["task_id"])["payload"] for task in self.client.tasks(limit=5)]
         blobs = {entry["blob"] for payload in payloads for entry in payload["data"]}
         self.assertFalse([blob for blob in blobs if b"s3cret" in self.client.get_blob(blob)])

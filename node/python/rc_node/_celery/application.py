@@ -104,4 +104,5 @@ class DeviceApplication:
 
 
 def ancestors(task: Any) -> list[str]:
-    return [kind.__name__ for kind in type(task).__mro__]
+    """The application's own classes of a task. Celery adds one where Django is installed."""
+    return [kind.__name__ for kind in type(task).__mro__ if not kind.__module__.startswith("celery.")]
