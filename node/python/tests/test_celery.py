@@ -227,8 +227,13 @@ class LostDevices(unittest.TestCase):
                     with nodes[2].client() as owner:
                         owner.request("POST", "/v1/policy/resume", {})
                 else:
+                    # The cluster starts the task again, and the device itself must refuse to run it.
+                    rig.process.send_signal(signal.SIGSTOP)
                     lost.stop()
                     lost.start()
+                    again = client.wait(first[0], PATIENCE)
+                    self.assertEqual((again.status, again.stderr), ("completed", b""))
+                    rig.process.send_signal(signal.SIGCONT)
                 state, error = rig.reach(ids[0])
                 self.assertEqual((state, type(error).__name__), ("FAILURE", "WorkerLostError"))
                 for task_id in ids[1:]:
