@@ -105,7 +105,7 @@ fn every_request_gets_one_answer() {
     let unpaired = r#"{"method":"tools/call","params":{"name":"\ud83d"},"jsonrpc":"2.0","id":7}"#;
     // An error code, or 0 for a result. A line without an id and a code gets no answer.
     let cases = [
-        (line(1, "tools/list", json!({})), json!(1), Some(-32602)),
+        (line(1, "tools/list", json!({})), json!(1), Some(-32600)),
         (r#"{"jsonrpc":"2.0","id":1,"result":{}}"#.to_owned(), Value::Null, None),
         (line(2, "initialize", json!({})), json!(2), Some(-32602)),
         (format!("\u{feff}{}\r", hello()), json!(0), Some(0)),
@@ -179,7 +179,6 @@ pub(crate) fn a_signal_cancels_on(release: &Path) {
             release.clone_into(&mut node.program);
         }
     });
-    trio.complete();
     let mut server = Server::start(&trio.nodes[0], &[]);
     let mut call = sleeper(1, 600);
     call["params"]["arguments"]["requirements"] = json!({ "only_devices": NAMES[1] });

@@ -54,6 +54,8 @@ pub struct StdioTransport {
     /// Messages that were read and that the server has not taken yet.
     queue: VecDeque<ClientJsonRpcMessage>,
     unanswered: HashMap<RequestId, Arc<LineReply>>,
+    /// Whether the client has sent `initialize`, or a request with the metadata that replaces it.
+    has_begun: bool,
     ended: CancellationToken,
     last_answers_until: Option<Instant>,
 }
@@ -89,14 +91,29 @@ impl StdioTransport {
             done.cancel();
         })?;
         let (queue, unanswered) = (VecDeque::new(), HashMap::new());
-        Ok((Self { input, output, queue, unanswered, ended, last_answers_until: None }, watch))
+        Ok((Self { input, output, queue, unanswered, has_begun: false, ended, last_answers_until: None }, watch))
+    }
+
+    /// Refuses a request that comes before the handshake. rmcp would ask for metadata that most clients do not know.
+    fn in_order(&mut self, message: Incoming) -> Incoming {
+        if !self.has_begun
+            && let Incoming::Request(id, request) = &message
+        {
+            let request = json!(request);
+            self.has_begun = request["method"] == "initialize" || request["params"].get("_meta").is_some();
+            if !self.has_begun && request["method"] != "ping" {
+                let error = ErrorData::invalid_request("send `initialize` first", None);
+                return Incoming::Refused(error_answer(&json!(id), &error));
+            }
+        }
+        message
     }
 
     fn accept(&mut self, line: InputLine, room: OwnedPermit<Value>) {
         let (is_batch, messages) = parse_line(line);
         let reply = Arc::new(LineReply { is_batch, answers: Mutex::default(), room: Some(room) });
         for message in messages {
-            match message {
+            match self.in_order(message) {
                 Incoming::Refused(answer) => reply.add(answer),
                 Incoming::Notification(cancelled, message) => {
                     drop(cancelled.and_then(|id| self.unanswered.remove(&id)));
