@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 import unittest
-from contextlib import closing
+from contextlib import closing, suppress
 from urllib.parse import urlencode
 
 from support import PATIENCE, NodeCase, needs
@@ -125,7 +125,9 @@ class Described(NodeCase):
             connection.sock.settimeout(3 * PATIENCE)
             connection.sock.connect(str(self.node.data / "node.sock"))
             data = None if body is None else json.dumps(body)
-            connection.request(method.upper(), f"{path}?{urlencode(query)}", data, {"Content-Type": "application/json"})
+            # The node may refuse a query before the body is sent.
+            with suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method.upper(), f"{path}?{urlencode(query)}", data)
             with connection.getresponse() as answer:
                 return json.load(answer)["detail"] if answer.status in (400, 413) else ""
 
