@@ -20,8 +20,7 @@ pub fn fuzz_messages(mut bytes: &[u8]) {
         let (_, messages) = message::parse_line(line);
         for message in messages {
             if let message::Incoming::Request(_, request) = message {
-                let mut request = serde_json::json!(request);
-                arguments::conform(&mut request["params"]["arguments"], &schema);
+                arguments::conform(&mut serde_json::json!(request)["params"]["arguments"].clone(), &schema);
             }
         }
     }

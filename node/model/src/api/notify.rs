@@ -17,8 +17,8 @@ pub struct NotifyTargetRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
     /// The time after which an offline device is reported; the shortest of all targets counts.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
-    #[cfg_attr(test, schemars(with = "Option<f64>", range(min = 1)))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub offline_after_seconds: Option<f64>,
 }
 
