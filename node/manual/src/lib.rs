@@ -60,6 +60,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "files"
     "software"
     "checkpoints"
+    "secrets"
     "storage"
     "batches-and-flows"
     "schedules"
