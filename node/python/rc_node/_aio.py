@@ -145,6 +145,7 @@ class AsyncClient:
         argv: Argv,
         *,
         software: Iterable[str] = (),
+        secrets: Iterable[str] = (),
         input: Input = None,
         files: Files = (),
         data: Files = (),
@@ -161,7 +162,7 @@ class AsyncClient:
         **fields: Any,
     ) -> CompletedCommand:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
-        payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
+        payload, fields = _command.payload(argv, env, cwd, out, software, secrets), _command.fields(fields, timeout)
         payload.update(_command.checkpoint(checkpoint, checkpoint_every))
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(

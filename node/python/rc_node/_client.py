@@ -144,6 +144,7 @@ class Client:
         argv: Argv,
         *,
         software: Iterable[str] = (),
+        secrets: Iterable[str] = (),
         input: Input = None,
         files: Files = (),
         data: Files = (),
@@ -162,6 +163,7 @@ class Client:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
         ``software`` names what the cluster installs for it, as ``--with`` does: ``["ffmpeg", "pip:pillow>=10"]``.
+        ``secrets`` names secrets of the cluster, as ``--secret`` does: ``["API_KEY", "DEPLOY_KEY:id"]``.
 
         ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths of files and directories,
         or a mapping from names to paths or bytes. ``data`` takes the same, and URLs; it is read-only and stays on the
@@ -174,7 +176,7 @@ class Client:
         ``checkpoint`` names a directory with the command's state, which is there again when it starts anew; it is
         copied every ``checkpoint_every`` seconds.
         """
-        payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
+        payload, fields = _command.payload(argv, env, cwd, out, software, secrets), _command.fields(fields, timeout)
         payload.update(_command.checkpoint(checkpoint, checkpoint_every))
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(CompletedCommand, self._take(_command.run(payload, inputs, Path(out_dir), backup, on_log, fields)))

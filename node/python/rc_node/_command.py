@@ -218,12 +218,18 @@ def _pattern(out: str) -> str:
 
 
 def payload(
-    argv: Argv, env: Mapping[str, str] | None, cwd: str | None, out: Iterable[str], software: Iterable[str] = ()
+    argv: Argv,
+    env: Mapping[str, str] | None,
+    cwd: str | None,
+    out: Iterable[str],
+    software: Iterable[str] = (),
+    secrets: Iterable[str] = (),
 ) -> Json:
     """A command's payload without its files; a text is a line for the shell."""
     fields: Json = {"command": argv, "shell": True} if isinstance(argv, str) else {"argv": [os.fspath(a) for a in argv]}
     more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, [out] if isinstance(out, str) else out))}
     more["with"] = [software] if isinstance(software, str) else list(software)
+    more["secrets"] = [secrets] if isinstance(secrets, str) else list(secrets)
     return {**fields, **{name: value for name, value in more.items() if value}}
 
 

@@ -145,6 +145,11 @@ class Commands(NodeCase):
             self.client.run("true", software="ffmpeg")
         self.assertEqual(refused.exception.code, "software_unavailable")
 
+    def test_secrets_go_into_the_payload(self):
+        for secrets in ("KEY", ["KEY:file"]):
+            with self.assertRaisesRegex(rc_node.RequestRefused, "no secret is named KEY"):
+                self.client.run("true", secrets=secrets)
+
     def test_long_output_is_whole_though_its_reader_is_late(self):
         pauses = iter([3])
         done = self.client.run("seq 500000", on_log=lambda _: time.sleep(next(pauses, 0)))
