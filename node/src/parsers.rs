@@ -21,6 +21,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("download_stream", download_stream),
     ("store_request", store_request),
     ("software_call", software_call),
+    ("secret_version", rc_node_engine::secrets::fuzz_decode),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("notification_ledger", rc_node_notify::fuzz_exchange),
     ("workdir_request", workdir_request),

@@ -25,6 +25,8 @@ pub const NOTIFICATIONS_FILE: &str = "notifications";
 pub const LOG_DIR: &str = "log";
 /// The directory of the blobs.
 pub const BLOBS_DIR: &str = "blobs";
+/// The directory of the sealed secrets that name this device.
+pub const SECRETS_DIR: &str = "secrets";
 
 /// Cell with the addresses of a joined cluster's members, one per line, until this device has met one of them.
 pub const SEEDS_CELL: &str = "seeds";

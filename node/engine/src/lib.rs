@@ -11,7 +11,7 @@ pub mod events;
 pub mod metrics;
 pub mod node;
 mod notifications;
-mod secrets;
+pub mod secrets;
 pub mod service;
 pub mod software;
 pub mod stats;

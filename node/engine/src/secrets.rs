@@ -25,8 +25,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
 
-/// The directory of the vault in the data directory.
-pub(crate) const SECRETS_DIR: &str = "secrets";
 /// Most secrets of a cluster. Each is a word in the records of its devices, which have at most 256.
 pub(crate) const SECRETS_MAX: usize = 100;
 /// The pauses before the looks that follow a connection. A look is repeated while a connected device has not answered.
@@ -189,6 +187,12 @@ pub(crate) async fn run(node: NodeHandle) {
             }
         }
     }
+}
+
+/// Entry point for the fuzz targets: reads a call or a version.
+pub fn fuzz_decode(bytes: &[u8]) {
+    drop(serde_json::from_slice::<SecretCall>(bytes));
+    SecretVault::open(std::path::PathBuf::new(), DeviceIdentity::new(&[7; 32]), true).fuzz_open(bytes);
 }
 
 /// Answers one call of another member.

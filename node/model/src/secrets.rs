@@ -4,12 +4,8 @@ mod approval;
 
 pub use approval::{ScheduleApprovals, TaskApproval, approve, task_digest, used_tasks};
 
-use crate::payload_fields::PayloadFields;
-use crate::task_error::TaskError;
-use crate::task_types::command::{InputFile, path_below};
-use crate::task_types::data::DataInput;
 use rc_scheduler::TaskSpec;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// The beginning of the permissions by which a device says that it has a secret.
 pub const SECRET_PREFIX: &str = "secret:";
@@ -54,7 +50,10 @@ impl SecretUse {
         let (name, file) = entry.split_once(':').map_or((entry, None), |(name, file)| (name, Some(file)));
         check_name(name)?;
         let path = |file: &str| {
-            let path = path_below(file.trim_start_matches("./").as_bytes());
+            let path = Path::new(file.trim_start_matches("./"));
+            let is_below = path.components().all(|part| matches!(part, Component::Normal(_)));
+            let is_file = path.file_name().is_some() && !file.ends_with('/') && !file.contains('\0');
+            let path = (is_below && is_file).then(|| path.components().collect::<PathBuf>());
             path.ok_or_else(|| format!("the file of {name} must be a path below the work directory, without `..`"))
         };
         Ok(Self { name: name.to_owned(), file: file.map(path).transpose()? })
@@ -74,41 +73,6 @@ impl SecretUse {
         }
         Ok(all)
     }
-}
-
-/// Reads the `secrets` of a command, and checks them against its other fields.
-pub(crate) fn secrets_of<V>(
-    fields: &PayloadFields<'_>,
-    env: &[(&str, V)],
-    files: &[InputFile],
-    data: &[DataInput],
-) -> Result<Vec<SecretUse>, TaskError> {
-    let invalid = |why: &str| TaskError::invalid(format!("`secrets` (--secret): {why}"));
-    let all = SecretUse::parse_all(&fields.strings("secrets")?.unwrap_or_default()).map_err(|why| invalid(&why))?;
-    let is_set = |variable: &str| env.iter().any(|(name, _)| *name == variable);
-    let saved =
-        fields.value("checkpoint").and_then(|dir| dir.as_str()).map(|dir| Path::new(dir.trim_start_matches("./")));
-    let mut taken: Vec<_> = files.iter().map(|it| &*it.path).chain(data.iter().map(|it| &*it.path)).collect();
-    for SecretUse { name, file } in &all {
-        let why = match file {
-            _ if fields.value("terminal").is_some() => {
-                "a terminal cannot have secrets: any member could repeat the task and type into it".to_owned()
-            }
-            None if is_set(name) => format!("the variable {name} is also set by `env` (--env)"),
-            Some(file) if taken.iter().any(|other| other.starts_with(file) || file.starts_with(other)) => {
-                format!("the path {} is used twice", file.display())
-            }
-            Some(file) if saved.is_some_and(|dir| file.starts_with(dir)) => {
-                format!("{} is in the checkpoint, which goes to other devices", file.display())
-            }
-            file => {
-                taken.extend(file.as_deref());
-                continue;
-            }
-        };
-        return Err(invalid(&why));
-    }
-    Ok(all)
 }
 
 /// The names of the secrets that a task's device must have.

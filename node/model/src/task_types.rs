@@ -13,6 +13,8 @@ pub mod files;
 pub mod http;
 #[cfg(all(unix, feature = "python"))]
 pub mod python;
+#[cfg(unix)]
+mod secrets;
 pub mod sleep;
 #[cfg(all(unix, feature = "wasm"))]
 pub mod wasm;

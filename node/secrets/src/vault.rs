@@ -117,6 +117,13 @@ impl SecretVault {
         (head.is_signed() && head.content == content.hash()).then_some(held)
     }
 
+    /// Entry point for the fuzz targets: reads and opens a version.
+    pub fn fuzz_open(&self, json: &[u8]) {
+        if let Ok(version) = serde_json::from_slice::<SecretVersion>(json) {
+            drop((self.newest(&version.head.name, [&version.head]), self.opened(&version)));
+        }
+    }
+
     /// The accepted versions of the secrets that this device may use.
     pub fn heads(&self) -> Vec<SecretHead> {
         self.all().values().filter(|held| held.key.is_some()).map(|held| held.head.clone()).collect()

@@ -141,6 +141,17 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
     }
     match name {
         "activation" => || vec![b"CONDA_PREFIX=/env\0PATH=/env/bin:/bin:/x\0A=/task/a\0".to_vec()],
+        "secret_version" => || {
+            let key = "6kpsY+KcUgq+9VB7Ey7F+ZVHdq6+vnuSQh7qaRRG0iw";
+            let sealed =
+                json!({"keys": {rc_scheduler::DeviceId([1; 16]).to_string(): "A".repeat(107)}, "value": "AAAA"});
+            let head = json!({
+                "name": "K", "number": 1, "author": key, "audience": {"readers": [key], "submitters": []},
+                "content": "AAAA", "continuity": "", "signature": "A".repeat(86),
+            });
+            let version = json!({"head": head, "content": {"key": sealed, "value": sealed}});
+            texts(&[&version.to_string(), r#"{"call":"share","name":"K","devices":[],"force":true}"#])
+        },
         "link_frames" => || vec![b"\0\0\0\x03abc\0\0\0\0".to_vec(), vec![0, 0x40, 0, 0]],
         "membership" => || vec![vec![1; 65], vec![1; 33], [vec![1], vec![0; 64]].concat()],
         "certified_handshake" => || {

@@ -1,6 +1,6 @@
 //! Removes the membership of a device that has left its cluster, with everything that it stored there.
 
-use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE};
+use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR};
 use rc_node_store::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
 use std::io;
@@ -25,7 +25,7 @@ pub enum LeaveError {
     Identity(#[from] IdentityError),
 }
 
-/// Deletes the cluster's secret, the device's key, its tasks and its blobs, so that it can join another cluster or start
+/// Deletes the cluster's secret, the device's key, its tasks, secrets and blobs, so that it can join another cluster or start
 /// a new one. Settings, the HTTP token and files of the owner stay.
 ///
 /// # Errors
@@ -50,7 +50,7 @@ fn remove_files(data_dir: &Path) -> Result<(), IdentityError> {
     for file in [CLUSTER_FILE, IDENTITY_FILE, NOTIFICATIONS_FILE] {
         remove(data_dir.join(file), |path| fs::remove_file(path))?;
     }
-    remove(data_dir.join(BLOBS_DIR), |path| fs::remove_dir_all(path))
+    [SECRETS_DIR, BLOBS_DIR].iter().try_for_each(|dir| remove(data_dir.join(dir), |path| fs::remove_dir_all(path)))
 }
 
 fn remove(path: PathBuf, how: impl Fn(&Path) -> io::Result<()>) -> Result<(), IdentityError> {

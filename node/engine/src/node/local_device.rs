@@ -14,7 +14,7 @@ use rc_node_base::{boxed, clock};
 use rc_node_checkpoint::CheckpointService;
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
-use rc_node_device::identity::{IDENTITY_FILE, IdentityError};
+use rc_node_device::identity::{IDENTITY_FILE, IdentityError, SECRETS_DIR};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_model::handler::TaskPermission;
@@ -179,7 +179,7 @@ impl DeviceMonitor {
 async fn vault(config: &NodeConfig, keypair: &Keypair) -> Result<Arc<SecretVault>, NodeError> {
     let (path, why) = (config.data_dir.join(IDENTITY_FILE), "it is no Ed25519 key".to_owned());
     let identity = DeviceIdentity::of_keypair(keypair).ok_or(IdentityError::Damaged { path, why })?;
-    let (dir, accepts) = (config.data_dir.join(crate::secrets::SECRETS_DIR), config.secrets);
+    let (dir, accepts) = (config.data_dir.join(SECRETS_DIR), config.secrets);
     Ok(tokio::task::spawn_blocking(move || Arc::new(SecretVault::open(dir, identity, accepts))).await?)
 }
 

@@ -16,9 +16,10 @@ use serde_json::Value;
 
 use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
+use super::secrets::secrets_of;
 use crate::inline_files::decoded;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
-use crate::secrets::{SecretUse, secrets_of};
+use crate::secrets::SecretUse;
 use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
