@@ -65,6 +65,7 @@ mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod schedule_trouble;
+mod secrets;
 mod service;
 mod shared_software;
 mod small_files;

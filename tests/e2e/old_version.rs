@@ -56,6 +56,12 @@ fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_stores_a_secret_and_cannot_use_it() {
+    crate::secrets::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
     crate::speed::overtakes(Some(&release().0));
 }

@@ -15,13 +15,13 @@ const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CONTEXT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
 /// A collector that refuses the first request and stores the spans of all others.
-struct Collector {
-    url: String,
+pub struct Collector {
+    pub url: String,
     spans: Arc<Mutex<Vec<Value>>>,
 }
 
 impl Collector {
-    fn start() -> Self {
+    pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let spans = Arc::<Mutex<Vec<Value>>>::default();
@@ -53,6 +53,11 @@ impl Collector {
             }
         });
         Self { url, spans }
+    }
+
+    /// All spans as JSON.
+    pub fn text(&self) -> String {
+        Value::from(self.spans.lock().expect("not poisoned").clone()).to_string()
     }
 
     fn of_trace(&self, trace: &str) -> Vec<Value> {

@@ -14,4 +14,5 @@ mod life;
 mod own_process;
 mod rest;
 mod schedules;
+mod secrets;
 mod support;
