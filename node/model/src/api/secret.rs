@@ -12,7 +12,7 @@ pub struct SecretView {
     pub name: String,
     /// The devices that it is sealed to, which run the commands that use it.
     pub devices: Vec<String>,
-    /// Those of them that have not said yet that they have it.
+    /// The named devices that have not said yet that they have it.
     pub pending: Vec<String>,
     /// Further devices that may submit such commands, and cannot open the value.
     pub submitters: Vec<String>,
