@@ -174,7 +174,9 @@ class CallBatch:
 
     def _limits(self) -> Json:
         patience = max(0.25, 4 * self._mean) if self._executor._max_workers > 1 else 3600.0
-        return {"seconds": self._executor._seconds, "patience": patience}
+        # The first call of a process may import what all need.
+        first = max((self._executor._firsts.get(future.kind, 0.0) for future in self.futures()[:1]), default=0.0)
+        return {"seconds": self._executor._seconds, "patience": (max(patience, 2 * first), patience)}
 
     def _request(self, payload: Json) -> Json:
         fields = {"name": "python", **self._executor._fields}
@@ -216,7 +218,7 @@ class CallBatch:
         future, call = self.open[number]
         try:
             if kind in ("value", "error"):
-                self._executor._took(future.kind, details[0])
+                self._executor._took(future.kind, details[0], number == 0)
                 del self.open[number]
                 if not future.cancelled():
                     _project.write(details[2])

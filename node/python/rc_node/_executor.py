@@ -105,7 +105,9 @@ class Executor(BaseExecutor):
         self._repeats = all((fields.get(part) or {}).get("max_retries") != 0 for part in ("retry", "requirements"))
         self._forget_calls()
         self._width = (1, -math.inf)
+        #: The usual seconds of each kind of call, and those of the latest one that was the first of its process.
         self._means: dict[str, float] = {}
+        self._firsts: dict[str, float] = {}
         self._is_shut = self._is_abandoned = self._uses_data = False
         self._broken: BaseException | None = None
         #: The devices that cannot run a function, and when that was found out.
@@ -372,9 +374,11 @@ class Executor(BaseExecutor):
 
     # What batches have learned.
 
-    def _took(self, kind: str, seconds: float) -> None:
+    def _took(self, kind: str, seconds: float, is_first: bool) -> None:
         if len(self._means) > _KINDS_MAX:
-            self._means.clear()
+            self._means, self._firsts = {}, {}
+        if is_first:
+            self._firsts[kind] = seconds
         self._means[kind] = 0.9 * self._means.get(kind, seconds) + 0.1 * seconds
 
     def _avoid(self, call: PreparedCall, lack: Unfit) -> None:

@@ -342,7 +342,7 @@ def single_call(
     [call] = packer.prepare(function, [(tuple(args), dict(kwargs))])
     if isinstance(call, Exception):
         raise call
-    return packer.pack([call], {"seconds": 0.0, "patience": 0.0}, uses_data=False).payload
+    return packer.pack([call], {"seconds": 0.0}, uses_data=False).payload
 
 
 def read_call(client: Client, outcome: TaskOutcome) -> tuple[Any, BaseException | None] | None:

@@ -135,6 +135,12 @@ class SourceFile:
             places.setdefault((code.co_name, code.co_firstlineno), []).append(code)
         return places
 
+    @cached_property
+    def assigned(self) -> list[list[str]]:
+        """The targets of assignments such as ``a.b.c = 1``, each as its names."""
+        nodes = [node for node in ast.walk(ast.parse(self.text)) if isinstance(node, ast.Attribute)]
+        return [ast.unparse(node).split(".") for node in nodes if isinstance(node.ctx, ast.Store)]
+
     def alike(self, code: CodeType) -> list[CodeType]:
         return self._by_place.get((code.co_name, code.co_firstlineno), [])
 
@@ -184,6 +190,19 @@ def _statement(source: SourceFile, line: int) -> SourceFile:
     ends = [0, *(statement.end_lineno or 0 for statement in ast.parse(source.text).body)]
     start, end = next(pair for pair in zip(ends, ends[1:]) if pair[1] >= line)
     return SourceFile(source.file, b"", "\n" * start + "\n".join(source.text.split("\n")[start:end]) + "\n", [])
+
+
+def patched(script: ModuleType) -> list[tuple[str, str]]:
+    """The variables of other modules that a script assigns. Those of ``sys`` belong to this process."""
+    source = source_file(locations(script)[0]) if locations(script) else None
+    found = []
+    for *path, name in source.assigned if source else ():
+        owner: Any = script
+        for step in path:
+            owner = vars(owner).get(step) if type(owner) is ModuleType else None
+        if type(owner) is ModuleType and owner is not sys and owner.__name__.partition(".")[0] not in OWN_PACKAGES:
+            found.append((owner.__name__, name))
+    return found
 
 
 def imports_as_loaded(name: str, module: ModuleType) -> bool:

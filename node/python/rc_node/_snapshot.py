@@ -31,7 +31,7 @@ from ._picklers import (
     words_in,
 )
 from ._worker import rebuild
-from ._worker.reduce import is_definition, is_named
+from ._worker.reduce import is_definition, is_dispatcher, is_named
 from ._worker.state import IMPORT, MAKE
 
 #: Segments in the order in which they are read, and whether the call cannot do without each.
@@ -66,6 +66,7 @@ class Snapshot:
         self._libraries: dict[str, dict[int, str]] = {}
         self._plans: dict[frozenset[tuple[Key, bool]], Plan] = {}
         self._loaded = 0
+        self._patched = _modules.patched(sys.modules["__main__"])
 
     # Modules.
 
@@ -146,10 +147,14 @@ class Snapshot:
         return made, pickler
 
     def _mentioned(self, words: set[str]) -> dict[Key, bool]:
-        """The user's loaded modules that some code may import."""
+        """The user's loaded modules that some code may import, and the script's changes to others that it may use."""
         tops = {word.partition(".")[0] for word in words}
         names = [name for name in self._own if name.partition(".")[0] in tops]
-        return {(MAKE if self.is_by_value(name) else IMPORT, name): False for name in names}
+        needs = {(MAKE if self.is_by_value(name) else IMPORT, name): False for name in names}
+        for module, variable in self._patched:
+            if not self.is_own(module) and (variable in words or module.partition(".")[0] in tops):
+                needs.update({(IMPORT, module): False, (module, variable): False})
+        return needs
 
     def take_early(self) -> None:
         """Takes the small variables that the script's functions use, so that later calls see the same moment."""
@@ -216,6 +221,12 @@ class Snapshot:
             return value, dict(value) if isinstance(value, dict) else list(value), factory
         if self.is_by_value(key[0]) or not is_definition(value) or value.__module__ != key[0]:
             return value, None, None
+        if is_dispatcher(value) and is_named(value):
+            return (
+                value,
+                {kind: each for kind, each in value.registry.items() if self.is_by_value(each.__module__)},
+                None,
+            )
         if isinstance(value, type) and not is_named(value):
             return _ImportedValue(key), None, None
         return value, None, self._data_attributes(value) if is_named(value) else None
@@ -253,7 +264,7 @@ class Snapshot:
                 # The import binds it, too. Only a definition of this module has something to add.
                 home = value.__name__ if is_module else value.__module__
                 is_plain = is_module or (is_named(value) and (home != name or not self._data_attributes(value)))
-                if is_plain and not self.is_by_value(home):
+                if is_plain and not self.is_by_value(home) and not is_dispatcher(value):
                     made.needs.update(self.module_needs(home))
                     continue
             made.needs[name, variable] = False

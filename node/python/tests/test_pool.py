@@ -80,6 +80,11 @@ class Slots(PoolCase):
         before, _, *behind = executor._enqueue(calls.nap, [((seconds,), {}) for seconds in (0, 600, *[0] * 30)])
         self.assertEqual(concurrent.futures.wait([before, *behind], PATIENCE).not_done, set())
 
+    def test_a_slow_initializer_does_not_split_the_calls(self):
+        executor = self.executor(max_workers=2, initializer=calls.nap, initargs=[1])
+        self.assertEqual(list(executor.map(abs, range(200))), list(range(200)))
+        self.assertLess(len(self.statuses()), 20)
+
     def test_max_workers_is_a_limit_and_waiting_calls_can_be_cancelled(self):
         executor = self.executor(max_workers=2)
         ends = [executor.submit(calls.nap, 600) for _ in range(4)]

@@ -13,12 +13,11 @@ import _thread
 import binascii
 import io
 import os
-import pickle
 import sys
 import time
 import types
 
-from . import rebuild
+from . import pickle, rebuild
 from .files import PREFIX, ProjectCopy
 from .output import RESULTS, CallerChannel
 from .state import ModuleState
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
 RAW = b"raw\n"
 # After a call of this length, a look for files that compiled code has written costs next to nothing.
 _LOOK_SECONDS = 0.25
+_NEVER = float("inf")
 _CAN_REDUCE = sys.version_info >= (3, 8)
 
 
@@ -91,7 +91,7 @@ class CallRunner:
         if not self.job:
             self._adopt(job)
         self.job, self._number, self._limit = job, 0, len(job["calls"])
-        self._since, end = time.monotonic(), time.monotonic() + job["seconds"]
+        self._since = end = _NEVER
         functions: dict[tuple[int, int], Any] = {}
         done = _thread.allocate_lock()
         done.acquire()
@@ -101,9 +101,11 @@ class CallRunner:
             with self._lock:
                 if number >= self._limit:
                     break
-                self._number, self._since = number, time.monotonic()
+                self._number = number
             report = self._call(functions, *call)
             with self._lock:
+                # Imports and the initializer do not count: another process would have to repeat them.
+                end, self._since = min(end, self._since + job["seconds"]), _NEVER
                 if time.monotonic() > end:
                     self._limit = number + 1
                 is_last = number + 1 >= self._limit
@@ -134,9 +136,10 @@ class CallRunner:
 
     def _watch(self, done: "Any") -> None:
         """Returns the waiting calls when one takes much longer than expected."""
-        patience = self.job["patience"]
-        while not done.acquire(timeout=patience / 2):
+        first, later = self.job["patience"]
+        while not done.acquire(timeout=later / 2):
             with self._lock:
+                patience = later if self._number else first
                 if self._number + 1 < self._limit and time.monotonic() - self._since > patience:
                     self._limit = self._number + 1
                     self.channel.report("returns", self._limit)

@@ -7,9 +7,10 @@ and log records are frames on standard error, between whatever else is written t
 import binascii
 import io
 import os
-import pickle
 import sys
 from _thread import RLock
+
+from . import pickle
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

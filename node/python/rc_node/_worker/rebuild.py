@@ -2,10 +2,11 @@
 
 import io
 import marshal
-import pickle
 import sys
 import types
 from _weakref import ref
+
+from . import pickle
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -86,7 +87,9 @@ def source_text(key: str) -> str:
 def make_code(version: str, bytecode: bytes, name: str, file: str, place: "tuple[Any, ...] | None") -> "Any":
     """``place`` finds the function in its source: the source's key, the line, and its rank among its like there."""
     if version == BYTECODE:
-        return marshal.loads(bytecode)
+        code = marshal.loads(bytecode)
+        # `inspect` then finds the source in the copy of the project.
+        return code if code.co_filename == file else code.replace(co_filename=file)
     if place is None:
         raise OtherPython(f"the source of {name} in {file} is not available")
     key, flags, line, rank, count, names = place

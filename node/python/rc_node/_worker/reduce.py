@@ -54,6 +54,11 @@ def is_definition(thing: Any) -> bool:
     return type(thing) in (types.FunctionType, _CACHED) or issubclass(type(thing), type)
 
 
+def is_dispatcher(thing: Any) -> bool:
+    """Whether ``functools.singledispatch`` has made it."""
+    return type(thing) is types.FunctionType and thing.__code__ is _DISPATCHER
+
+
 class ValuePickler(pickle.Pickler):
     """Its subclasses decide what the other side can import, and send the variables that functions use."""
 
@@ -88,6 +93,8 @@ class ValuePickler(pickle.Pickler):
             return rebuild.make_code, (rebuild.BYTECODE, marshal.dumps(thing, 2), *described)
         if issubclass(kind, types.ModuleType):
             return self.module(thing)
+        if kind is types.MethodType:
+            return self._method(thing)
         if kind in _REDUCERS:
             return _REDUCERS[kind](thing)
         if issubclass(kind, PurePath) and kind.__module__.startswith("pathlib"):
@@ -98,6 +105,14 @@ class ValuePickler(pickle.Pickler):
             if thing is getattr(sys, name) or thing is getattr(sys, f"__{name}__"):
                 return rebuild.imported, ("sys", name)
         return self.instance(thing)
+
+    def _method(self, method: Any) -> Any:
+        # A class that travels by value may not have its attributes yet when the method is read.
+        owner = method.__self__ if isinstance(method.__self__, type) else type(method.__self__)
+        with suppress(AttributeError):
+            if self.is_importable(owner) and getattr(method.__self__, method.__name__) == method:
+                return NotImplemented
+        return types.MethodType, (method.__func__, method.__self__)
 
     def _definition(self, thing: Any) -> Any:
         if type(thing) is _CACHED:
@@ -114,7 +129,7 @@ class ValuePickler(pickle.Pickler):
         return self._class(thing) if thing.__flags__ & (1 << 9) else NotImplemented
 
     def _function(self, function: Any) -> Any:
-        if function.__code__ is _DISPATCHER:
+        if is_dispatcher(function):
             registry = dict(function.registry)
             return functools.singledispatch, (registry[object],), registry, None, None, rebuild.fill_dispatcher
         names = ["__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__", "__dict__"]
@@ -225,13 +240,6 @@ def _cell(cell: Any) -> Any:
         return rebuild.make_cell, ()
 
 
-def _method(method: Any) -> Any:
-    with suppress(AttributeError):
-        if getattr(method.__self__, method.__name__) == method:
-            return NotImplemented
-    return types.MethodType, (method.__func__, method.__self__)
-
-
 def _new(module: str, name: str) -> Callable[[Any], Any]:
     return lambda _: (rebuild.call, (module, name, (), {}))
 
@@ -239,7 +247,6 @@ def _new(module: str, name: str) -> Callable[[Any], Any]:
 _TUPLE_FILE = rebuild.imported("collections").namedtuple.__code__.co_filename
 _REDUCERS: dict[type, Callable[[Any], Any]] = {
     types.CellType: _cell,
-    types.MethodType: _method,
     types.MappingProxyType: lambda proxy: (types.MappingProxyType, (dict(proxy),)),
     types.GetSetDescriptorType: lambda descriptor: (getattr, (descriptor.__objclass__, descriptor.__name__)),
     classmethod: lambda method: (classmethod, (method.__func__,)),

@@ -124,7 +124,9 @@ class ModuleState:
                 raise self._failures[IMPORT, module]
             reader = StateUnpickler(data, self)
             value, content, attributes = reader.load()
-            if content is not None:
+            if content is not None and callable(value):
+                rebuild.fill_dispatcher(value, content)
+            elif content is not None:
                 value.clear()
                 (value.extend if isinstance(value, list) else value.update)(content)
             for attribute, part in (attributes or {}).items():
