@@ -35,6 +35,8 @@ class ValueUnpickler(pickle.Unpickler):
 
     def find_class(self, module: str, name: str) -> "Any":
         package, _, last = module.rpartition(".")
+        # Python 3.11 has renamed it.
+        name = "EnumMeta" if (module, name) == ("enum", "EnumType") else name
         return super().find_class(f"{__package__}.{last}" if package in PACKAGES else module, name)
 
 

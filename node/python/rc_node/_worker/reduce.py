@@ -35,6 +35,7 @@ _SINGLETONS = {type(value): value for value in (None, Ellipsis, NotImplemented)}
 _MADE = {"__dict__", "__weakref__", "_abc_impl", "__annotate_func__", "__annotations_cache__"}
 _TUPLE_MADE = {"__new__", "_make", "_replace", "__replace__", "__repr__", "_asdict", "__getnewargs__"}
 _PROTOCOL_MADE = {"__protocol_attrs__", "__non_callable_proto_members__", "__firstlineno__", "__static_attributes__"}
+_PROTOCOL_MADE |= {"__callable_proto_members_only__", "__type_params__"}
 _ENUM_KEPT = {"_missing_", "_generate_next_value_"}
 
 _tokens: weakref.WeakKeyDictionary[type, str] = weakref.WeakKeyDictionary()
@@ -169,7 +170,9 @@ class ValuePickler(pickle.Pickler):
                     attributes.pop(name, None)
             made = (rebuild.tuple_class, *head, kind._fields, kind.__new__.__defaults__)
         else:
-            body = {name: attributes[name] for name in ("__module__", "__slots__") if name in attributes}
+            body = {
+                name: attributes[name] for name in ("__module__", "__slots__", "__orig_bases__") if name in attributes
+            }
             made = (rebuild.plain_class, *head, body)
         if "__dataclass_fields__" in attributes:
             state["dataclass"] = _dataclass(kind, attributes)
