@@ -103,6 +103,7 @@ class Slots(PoolCase):
         process = self.start("pool.submit(lambda: print('begun') or time.sleep(600)).result()")
         self.assertEqual(process.stdout.readline(), "begun\n")
         process.terminate()
+        process.wait(PATIENCE)
 
     def test_finished_calls_keep_no_memory_and_no_blobs(self):
         executor, given = self.executor(), calls.Box(os.urandom(3_000_000))
