@@ -1,6 +1,8 @@
 //! Devices with the program of an earlier release in one cluster with today's. `.ci/run all` builds each release, and runs
 //! these tests with `RC_OLD_NODE=DIRECTORY/rc-node-COMMIT`.
 
+mod topics;
+
 use crate::device::Device;
 use crate::doctor::shows_version;
 use crate::keys::submit_all;
@@ -28,42 +30,6 @@ fn all_work_for_all(trio: &Trio) {
             assert_eq!(from.result(&id, PATIENCE)["result"]["message"], "hi", "{} for {to}", from.name);
         }
     }
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn an_old_device_runs_a_warm_command_cold() {
-    crate::warm::beside_release(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
-    crate::downloads::beside_release(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_signal_to_mcp_cancels_a_command_on_an_old_device() {
-    crate::mcp_clients::a_signal_cancels_on(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
-    crate::checkpoints::beside_release(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn an_old_device_stores_a_secret_and_cannot_use_it() {
-    crate::secrets::beside_release(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
-    crate::speed::overtakes(Some(&release().0));
 }
 
 #[test]
@@ -431,12 +397,6 @@ fn a_blob_reaches_old_and_new_devices_from_either() {
             }
         });
     }
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
-    crate::shared_software::beside_release(&release().0);
 }
 
 #[test]

@@ -1,0 +1,45 @@
+//! The cases with an earlier release that are written beside the other tests of their topics.
+
+use super::release;
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_runs_a_warm_command_cold() {
+    crate::warm::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
+    crate::downloads::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_signal_to_mcp_cancels_a_command_on_an_old_device() {
+    crate::mcp_clients::a_signal_cancels_on(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
+    crate::checkpoints::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_stores_a_secret_and_cannot_use_it() {
+    crate::secrets::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
+    crate::speed::overtakes(Some(&release().0));
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
+    crate::shared_software::beside_release(&release().0);
+}
