@@ -19,8 +19,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The command stands still for at most one part in this many of its time.
+/// Slow copies and searches for a quiet moment hold the command still for at most one part in this many of its time.
 const FROZEN_SHARE: u32 = 20;
+/// Shorter copies mostly wait for syncs, and do not lengthen an interval that a user has chosen.
+const SLOW_COPY_TIME: Duration = Duration::from_secs(2);
 /// Pause between two looks at the open files, and between two tries once the user was told that they fail.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// Shortest and longest pause between two searches for a moment without a half-written file.
@@ -140,7 +142,8 @@ impl AttemptCheckpoints {
             } else {
                 // One slow copy says little: the first one has all files.
                 let usual = took.min(std::mem::replace(&mut self.copy_time, took));
-                self.due = (began + self.every.max(usual * FROZEN_SHARE)).max(Instant::now() + self.every / 2);
+                let least = if usual >= SLOW_COPY_TIME { usual * FROZEN_SHARE } else { Duration::ZERO };
+                self.due = (began + self.every.max(least)).max(Instant::now() + self.every / 2);
                 self.next_try = self.due;
             }
             if let Some(cause) = self.report(saved).await {

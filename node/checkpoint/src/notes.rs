@@ -62,6 +62,7 @@ pub(crate) struct TaskNotes {
 }
 
 impl TaskNotes {
+    #[cfg(any(unix, test))]
     pub(crate) fn of(checkpoint: Option<CheckpointNote>, attempt: Option<AttemptNote>) -> Self {
         Self { checkpoints: Vec::from_iter(checkpoint), attempt }
     }

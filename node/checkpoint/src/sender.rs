@@ -1,7 +1,7 @@
 //! Brings the checkpoints of a running attempt to other devices, and tells when that or making them fails.
 
 use crate::locked;
-use crate::notes::{AttemptNote, CheckpointNote};
+use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
 use crate::service::{CheckpointRequest, CheckpointService};
 use futures_util::future::join_all;
 use rc_node_store::blobs::copy_time;
@@ -85,7 +85,8 @@ impl CheckpointSender {
             tracing::warn!(task = %self.task, cause, "the task's checkpoints fail");
         }
         self.service.report_trouble(self.task, note.problem.clone());
-        self.service.note_attempt(self.task, note).await;
+        // Only `show` reads this note.
+        drop(self.service.merge(self.task, TaskNotes::of(None, Some(note))).await);
         is_failing
     }
 

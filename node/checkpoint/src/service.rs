@@ -2,7 +2,7 @@
 //! will not run again.
 
 use crate::locked;
-use crate::notes::{AttemptNote, TaskNotes};
+use crate::notes::TaskNotes;
 use crate::resume::ResumePoint;
 use crate::shelf::NoteShelf;
 use async_trait::async_trait;
@@ -198,11 +198,6 @@ impl CheckpointService {
 
     pub(crate) async fn merge(&self, task: TaskId, notes: TaskNotes) -> io::Result<()> {
         self.change(task, |own| own.merge(notes)).await
-    }
-
-    /// Stores a note for `show`, on which nothing else depends.
-    pub(crate) async fn note_attempt(&self, task: TaskId, note: AttemptNote) {
-        drop(self.merge(task, TaskNotes::of(None, Some(note))).await);
     }
 
     /// Removes the checkpoints of a task here and on all connected devices, unless it may run again. Does not wait.

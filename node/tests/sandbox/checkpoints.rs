@@ -129,7 +129,7 @@ async fn logs_and_locks_that_stay_open_are_copied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_database_is_copied_whole() {
-    for journal in ["wal", "delete"] {
+    let with_journal = async |journal: &str| {
         let open = "import sqlite3, time\ndb = sqlite3.connect(\"state/db\")\n";
         let write = format!(
             "{open}db.execute(\"pragma journal_mode={journal}\"); db.execute(\"pragma cache_size=1\")\n\
@@ -140,8 +140,9 @@ async fn a_busy_database_is_copied_whole() {
             "{open}db.execute(\"create table if not exists t (n, pad)\")\n\
              print(*db.execute(\"pragma integrity_check\"), *db.execute(\"select total(n) from t\"))"
         );
-        at_each_level(&python(&write), AttemptEnding::CrashAfter(5), &python(&check), "('ok',) (0.0,)\n").await;
-    }
+        at_each_level(&python(&write), AttemptEnding::CrashAfter(4), &python(&check), "('ok',) (0.0,)\n").await;
+    };
+    tokio::join!(with_journal("wal"), with_journal("delete"));
 }
 
 /// Changes to mapped memory leave the file's date as it is, and the file is large enough for its hash to be remembered.

@@ -150,7 +150,7 @@ pub fn left_of_films(lan: &Lan, bytes: u64) -> f64 {
     lan.devices.iter().map(|device| used(device.json(&["blob", "ls"]))).sum::<u64>() as f64 / bytes as f64
 }
 
-/// A state of `files` files, of which one changes. Returns the bytes that its next checkpoint sends, as a multiple of
+/// A state of `files` files, of which one changes. Returns the bytes that all hosts send for its next checkpoint, as a multiple of
 /// that file.
 pub fn checkpoint_after_a_change(lan: &Lan, files: usize, file_bytes: u64) -> f64 {
     let job = format!(
@@ -178,5 +178,5 @@ pub fn checkpoint_after_a_change(lan: &Lan, files: usize, file_bytes: u64) -> f6
         host.run("rc-node policy pause");
         has_copies(2);
     };
-    growth(lan, file_bytes, sent, change)[0]
+    growth(lan, file_bytes, sent, change).iter().sum()
 }
