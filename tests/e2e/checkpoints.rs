@@ -7,6 +7,8 @@ use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use serde_json::Value;
 use std::fs;
+use std::io::Read;
+use std::net::TcpListener;
 use std::path::Path;
 use tempfile::TempDir;
 
@@ -252,11 +254,21 @@ fn a_checkpoint_without_room_is_reported_and_the_task_goes_on() {
     assert_eq!((said.code, &*said.out), (0, "0:\n1:1\n2:2\n3:3\n4:4\n5:5\n6:5\n7:6\n"), "{said:?}");
     assert_eq!(said.err.matches("no checkpoint is made: it finds no room").count(), 1, "{said:?}");
 
+    let hook = TcpListener::bind("127.0.0.1:0").expect("a port");
+    succeeds(&node, &["notify", "add", &format!("http://{}/", hook.local_addr().expect("an address"))]);
     let id = submit(&node, &["--checkpoint-every", "100ms"], "head -c 1100000 /dev/urandom > state/a; sleep 1000");
     shown(&node, &id, "it tells", |task| {
         task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("no room"))
     });
     assert!(succeeds(&node, &["ps", "-o", "wide"]).contains("no checkpoint is made"));
+    hook.set_nonblocking(true).expect("a socket");
+    let (mut request, _) = until("the target is told", PATIENCE, || hook.accept().map_err(|error| error.to_string())).0;
+    let (mut message, mut part) = (String::new(), [0; 4096]);
+    request.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    while !(message.contains("checkpoint_failed") && message.contains("no room") && message.contains(&id)) {
+        let length = request.read(&mut part).ok().filter(|length| *length > 0).unwrap_or_else(|| panic!("{message}"));
+        message += &String::from_utf8_lossy(&part[..length]);
+    }
     succeeds(&node, &["cancel", &id]);
     until("the notes go", PATIENCE, || match node.dir.join("checkpoints").join(&id).exists() {
         true => Err(String::new()),
