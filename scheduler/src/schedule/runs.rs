@@ -22,7 +22,7 @@ pub enum RunStanding {
 impl RunStanding {
     /// The state of one task. `has_progress` if it has saved work that a new run would have to repeat.
     #[must_use]
-    pub const fn of_task(status: Status, reason: Option<Reason>, has_progress: bool) -> Self {
+    pub fn of_task(status: Status, reason: Option<Reason>, has_progress: bool) -> Self {
         match (status, reason) {
             _ if status.is_terminal() => Self::Ended,
             (Status::Assigned | Status::Running | Status::Cancelling, _) => Self::Running,
@@ -42,19 +42,19 @@ impl RunStanding {
 
     /// Whether the run counts as still going.
     #[must_use]
-    pub const fn is_going(self) -> bool {
+    pub fn is_going(self) -> bool {
         !matches!(self, Self::Ended | Self::Stranded)
     }
 
     /// Whether the run is cancelled when another one is submitted.
     #[must_use]
-    pub const fn gives_way(self, overlap: Overlap) -> bool {
+    pub fn gives_way(self, overlap: Overlap) -> bool {
         matches!(self, Self::Stranded) || self.is_going() && matches!(overlap, Overlap::Replace)
     }
 
     /// Whether the run keeps a user from starting another one.
     #[must_use]
-    pub const fn holds_back_a_run_by_hand(self, overlap: Overlap) -> bool {
+    pub fn holds_back_a_run_by_hand(self, overlap: Overlap) -> bool {
         self.is_going() && !self.gives_way(overlap)
     }
 }
@@ -63,7 +63,7 @@ impl RunStanding {
 /// that the time zone data of that device and of this one have for that moment. Where they differ, the same time on the
 /// clock comes later here.
 #[must_use]
-pub const fn done_here(due_ms: u64, its_offset_s: i32, own_offset_s: i32) -> u64 {
+pub fn done_here(due_ms: u64, its_offset_s: i32, own_offset_s: i32) -> u64 {
     let later_s = if its_offset_s > own_offset_s { its_offset_s.abs_diff(own_offset_s) } else { 0 };
     due_ms.saturating_add(later_s as u64 * 1_000)
 }
@@ -83,7 +83,7 @@ pub enum ScheduleEdit {
 impl ScheduleEdit {
     /// Whether the schedule is paused afterwards.
     #[must_use]
-    pub const fn leaves_paused(self, was_paused: bool) -> bool {
+    pub fn leaves_paused(self, was_paused: bool) -> bool {
         match self {
             Self::Replace => was_paused,
             Self::Pause => true,
