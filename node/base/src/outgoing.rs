@@ -5,7 +5,6 @@ use bytes::Bytes;
 use http::header::{HeaderMap, RETRY_AFTER};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
-use std::future::Future;
 use std::time::Duration;
 
 /// A server that asks for a longer pause is contacted after this time anyway.
@@ -55,21 +54,6 @@ pub fn jittered(pause: Duration) -> Duration {
     // Each state has other random keys.
     let random = RandomState::new().hash_one(0) % 1_000;
     pause / 2 + pause * u32::try_from(random).unwrap_or_default() / 1_000
-}
-
-/// Sends alerts to the configured URL.
-pub trait PostSender: Send + Sync {
-    /// Sends JSON text. Returns the answer without its body, or why there was none.
-    fn post(&self, body: Vec<u8>) -> impl Future<Output = Result<PostResponse, String>> + Send;
-}
-
-/// Stands for a sender in a build without HTTP.
-pub enum NoPostSender {}
-
-impl PostSender for NoPostSender {
-    async fn post(&self, _: Vec<u8>) -> Result<PostResponse, String> {
-        match *self {}
-    }
 }
 
 #[cfg(test)]
