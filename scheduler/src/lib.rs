@@ -76,7 +76,7 @@ pub use task::{
     dependency_groups,
 };
 #[doc(hidden)]
-pub use task::{BlobSizes, DataReader, LARGE_DATA_BYTES, WarmProcess};
+pub use task::{BlobSizes, DataReader, LARGE_DATA_BYTES};
 pub use time::{ClockTimes, MonoTime, TimeSpan};
 pub use view::{EndedAsk, Liveness, PeerSnapshot, SchedulerView};
 pub use why::{DeviceWait, PlacementExplanation, why_it_waits};

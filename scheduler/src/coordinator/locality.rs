@@ -67,7 +67,7 @@ impl BlobSightings {
         match closed.map(|closed| &closed.close) {
             Some(LeaseEnd::Finished(outcome)) if !outcome.waits_for_data() && outcome.device_fault().is_none() => {
                 let results = env.data_reader().read_results(&outcome.body).unwrap_or_default();
-                let warm = known_data(entry).and_then(|data| Some(data.warm?.key));
+                let warm = known_data(entry).and_then(|data| data.warm);
                 let warm = warm.filter(|key| (env.data_reader().results)(&outcome.body).contains_key(key));
                 self.note(blobs_of(entry).chain(results.into_keys()).chain(warm), device, env.now());
             }
@@ -85,8 +85,7 @@ fn known_data(entry: &RecordEntry) -> Option<&TaskData> {
 }
 
 fn blobs_of(entry: &RecordEntry) -> impl Iterator<Item = u32> {
-    let warm = |data: &TaskData| data.warm.filter(|warm| warm.is_certain).map(|warm| warm.key);
-    known_data(entry).into_iter().flat_map(move |data| data.blobs.keys().copied().chain(warm(data)))
+    known_data(entry).into_iter().flat_map(|data| data.blobs.keys().copied())
 }
 
 fn read_data(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> Option<TaskData> {
@@ -166,7 +165,7 @@ impl DeviceChooser<'_> {
         let record = self.devices.get(device)?;
         let is_there = |entry: &RecordEntry| {
             let has_all = |data: &TaskData| {
-                let mut all = data.blobs.keys().copied().chain(data.warm.map(|warm| warm.key));
+                let mut all = data.blobs.keys().copied().chain(data.warm);
                 all.all(|blob| self.has_blob(entry, data, record, blob))
             };
             known_data(entry).is_some_and(has_all)

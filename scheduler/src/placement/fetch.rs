@@ -53,8 +53,8 @@ impl FetchEstimates {
         has: impl Fn(&DeviceRecord, u32) -> bool,
     ) -> Self {
         let mut all = Self::of_blobs(&data.blobs, devices, &has);
-        if let Some(warm) = data.warm.filter(|warm| devices.iter().any(|record| has(record, warm.key))) {
-            for record in devices.iter().filter(|record| !has(record, warm.key)) {
+        if let Some(warm) = data.warm.filter(|warm| devices.iter().any(|record| has(record, *warm))) {
+            for record in devices.iter().filter(|record| !has(record, warm)) {
                 all.0.entry(record.device).or_default().is_cold = true;
             }
         }

@@ -22,26 +22,9 @@ pub struct DataReader {
     pub inputs: fn(&TaskSpec, &[u8], &[Bytes]) -> BlobSizes,
     /// The blobs that the body of an outcome names.
     pub results: fn(&[u8]) -> BlobSizes,
-    /// The warm process that could serve a task, from its specification and its payload.
-    pub warm: fn(&TaskSpec, &[u8]) -> Option<WarmProcess>,
-}
-
-/// A process that stays on a device between tasks. It counts as a blob that only running the task brings there.
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct WarmProcess {
-    /// The number by which a device lists it among its blobs.
-    pub key: u32,
-    /// The task itself asks for it. Otherwise each device decides, and its record or its outcome names the key.
-    pub is_certain: bool,
-}
-
-impl WarmProcess {
-    /// A process with this key.
-    #[must_use]
-    pub const fn new(key: u32, is_certain: bool) -> Self {
-        Self { key, is_certain }
-    }
+    /// The key of the warm process that could serve a task, from its specification and its payload. Records and outcomes
+    /// name such a process as they name a blob.
+    pub warm: fn(&TaskSpec, &[u8]) -> Option<u32>,
 }
 
 impl Default for DataReader {
@@ -62,8 +45,8 @@ pub(crate) struct TaskData {
     pub(crate) blobs: BlobSizes,
     /// The blobs that are results of other tasks. The device that accepted the task has all others.
     pub(crate) results: Vec<u32>,
-    /// The process that could serve it.
-    pub(crate) warm: Option<WarmProcess>,
+    /// The key of the process that could serve it.
+    pub(crate) warm: Option<u32>,
 }
 
 impl DataReader {

@@ -5,8 +5,8 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
 use crate::rng::SimRng;
 use rc_scheduler::{
-    Backoff, BatchId, BlobHash, BlobRef, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Status,
-    TaskId, TaskSpec, TimeSpan, WarmProcess,
+    Backoff, BatchId, BlobHash, BlobRef, DataReader, DeviceId, ErrorClass, NewTask, Priority, Requirements,
+    RetryPolicy, Status, TaskId, TaskSpec, TimeSpan,
 };
 use serde::{Deserialize, Serialize};
 
@@ -125,11 +125,18 @@ pub const fn large_blob(number: u8) -> BlobRef {
 
 /// The word in its payload by which a task asks for a warm process.
 const WARM: &str = " warm";
+const WARM_KEY: u32 = 7;
+
+/// Every outcome names the process; that counts only for tasks that ask for it.
+#[must_use]
+pub fn warm_reader() -> DataReader {
+    DataReader { warm: warm_process, results: |_| [(WARM_KEY, 0)].into(), ..DataReader::default() }
+}
 
 /// The process that a task asks for.
 #[must_use]
-pub fn warm_process(_: &TaskSpec, payload: &[u8]) -> Option<WarmProcess> {
-    payload.ends_with(WARM.as_bytes()).then_some(WarmProcess::new(7, true))
+pub fn warm_process(_: &TaskSpec, payload: &[u8]) -> Option<u32> {
+    payload.ends_with(WARM.as_bytes()).then_some(WARM_KEY)
 }
 
 /// The interval at which an attempt reports the transfer of its data.

@@ -8,14 +8,14 @@ use rc_node_model::task_data::{input_sizes, note_input_sizes};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobService, BodyBlobs};
-use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec, WarmProcess};
+use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec};
 use std::collections::BTreeMap;
 
 /// A payload is not filled beyond this length just to see which files it takes.
 const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
-pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm };
+pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm: affinity_key };
 
 fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()
@@ -32,11 +32,6 @@ fn results(body: &[u8]) -> BlobSizes {
     let mut all = sizes(body.into_iter().chain(made));
     all.extend(warm_key.map(|key| (key, 0)));
     all
-}
-
-/// No task is certain to leave a process: its device may be too old, or short of memory.
-fn warm(spec: &TaskSpec, payload: &[u8]) -> Option<WarmProcess> {
-    Some(WarmProcess::new(affinity_key(spec, payload)?, false))
 }
 
 fn inputs(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> BlobSizes {

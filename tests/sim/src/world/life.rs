@@ -6,7 +6,7 @@ use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
 use crate::fault::InjectedFault;
 use crate::invariants;
-use rc_scheduler::{Blocked, DataReader, DurableState, Epoch, Scheduler, SchedulerInput, TaskId};
+use rc_scheduler::{Blocked, DurableState, Epoch, Scheduler, SchedulerInput, TaskId};
 use std::collections::{BTreeMap, VecDeque};
 
 impl SimWorld {
@@ -34,7 +34,7 @@ impl SimWorld {
             Ok(core) => {
                 let core = self.devices[device].core.insert(core);
                 core.recognise_bulk_commands_with(crate::workload::is_bulk_command);
-                core.read_data_with(DataReader { warm: crate::workload::warm_process, ..DataReader::default() });
+                core.read_data_with(crate::workload::warm_reader());
             }
             Err(error) => {
                 self.fail("a_device_starts_from_what_its_disk_kept", format!("d{device}: {error}"));
