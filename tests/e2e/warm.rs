@@ -97,8 +97,10 @@ fn calls_one_after_the_other_start_one_process_among_three_devices() {
         let names: BTreeSet<_> = (0..15).map(|_| name(&trio.nodes[0], request)).collect();
         assert_eq!(names, [first.clone()].into());
     }
-    let explained = trio.nodes[0].say(&["explain", "last"]);
-    assert!(explained.out.contains("has no warm process"), "{explained:?}");
+    until("the record lists the process", PATIENCE, || {
+        let said = trio.nodes[0].say(&["explain", "last"]);
+        if said.out.contains("has no warm process") { Ok(()) } else { Err(format!("{said:?}")) }
+    });
 
     let holder = trio.nodes.iter().position(|node| firsts[0].starts_with(&node.name)).expect("one of three");
     trio.nodes[holder].kill();
