@@ -53,6 +53,7 @@ mod mcp_clients;
 mod mqtt;
 mod names;
 mod namesakes;
+mod notify;
 mod old_version;
 mod otlp;
 mod owner;
