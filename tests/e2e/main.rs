@@ -60,6 +60,8 @@ mod owner;
 mod placement;
 mod programs;
 mod queue;
+#[path = "../rig/receiver.rs"]
+mod receiver;
 mod removal;
 mod rename;
 mod retire_cluster;

@@ -169,7 +169,7 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
     );
     assert!(["trace_id", "decided_by_id", "at", "cause"].iter().all(|field| alert[field].is_string()), "{alert:#}");
 
-    assert_eq!(run(&["batch", "retry", &batch]).code, 0);
+    assert_eq!(run(&["batch", "retry-failed", &batch]).code, 0);
     receiver.message("thumbnails has succeeded");
     webhook.message("thumbnails has succeeded");
     assert_eq!(receiver.titles().len(), 5, "{:?}", receiver.titles());

@@ -69,6 +69,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "sandbox"
     "web-page"
     "watching"
+    "notifications"
     "http-api"
     "python"
     "celery"

@@ -28,6 +28,7 @@ const STORM_MESSAGES: usize = 12;
 const STORM_WINDOW_MS: u64 = 900_000;
 /// … and then one summary after each such pause.
 const STORM_PAUSE_MS: u64 = 120_000;
+const STORM_LOOK_EVERY: Duration = Duration::from_secs(15);
 /// Statuses that may be caused by one message, which must not hold up the others.
 const REFUSED_MESSAGE: [u16; 3] = [400, 413, 422];
 const TOO_MANY_REQUESTS: u16 = 429;
@@ -197,6 +198,9 @@ impl NotifierState {
         let targets: Vec<_> = self.targets().map(|(name, target)| (name.clone(), target.clone())).collect();
         for (name, target) in targets.into_iter().filter(|(name, _)| is_sender(name)) {
             let (parcel, ahead) = (self.next_parcel(&name, &target, now_ms), self.ahead(&name, &target, linked));
+            if parcel.is_none() && endpoint(&target).is_some() && !self.waiting(&name, &target).is_empty() {
+                plan.wake_at(now + STORM_LOOK_EVERY);
+            }
             let slot = self.slots.entry(name).or_default();
             if slot.is_sending {
                 continue;

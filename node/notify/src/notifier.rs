@@ -22,6 +22,8 @@ use tokio::sync::Notify;
 pub(crate) const WEBHOOK_PREFIX: &str = "--alert-webhook ";
 /// The clock of a device may be this far behind, and its troubles still reach a new target.
 const CLOCK_SLACK_MS: u64 = 3_600_000;
+/// After this many ticks, some minutes, the delivery checks whether the disk or another device has missed a change.
+const TICKS_PER_CHECK: u32 = 64;
 
 /// The parts of a node that notifications need.
 pub trait NotifyHost: Clone + Send + Sync + 'static {
@@ -66,6 +68,7 @@ pub(crate) struct NotifierState {
     pub(crate) must_announce: bool,
     /// The number of notifications that were dropped.
     pub(crate) dropped: u64,
+    ticks: u32,
 }
 
 impl NotifierState {
@@ -229,9 +232,13 @@ impl Notifier {
 
     /// The node is awake anyway. Ends [`Self::next_look`] if there is a target.
     pub fn tick(&self) {
-        if self.has_targets() {
+        let mut state = self.state();
+        if state.has_targets() {
             self.0.look_due.notify_one();
-            self.0.delivery_due.notify_one();
+            state.ticks = (state.ticks + 1) % TICKS_PER_CHECK;
+            if state.ticks == 0 {
+                self.0.delivery_due.notify_one();
+            }
         }
     }
 

@@ -43,3 +43,9 @@ fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
 fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
     crate::shared_software::beside_release(&release().0);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_failure_is_told_once_beside_a_device_that_knows_no_targets() {
+    crate::notify::beside_release(&release().0);
+}

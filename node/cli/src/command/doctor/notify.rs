@@ -10,7 +10,7 @@ const ADVICE: &str =
 pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let finding = |NotifyTargetView { name, address, error, .. }: &NotifyTargetView| {
         let cause = format!("notifications do not reach {name} at {address}: {}", error.as_ref()?);
-        Some(DoctorFinding::note("notify", cause, ADVICE))
+        Some(DoctorFinding::problem("notify", cause, ADVICE))
     };
     facts.targets.iter().filter_map(finding).collect()
 }
