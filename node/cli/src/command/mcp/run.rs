@@ -14,6 +14,7 @@ use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_model::api::{CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::reasons::optional_words;
@@ -124,6 +125,7 @@ pub(super) async fn command(
     payload.stdin = args.stdin.into();
     inline.apply(&mut payload, false);
     let mut task = awaited_command(&payload);
+    task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
     task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
     let task = with_requirements(&task, args.requirements, args.timeout_seconds);
     submit(cluster, &mut client, &task, patience, call).await
