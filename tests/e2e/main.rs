@@ -68,6 +68,8 @@ mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod schedule_trouble;
+#[path = "../rig/screen.rs"]
+mod screen;
 mod secrets;
 mod service;
 mod shared_software;
@@ -81,6 +83,7 @@ mod storage;
 mod stragglers;
 mod survival;
 mod templates;
+mod terminal;
 mod trace;
 mod trio;
 mod types;
@@ -91,5 +94,6 @@ mod wait;
 mod warm;
 mod watch;
 mod with;
+mod workdir;
 
 use device::CliOutput;

@@ -15,7 +15,7 @@ const FIRST: &str = "0.1.0+fd43b88";
 const TODAY: &str = env!("CARGO_PKG_VERSION");
 
 /// The program of the release, and its version.
-fn release() -> (PathBuf, String) {
+pub fn release() -> (PathBuf, String) {
     let program = std::env::var("RC_OLD_NODE").expect("RC_OLD_NODE names the program");
     let (_, commit) = program.rsplit_once("rc-node-").expect("its name ends with the commit");
     (PathBuf::from(&program), format!("0.1.0+{commit}"))

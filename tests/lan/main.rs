@@ -14,6 +14,7 @@ mod copies;
 #[path = "../rig/device.rs"]
 mod device;
 mod discovery;
+mod examine;
 mod failover;
 mod failure;
 mod flow;
@@ -30,6 +31,8 @@ mod pace;
 mod public_sources;
 mod readme;
 mod relay;
+#[path = "../rig/screen.rs"]
+mod screen;
 mod silence;
 mod soak;
 mod software;

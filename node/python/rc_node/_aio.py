@@ -308,12 +308,30 @@ class AsyncClient:
 
     async def get_blob(self, blob: str, target: AnyPath | IO[bytes] | None = None) -> bytes | None:
         """Fetches a blob: into a file that appears as a whole, into an open file, or as bytes."""
+        return await self._fetch(f"/v1/blobs/{_calls.part(blob)}", target)
+
+    async def work_dir(self, task_id: str, path: str | None = None, *, device: str | None = None) -> Json:
+        """Lists the work directory that a failed command has left: ``files``, ``device``, ``kept_until``."""
+        return dict(await self.get(_calls.work_dir(task_id, "", path, device)))
+
+    async def get_work_file(
+        self, task_id: str, path: str, target: AnyPath | IO[bytes] | None = None, *, device: str | None = None
+    ) -> bytes | None:
+        """Fetches one file of that directory, in the ways of :meth:`get_blob`."""
+        return await self._fetch(_calls.work_dir(task_id, "/file", path, device), target)
+
+    async def get_work_archive(
+        self, task_id: str, target: AnyPath | IO[bytes] | None = None, *, device: str | None = None
+    ) -> bytes | None:
+        """Fetches all of its regular files as a tar archive, in the ways of :meth:`get_blob`."""
+        return await self._fetch(_calls.work_dir(task_id, "/archive", None, device), target)
+
+    async def _fetch(self, route: str, target: AnyPath | IO[bytes] | None) -> bytes | None:
         if isinstance(target, (str, os.PathLike)):
             with whole_file(Path(target)) as file:
-                await self.get_blob(blob, file)
+                await self._fetch(route, file)
             return None
-        path = f"/v1/blobs/{_calls.part(blob)}"
-        async with self._wire.ask("GET", path, None, {}, LARGE_SECONDS) as answer:
+        async with self._wire.ask("GET", route, None, {}, LARGE_SECONDS) as answer:
             if target is None:
                 return await answer.body()
             async for part in answer.parts():

@@ -177,6 +177,10 @@ def logs(task_id: str, follow: bool) -> ApiCall[LogLine]:
     return ApiCall("GET", f"/v1/tasks/{part(task_id)}/logs{query(follow=follow)}", LogLine.read)
 
 
+def work_dir(task_id: str, kind: str, path: str | None, device: str | None) -> str:
+    return f"/v1/tasks/{part(task_id)}/workdir{kind}{query(path=path, device=device)}"
+
+
 def events(follow: bool, last: str | None, filters: Mapping[str, Any]) -> ApiCall[Json]:
     kind = filters.get("kind")
     words = {**filters, "kind": ",".join(kind) if isinstance(kind, (list, tuple)) else kind}

@@ -314,15 +314,34 @@ class Client:
 
     def get_blob(self, blob: str, target: AnyPath | IO[bytes] | None = None) -> bytes | None:
         """Fetches a blob: into a file that appears as a whole, into an open file, or as bytes."""
+        return self._fetch(f"/v1/blobs/{_calls.part(blob)}", target)
+
+    def work_dir(self, task_id: str, path: str | None = None, *, device: str | None = None) -> Json:
+        """Lists the work directory that a failed command has left: ``files``, ``device``, ``kept_until``."""
+        return dict(self.get(_calls.work_dir(task_id, "", path, device)))
+
+    def get_work_file(
+        self, task_id: str, path: str, target: AnyPath | IO[bytes] | None = None, *, device: str | None = None
+    ) -> bytes | None:
+        """Fetches one file of that directory, in the ways of :meth:`get_blob`."""
+        return self._fetch(_calls.work_dir(task_id, "/file", path, device), target)
+
+    def get_work_archive(
+        self, task_id: str, target: AnyPath | IO[bytes] | None = None, *, device: str | None = None
+    ) -> bytes | None:
+        """Fetches all of its regular files as a tar archive, in the ways of :meth:`get_blob`."""
+        return self._fetch(_calls.work_dir(task_id, "/archive", None, device), target)
+
+    def _fetch(self, route: str, target: AnyPath | IO[bytes] | None) -> bytes | None:
         if target is None:
             parts: list[bytes] = []
-            self._wire.get(blob, parts.append)
+            self._wire.get(route, parts.append)
             return b"".join(parts)
         if isinstance(target, (str, os.PathLike)):
             with whole_file(Path(target)) as file:
-                self._wire.get(blob, file.write)
+                self._wire.get(route, file.write)
         else:
-            self._wire.get(blob, target.write)
+            self._wire.get(route, target.write)
         return None
 
     # Devices and events

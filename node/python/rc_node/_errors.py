@@ -62,7 +62,10 @@ class TaskFailed(Error):
     """A task ended without success. ``code`` is the error's class, ``result`` all that is known."""
 
     def __init__(self, message: str, *, code: str, result: TaskOutcome) -> None:
-        super().__init__(message, code=code, hint=f"rc-node show {result.task_id}")
+        hint = f"rc-node show {result.task_id}"
+        if isinstance(result.value, dict) and result.value.get("workdir_kept"):
+            hint += f"; for the files that it has left: rc-node workdir ls {result.task_id}"
+        super().__init__(message, code=code, hint=hint)
         self.result = result
 
 

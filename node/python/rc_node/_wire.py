@@ -323,11 +323,9 @@ class SyncTransport:
 
         return _calls.decode(self._again(attempt, isinstance(body, bytes)))
 
-    def get(self, blob: str, write: Callable[[bytes], Any]) -> None:
-        """Passes the bytes of a blob to ``write``."""
-        connection, response = self._again(
-            lambda: self._ask("GET", f"/v1/blobs/{_calls.part(blob)}", None, {}, LARGE_SECONDS), True
-        )
+    def get(self, route: str, write: Callable[[bytes], Any]) -> None:
+        """Passes the bytes of a long answer to ``write``."""
+        connection, response = self._again(lambda: self._ask("GET", route, None, {}, LARGE_SECONDS), True)
         rest = int(response.getheader("Content-Length") or 0)
         while True:
             try:

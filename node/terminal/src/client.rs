@@ -7,6 +7,7 @@ use rc_node_sandbox::WindowSize;
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
+use std::time::Duration;
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
@@ -15,6 +16,10 @@ use tokio::signal::unix::{SignalKind, signal};
 /// mouse, bracketed paste, and the application modes of the keys.
 const RESET: &[u8] =
     b"\x1b[?1047l\x1b[?25h\x1b[0m\x1b[?1000l\x1b[?1002l\x1b[?1003l\x1b[?1006l\x1b[?2004l\x1b[?1l\x1b>\r\n";
+
+/// The escape counts after this time without further input, and only in a short read. Otherwise it is part of a paste.
+const ESCAPE_PAUSE: Duration = Duration::from_millis(200);
+const TYPED_BYTES_MAX: usize = 64;
 
 /// The answer to a request for a terminal.
 pub enum SessionStart {
@@ -85,11 +90,16 @@ impl TerminalClient {
                 // An error shows when reading, after the rest of the output.
                 let _ = writer.write_all(&frame.encode()).await;
                 frame = tokio::select! {
+                    biased;
                     _ = resized.recv() => TerminalFrame::Resize(window()),
                     keys = read_keys(&keyboard) => match keys {
-                        Ok(keys) if !keys.is_empty() && !escape.is_in(&keys) => TerminalFrame::Data(keys),
+                        Ok(keys) if !keys.is_empty() => {
+                            escape.note(&keys);
+                            TerminalFrame::Data(keys)
+                        }
                         _ => return SessionEnd::Closed,
                     },
+                    () = tokio::time::sleep(ESCAPE_PAUSE), if escape.is_typed() => return SessionEnd::Closed,
                 };
             }
         };
@@ -139,22 +149,26 @@ async fn read_keys(keyboard: &Receiver) -> io::Result<Vec<u8>> {
 }
 
 /// Finds `~.` at the beginning of a line. Holds no key back, so all other input arrives unchanged.
-pub(crate) struct EscapeDetector([u8; 2]);
+pub(crate) struct EscapeDetector([u8; 4]);
 
 impl Default for EscapeDetector {
     fn default() -> Self {
-        Self(*b"\r\r")
+        Self([b'\r'; 4])
     }
 }
 
 impl EscapeDetector {
-    /// Whether keys that were read together complete the escape. If more than an Enter follows, they were pasted.
-    pub(crate) fn is_in(&mut self, keys: &[u8]) -> bool {
-        keys.iter().enumerate().any(|(at, key)| {
-            let before = self.0;
-            self.0 = [before[1], *key];
-            matches!((before, *key, &keys[at + 1..]), ([b'\r' | b'\n', b'~'], b'.', [] | [b'\r']))
-        })
+    /// Notes keys that were read together.
+    pub(crate) fn note(&mut self, keys: &[u8]) {
+        keys.iter().for_each(|key| self.0 = [self.0[1], self.0[2], self.0[3], *key]);
+        if keys.len() > TYPED_BYTES_MAX {
+            self.0[..3].fill(0);
+        }
+    }
+
+    /// Whether the last keys are the escape, with or without Enter.
+    pub(crate) const fn is_typed(&self) -> bool {
+        matches!(self.0, [_, b'\r' | b'\n', b'~', b'.'] | [b'\r' | b'\n', b'~', b'.', b'\r'])
     }
 }
 

@@ -139,12 +139,15 @@ async fn a_client_that_leaves_cancels_its_task_although_its_input_is_not_read() 
 fn the_escape_is_typed_at_the_beginning_of_a_line() {
     let escapes = |reads: &[&str]| {
         let mut detector = crate::client::EscapeDetector::default();
-        reads.iter().any(|keys| detector.is_in(keys.as_bytes()))
+        reads.iter().for_each(|keys| detector.note(keys.as_bytes()));
+        detector.is_typed()
     };
     for reads in [&["~", "."][..], &["ls\r", "~", "."], &["ls\r~."], &["\r~.\r"]] {
         assert!(escapes(reads), "{reads:?}");
     }
-    for reads in [&["cp a ~", "."][..], &["\r~", "~", "."], &["\r~/", "."], &["a\r~.\rpasted\r"]] {
+    for reads in
+        [&["cp a ~", "."][..], &["\r~", "~", "."], &["\r~/", "."], &["\r~.", "\rpasted"], &[&"\r~.".repeat(30)]]
+    {
         assert!(!escapes(reads), "{reads:?}");
     }
 }

@@ -18,5 +18,6 @@ mod network;
 mod processes;
 mod reuse;
 mod software;
+mod terminal;
 mod users;
 mod warm;

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -55,6 +56,9 @@ struct KeptDirsInner {
     limits: KeptLimits,
     /// The oldest first.
     entries: Mutex<VecDeque<KeptEntry>>,
+    /// A removal arrives as a request and as a fact. The second one waits for the first, so its answer holds.
+    removing: Mutex<()>,
+    removed_bytes: AtomicU64,
 }
 
 /// The kept directories, one for each task at most; a cheap clone. The default keeps none. Functions that change them
@@ -73,7 +77,12 @@ impl KeptDirs {
             }
         }
         entries.sort_by_key(|entry| entry.wall_ms);
-        let dirs = Self(Arc::new(KeptDirsInner { root, limits, entries: Mutex::new(entries.into()) }));
+        let dirs = Self(Arc::new(KeptDirsInner {
+            root,
+            limits,
+            entries: Mutex::new(entries.into()),
+            ..KeptDirsInner::default()
+        }));
         dirs.make_room(0);
         dirs
     }
@@ -112,7 +121,7 @@ impl KeptDirs {
     #[cfg(unix)]
     pub fn keep(&self, task: TaskId, dir: &Path) -> bool {
         use std::os::unix::fs::DirBuilderExt;
-        self.remove(&[task]);
+        self.remove_if(|other| *other == task);
         let kept = || {
             let KeptLimits { bytes_max, count_max, time_max } = self.0.limits;
             let is_empty = || fs::read_dir(dir).is_ok_and(|mut names| names.next().is_none());
@@ -160,9 +169,15 @@ impl KeptDirs {
         }
     }
 
-    /// Removes the directories of these tasks, and returns the bytes that they took.
-    pub fn remove(&self, tasks: &[TaskId]) -> u64 {
-        self.remove_if(|task| tasks.contains(task))
+    /// Removes the directories of these tasks.
+    pub fn remove(&self, tasks: &[TaskId]) {
+        let _alone = self.0.removing.lock().unwrap_or_else(PoisonError::into_inner);
+        self.0.removed_bytes.fetch_add(self.remove_if(|task| tasks.contains(task)), Ordering::Relaxed);
+    }
+
+    /// The bytes that [`Self::remove`] has freed since the start.
+    pub fn removed_bytes(&self) -> u64 {
+        self.0.removed_bytes.load(Ordering::Relaxed)
     }
 
     /// Removes all directories, and returns the bytes that they took.

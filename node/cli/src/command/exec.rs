@@ -230,9 +230,9 @@ pub(super) async fn see_through(
                 let hint = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code));
                 let kept = super::workdir::listing(&view)
                     .filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
-                let kept = kept
-                    .filter(|_| progress.is_terminal())
-                    .map(|command| format!("rc-node: to see the files that it has left: {command}"));
+                let kept = kept.filter(|_| progress.is_terminal()).map(|command| {
+                    format!("rc-node: to see the files that it has left: {}", crate::session::next(&command, ""))
+                });
                 for hint in hint.into_iter().chain(crate::software::hint(&view, args)).chain(kept) {
                     progress.notice(&hint);
                 }

@@ -122,8 +122,8 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                         sampler.sample_fast();
                         sampler.sample_own(own);
                         sampler.sample_power(busy);
+                        kept.make_room(0);
                         if slow {
-                            kept.make_room(0);
                             sampler.sample_slow();
                         }
                         #[cfg(unix)]

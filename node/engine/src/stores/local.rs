@@ -49,7 +49,7 @@ impl StoreExchange {
             }
             _ => return Err("the request is too long".to_owned()),
         }
-        Ok(StoreAnswer { removed_bytes: self.blobs.removed_bytes(), ..answer })
+        Ok(StoreAnswer { removed_bytes: self.blobs.removed_bytes() + self.kept.removed_bytes(), ..answer })
     }
 
     fn records(&self) -> Result<&dyn LocalRecords, DriverError> {

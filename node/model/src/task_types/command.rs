@@ -198,7 +198,7 @@ impl CheckedCommand {
         let stdin = input(&fields, &inline)?;
         Ok(Self {
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
-            terminal: terminal(&fields, stdin.is_some())?,
+            terminal: terminal(&fields, &env, stdin.is_some())?,
             checkpoint: checkpoint(&fields, &data)?,
             warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
@@ -221,10 +221,13 @@ impl CheckedCommand {
     }
 }
 
-fn terminal(fields: &PayloadFields<'_>, has_stdin: bool) -> Result<Option<String>, TaskError> {
+fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -> Result<Option<String>, TaskError> {
     match fields.string("terminal")? {
         Some(hash) if hash.parse::<BlobHash>().is_err() => {
             Err(TaskError::invalid("`terminal` must be the hash of a key; `rc-node exec -t` sets it"))
+        }
+        Some(_) if env.iter().any(|(name, _)| *name == crate::warm::WARM_VARIABLE) => {
+            Err(TaskError::invalid("a warm process cannot have a terminal (-t)"))
         }
         Some(_) if has_stdin => Err(TaskError::invalid("give `terminal` (-t) or `stdin` (--stdin), not both")),
         hash => Ok(hash.map(str::to_owned)),
