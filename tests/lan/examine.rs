@@ -7,7 +7,7 @@ use crate::wait::until;
 
 #[test]
 fn a_terminal_survives_a_pulled_cable_and_can_be_left_while_it_hangs() {
-    let Some(lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let Some(mut lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
     let Some(screen) = Screen::open(&lan.hosts[0].login()) else { return };
     lan.net.shape(1, Link { delay_ms: 20, jitter_ms: 5, loss_percent: 2, mbit: Some(20) });
     screen.connect("escape", &format!("--only-device {}", NAMES[1]));

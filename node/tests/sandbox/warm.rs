@@ -12,7 +12,8 @@ use rig::{NAME, WarmRig, WarmTask};
 
 #[tokio::test]
 async fn only_tasks_that_are_equal_but_for_their_input_share_a_process() {
-    let changes: [(&str, fn(&mut WarmTask)); 9] = [
+    type Change = fn(&mut WarmTask);
+    let changes: [(&str, Change); 9] = [
         ("arguments", |task| task.payload["argv"].as_array_mut().unwrap().push("more".into())),
         ("variables", |task| task.payload["env"]["A"] = "b".into()),
         ("directory", |task| task.payload["cwd"] = "/".into()),

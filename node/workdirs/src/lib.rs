@@ -8,7 +8,8 @@
 #[cfg(unix)]
 mod answer;
 mod kept;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests;
 mod unpack;
 #[cfg(unix)]
