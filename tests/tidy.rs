@@ -236,6 +236,8 @@ fn few_types_are_named_by_one_word() {
     for (name, text) in &sources {
         let is_test = name.contains("/tests") || (name.starts_with("tests/") && !name.starts_with("tests/sim/src/"));
         if !is_test && !name.ends_with("deprecated.rs") {
+            // The scheduler exports its values under its own name.
+            let name = if name.starts_with("scheduler/values/") { "scheduler/src" } else { name };
             let dir = Path::new(name).ancestors().find(|dir| root().join(dir).join("Cargo.toml").is_file());
             crates.entry(dir.expect("the root has a manifest")).or_default().extend(type_names(text));
         }

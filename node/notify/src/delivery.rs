@@ -185,7 +185,8 @@ impl NotifierState {
         slot.failures += 1;
         slot.refused += usize::from(REFUSED_MESSAGE.contains(&answer.status));
         // A server that asks for a pause does not want to hear from the next device either.
-        if answer.status != TOO_MANY_REQUESTS {
+        let wants_pause = matches!(answer.status, TOO_MANY_REQUESTS);
+        if !wants_pause {
             slot.turn = slot.turn.max(last_turn.unwrap_or(0)).saturating_add(1);
         }
         self.must_announce = true;

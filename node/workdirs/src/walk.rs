@@ -131,7 +131,7 @@ pub(crate) fn shrink(top: &Path, budget: impl FnOnce(u64) -> u64) -> io::Result<
     {
         bytes = bytes.saturating_sub(largest);
     }
-    // Of the files with the size of the largest one that stays, only so many may.
+    // Several files may have the size of the largest one that stays, and only some of them fit.
     let Some(&limit) = files.last() else { return Ok(None) };
     let mut at_limit = files.iter().filter(|size| **size == limit).count();
     walk(top, Path::new(""), &mut |entry| {

@@ -22,7 +22,7 @@ const ASKED_MAX: usize = 1_000;
 /// Most characters of a cause that the log keeps for each run.
 const CAUSE_CHARS_MAX: usize = 300;
 /// The status of a run that no device knows.
-pub(super) const UNKNOWN: &str = "unknown";
+const UNKNOWN: &str = "unknown";
 /// For so long, such a run may be stored on devices that are away. Then it counts as purged.
 const UNKNOWN_MS_MAX: u64 = 86_400_000;
 /// The permission that a task with a checkpoint requires.
@@ -53,6 +53,11 @@ impl SeenRun {
             was_going: false,
         };
         Self { run, standing: RunStanding::Ended, view }
+    }
+
+    /// Whether the log or a device has told its state.
+    pub(super) fn is_known(&self) -> bool {
+        !matches!(self.view.status.as_str(), UNKNOWN)
     }
 
     /// Asks for the state of an entry's task or batch.
@@ -162,7 +167,7 @@ pub(super) async fn make_way<N: NodeApi>(
 pub(super) fn with_ends(runs: Vec<SeenRun>) -> Vec<ScheduleRun> {
     let entry = |seen: SeenRun| {
         let is_forgotten = || seen.run.at_ms.saturating_add(UNKNOWN_MS_MAX) < clock::now().wall_ms;
-        let is_over = seen.standing == RunStanding::Ended && (seen.view.status != UNKNOWN || is_forgotten());
+        let is_over = seen.standing == RunStanding::Ended && (seen.is_known() || is_forgotten());
         let has_ended = is_over && seen.run.skipped.is_none();
         let why = seen.why().unwrap_or_default().chars().take(CAUSE_CHARS_MAX).collect();
         ScheduleRun { end: has_ended.then_some((seen.view.status, why)), ..seen.run }

@@ -1,7 +1,7 @@
 //! Judges whether a schedule is in trouble: a run is late, was missed or has failed, and none has completed since.
 
 use super::log::ScheduleLog;
-use super::runs::{SeenRun, UNKNOWN};
+use super::runs::SeenRun;
 use rc_node_base::timestamp::known;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ScheduleTrouble, is_bad_end};
@@ -111,7 +111,7 @@ impl ScheduleHealth<'_> {
                 (_, Some(SkippedRun::Missed | SkippedRun::Refused)) => {
                     return Some(trouble(ScheduleTrouble::MISSED, seen, "a run was missed"));
                 }
-                _ if seen.view.status == UNKNOWN => return None,
+                _ if !seen.is_known() => return None,
                 _ => {}
             }
         }
