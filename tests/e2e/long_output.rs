@@ -122,6 +122,7 @@ fn files_that_did_not_come_back_are_explained() {
     error: task [ID] timed out on attic
       why: timeout_error: did not finish within 0.3 s, its time limit (--timeout)
       try: rc-node show [ID]
+           rc-node workdir ls [ID] (the files that it has left)
     rc-node: f: no files came back: they do so only if --out named them and the command ended by itself
     ");
     let said = node.say(&["exec", "--out", "g", "--", "true"]);

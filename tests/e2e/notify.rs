@@ -109,7 +109,31 @@ fn a_message_outlives_an_absent_target_and_all_devices_that_were_there_and_the_a
     assert!(!format!("{said:?}").contains(TOKEN) && said[4].out.contains("do not reach hook"), "{said:?}");
     let shown: String =
         said[..4].iter().map(|said| said.masking(r"127.0.0.1:\d+|ADDRESS +", "ADDRESS").titled("notify")).collect();
-    assert_snapshot!(shown, @"");
+    assert_snapshot!(shown, @"
+    === notify
+    exit code 0
+    --- stdout
+    added hook: json to http://ADDRESS/…; only this device knows that so far
+    --- stderr
+    to try it: rc-node notify test hook
+
+    === notify
+    exit code 0
+    --- stdout
+    NAME  FORMAT  ADDRESSWAITING  STATE
+    hook  json    http://ADDRESS/…  1        failing: the server answered with status 503
+
+    === notify
+    exit code 1
+    --- stdout
+    hook: failed: the server answered with status 503
+
+    === notify
+    exit code 3
+    --- stderr
+    error: there is no such target
+      try: `rc-node notify ls` lists the names
+    ");
 
     let mut barn = device(&dir, "barn", &["--peer", &address(&attic)]);
     barn.join(&attic.ticket());

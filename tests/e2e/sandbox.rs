@@ -112,6 +112,7 @@ fn a_limit_that_no_device_can_enforce_keeps_a_task_waiting_and_explain_says_whic
     error: task [ID] failed on attic
       why: resource_exhausted: cannot read the files of `out`: f has reached the limit of 1000 bytes (--max-file-size) and may be cut
       try: rc-node show [ID]
+           rc-node workdir ls [ID] (the files that it has left)
     ");
     assert_eq!(node.json(&["show", "last"])["attempts"].as_array().map(Vec::len), Some(1), "a retry would fail, too");
     let said = node.say(&["exec", "--max-file-size", "10", "--", "true"]);
