@@ -107,6 +107,19 @@ async fn output_of_one_task_never_reaches_another() {
     }
 }
 
+/// Unlike a shell, Python reads all that is in the pipe.
+#[tokio::test]
+async fn a_line_that_a_program_prints_while_it_starts_is_not_taken_for_its_answer() {
+    let program = "import sys, time\nprint('loading', flush=True); time.sleep(0.2)\n\
+                   for line in sys.stdin: time.sleep(0.2); print(line.strip(), flush=True)";
+    let check = |rig: WarmRig| async move {
+        let mut task = rig.task("answer");
+        task.payload["argv"] = json!(["/usr/bin/python3", "-I", "-S", "-c", program]);
+        assert_eq!(rig.output(task).await, "loading\nanswer\n");
+    };
+    futures_util::future::join_all(WarmRig::all().await.into_iter().map(check)).await;
+}
+
 #[tokio::test]
 async fn large_input_output_and_files_belong_to_one_task() {
     for rig in WarmRig::all().await {

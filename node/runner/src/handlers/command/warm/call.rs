@@ -148,9 +148,17 @@ async fn exchange(
         write(stdin, b"\n", written).await;
     }
     answered.cancelled().await;
+    // A program that prints a line while it starts would read the blank together with the task.
+    until_read(stdin).await?;
     write(stdin, b" ", written).await;
+    until_read(stdin).await?;
+    Ok(true)
+}
+
+/// Waits until the process has read all that was written.
+async fn until_read(stdin: &ChildStdin) -> std::io::Result<()> {
     let (mut pause, pause_max) = READ_PAUSES;
-    while ioctl_fionread(&*stdin)? > 0 {
+    while ioctl_fionread(stdin)? > 0 {
         if pause < Duration::from_millis(1) {
             // The runtime's timers would add a millisecond or two to every task.
             tokio::task::spawn_blocking(move || std::thread::sleep(pause)).await?;
@@ -159,7 +167,7 @@ async fn exchange(
         }
         pause = pause_max.min(pause * 2);
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Writes all bytes and counts them. Never returns if the pipe is closed.
