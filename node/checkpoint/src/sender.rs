@@ -59,7 +59,10 @@ impl CheckpointSender {
     }
 
     pub(crate) fn set_latest(&self, note: CheckpointNote) {
-        locked(&self.state).latest = Some(note);
+        let mut state = locked(&self.state);
+        // A copy that a stop has interrupted may report after the last one.
+        state.latest = state.latest.filter(|latest| latest.rank() > note.rank()).or(Some(note));
+        drop(state);
         self.wake.notify_one();
     }
 
