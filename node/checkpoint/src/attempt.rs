@@ -19,7 +19,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Slow copies and searches for a quiet moment hold the command still for at most one part in this many of its time.
+/// Slow copies and searches for a quiet moment hold the command still for at most one part in this many of its time,
+/// but a search is repeated within the interval.
 const FROZEN_SHARE: u32 = 20;
 /// Shorter copies mostly wait for syncs, and do not lengthen an interval that a user has chosen.
 const SLOW_COPY_TIME: Duration = Duration::from_secs(2);
@@ -135,7 +136,8 @@ impl AttemptCheckpoints {
             if matches!(saved, Err(SnapshotError::Busy(_))) {
                 let is_overdue = began >= self.due + self.every.max(OVERDUE_MIN);
                 let least = if is_overdue { LOOK_PAUSE } else { RETRY_PAUSE_MIN };
-                self.next_try = began + (took * FROZEN_SHARE).clamp(least, RETRY_PAUSE_MAX + took);
+                let most = self.every.clamp(least, RETRY_PAUSE_MAX) + took;
+                self.next_try = began + (took * FROZEN_SHARE).clamp(least, most);
                 if !is_overdue {
                     continue;
                 }
