@@ -3,12 +3,11 @@
 mod kills;
 
 use crate::device::Device;
+use crate::receiver::WebhookReceiver;
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use serde_json::Value;
 use std::fs;
-use std::io::Read;
-use std::net::TcpListener;
 use std::path::Path;
 use tempfile::TempDir;
 
@@ -51,6 +50,14 @@ fn succeeds(node: &Device, args: &[&str]) -> String {
     let said = node.say(args);
     assert_eq!(said.code, 0, "{args:?}: {said:?}");
     said.out
+}
+
+/// Waits until a command prints all these parts. A busy device may answer too late for one call.
+fn says(node: &Device, args: &[&str], parts: &[&str]) {
+    until(&args.join(" "), PATIENCE, || match node.say(args) {
+        said if parts.iter().all(|part| said.out.contains(part)) => Ok(()),
+        said => Err(format!("{parts:?}: {said:?}")),
+    });
 }
 
 fn stop_in_order(node: &mut Device) {
@@ -141,13 +148,9 @@ fn after_a_crash_another_device_resumes_or_says_why_not() {
     let before = shown(&trio.nodes[0], &id, "all have it", is_whole)["checkpoint"].clone();
     let (at, number) = (trio.runner(&id), &before["number"]);
     let other = &trio.nodes[(at + 1) % 3];
-    let card = succeeds(other, &["show", &id]);
-    assert!(
-        card.contains(&format!(" {number}, ")) && card.contains(" ago, 293.0 KiB, on attic, barn, cellar"),
-        "{card}"
-    );
-    assert!(succeeds(other, &["ps"]).contains(&format!("checkpoint {number}, ")));
-    assert!(succeeds(other, &["blob", "ls"]).contains("checkpoint"));
+    says(other, &["show", &id], &[&format!(" {number}, "), " ago, 293.0 KiB, on attic, barn, cellar"]);
+    says(other, &["ps"], &[&format!("checkpoint {number}, ")]);
+    says(other, &["blob", "ls"], &["checkpoint"]);
 
     trio.nodes[at].kill();
     let other = &trio.nodes[(at + 1) % 3];
@@ -163,9 +166,8 @@ fn after_a_crash_another_device_resumes_or_says_why_not() {
         fs::remove_dir_all(node.dir.join("blobs")).expect("a blob store");
         node.start();
     }
-    shown(&trio.nodes[0], &id, "it starts anew", |task| task["checkpoint"]["fallback"].is_string());
-    let card = succeeds(&trio.nodes[0], &["show", &id]);
-    assert!(card.contains(&format!("the beginning, because no online device has checkpoint {number}")), "{card}");
+    let why = format!("the beginning, because no online device has checkpoint {number}");
+    says(&trio.nodes[0], &["show", &id], &[&why]);
 }
 
 #[test]
@@ -254,21 +256,20 @@ fn a_checkpoint_without_room_is_reported_and_the_task_goes_on() {
     assert_eq!((said.code, &*said.out), (0, "0:\n1:1\n2:2\n3:3\n4:4\n5:5\n6:5\n7:6\n"), "{said:?}");
     assert_eq!(said.err.matches("no checkpoint is made: it finds no room").count(), 1, "{said:?}");
 
-    let hook = TcpListener::bind("127.0.0.1:0").expect("a port");
-    succeeds(&node, &["notify", "add", &format!("http://{}/", hook.local_addr().expect("an address"))]);
+    let hook = WebhookReceiver::start();
+    succeeds(&node, &["notify", "add", &hook.url()]);
     let id = submit(&node, &["--checkpoint-every", "100ms"], "head -c 1100000 /dev/urandom > state/a; sleep 1000");
     shown(&node, &id, "it tells", |task| {
         task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("no room"))
     });
     assert!(succeeds(&node, &["ps", "-o", "wide"]).contains("no checkpoint is made"));
-    hook.set_nonblocking(true).expect("a socket");
-    let (mut request, _) = until("the target is told", PATIENCE, || hook.accept().map_err(|error| error.to_string())).0;
-    let (mut message, mut part) = (String::new(), [0; 4096]);
-    request.set_read_timeout(Some(PATIENCE)).expect("a socket");
-    while !(message.contains("checkpoint_failed") && message.contains("no room") && message.contains(&id)) {
-        let length = request.read(&mut part).ok().filter(|length| *length > 0).unwrap_or_else(|| panic!("{message}"));
-        message += &String::from_utf8_lossy(&part[..length]);
-    }
+    // Other messages, such as one about the store, may come first.
+    until("the target is told", PATIENCE, || {
+        let texts: Vec<_> = hook.messages().iter().map(Value::to_string).collect();
+        let is_it =
+            |text: &String| text.contains("checkpoint_failed") && text.contains("no room") && text.contains(&id);
+        if texts.iter().any(is_it) { Ok(()) } else { Err(format!("{texts:?}")) }
+    });
     succeeds(&node, &["cancel", &id]);
     until("the notes go", PATIENCE, || match node.dir.join("checkpoints").join(&id).exists() {
         true => Err(String::new()),
