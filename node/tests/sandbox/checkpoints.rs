@@ -1,12 +1,11 @@
 //! Checkpoints at each sandbox level: which open files are copied, and how the processes of a command are stopped.
 
 use crate::cell::{SandboxRig, eventually, token};
-use async_trait::async_trait;
+use crate::data::NoPeers;
 use futures_util::future::join_all;
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{TaskContext, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::SandboxTier;
-use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_checkpoint::{CheckpointService, NoteShelf};
 use rc_node_store::blobs::{BlobService, StoreLimits};
 use rc_scheduler::{DeviceId, TaskId};
@@ -17,19 +16,6 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 const TASK: TaskId = TaskId([1; 16]);
-
-struct NoPeers;
-
-#[async_trait]
-impl PeerNetwork for NoPeers {
-    fn linked(&self) -> Vec<DeviceId> {
-        Vec::new()
-    }
-
-    async fn open(&self, _: DeviceId) -> std::io::Result<Box<dyn PeerStream>> {
-        Err(std::io::ErrorKind::NotConnected.into())
-    }
-}
 
 /// When the first attempt ends, and how.
 #[derive(Clone, Copy)]

@@ -9,6 +9,7 @@ use crate::service::task_list::open_statuses;
 use rc_node_base::clock;
 use rc_node_base::timestamp::known;
 use rc_node_model::api::{DeviceNames, ScheduleRunView};
+use rc_node_model::capabilities::CHECKPOINT_CAPABILITY;
 use rc_node_model::catalog::{ScheduleRun, ScheduleSpec};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::optional_words;
@@ -25,8 +26,6 @@ const CAUSE_CHARS_MAX: usize = 300;
 const UNKNOWN: &str = "unknown";
 /// For so long, such a run may be stored on devices that are away. Then it counts as purged.
 const UNKNOWN_MS_MAX: u64 = 86_400_000;
-/// The permission that a task with a checkpoint requires.
-const CHECKPOINT: &str = "checkpoint";
 
 /// An entry of the log, with what the devices that answer know about it.
 pub(super) struct SeenRun {
@@ -120,7 +119,7 @@ impl SeenRun {
 }
 
 fn standing(report: &TaskReport, is_current: bool) -> RunStanding {
-    let saves = report.spec.as_ref().is_some_and(|spec| spec.required_permissions.contains(CHECKPOINT));
+    let saves = report.spec.as_ref().is_some_and(|spec| spec.required_permissions.contains(CHECKPOINT_CAPABILITY));
     RunStanding::of_task(report.status, report.reason, is_current && saves && !report.attempts.is_empty())
 }
 
