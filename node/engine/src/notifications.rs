@@ -50,7 +50,9 @@ impl NotifyService {
 }
 
 impl NotifyHost for NodeHandle {
-    const CAN_POST: bool = cfg!(feature = "http");
+    fn can_post(&self) -> bool {
+        cfg!(feature = "http")
+    }
 
     #[cfg(feature = "http")]
     async fn post(&self, post: OutgoingPost) -> Result<PostResponse, String> {

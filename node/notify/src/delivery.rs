@@ -144,11 +144,11 @@ impl NotifierState {
         SenderClaim { is_sending, has_message, turn }
     }
 
-    /// This device's claims, by target.
+    /// This device's claims, by target; none if it cannot send.
     pub(crate) fn claims(&self) -> BTreeMap<String, SenderClaim> {
         let now_ms = clock::now().wall_ms;
         let claim = |name, target| self.claim(name, self.next_parcel(name, target, now_ms).is_some());
-        self.targets().map(|(name, target)| (name.clone(), claim(name, target))).collect()
+        self.targets().filter(|_| !self.is_mute).map(|(name, target)| (name.clone(), claim(name, target))).collect()
     }
 
     /// The claims of the connected devices that are ahead of this one. The device that added a target is known to reach it.
@@ -248,8 +248,9 @@ impl Notifier {
     /// Stores and spreads the changes of the ledger, and sends the messages. Never returns.
     pub async fn deliver<H: NotifyHost>(self, host: H) {
         let (me, mut sending, mut is_current, mut exchanged) = (self.device(), JoinSet::new(), false, Instant::now());
+        self.state().is_mute = !host.can_post();
         // A device that was revoked keeps its owner's webhook.
-        let is_sender = |name: &str| H::CAN_POST && (name.starts_with(WEBHOOK_PREFIX) || host.trusts(me));
+        let is_sender = |name: &str| host.can_post() && (name.starts_with(WEBHOOK_PREFIX) || host.trusts(me));
         loop {
             let linked = self.trusted_peers(&host);
             let mut plan = self.state().plan(&linked, std::mem::take(&mut is_current), is_sender);

@@ -28,7 +28,7 @@ const TICKS_PER_CHECK: u32 = 64;
 /// The parts of a node that notifications need.
 pub trait NotifyHost: Clone + Send + Sync + 'static {
     /// Whether this program can send requests.
-    const CAN_POST: bool = true;
+    fn can_post(&self) -> bool;
     /// Sends a request. An error must not contain more of the address than its host.
     fn post(&self, post: OutgoingPost) -> impl Future<Output = Result<PostResponse, String>> + Send;
     /// Stores the state durably, so that only this device can read it.
@@ -64,6 +64,8 @@ pub(crate) struct NotifierState {
     pub(crate) inbox: TaskInbox,
     pub(crate) peers: BTreeMap<DeviceId, PeerProgress>,
     pub(crate) slots: BTreeMap<String, SenderSlot>,
+    /// This program cannot send, so no other device may wait for it.
+    pub(crate) is_mute: bool,
     /// This device has news for the others.
     pub(crate) must_announce: bool,
     /// The number of notifications that were dropped.

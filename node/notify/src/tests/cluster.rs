@@ -23,6 +23,8 @@ pub struct SimulatedWorld {
     disks: BTreeMap<u8, Vec<u8>>,
     pub guests: BTreeSet<u8>,
     pub webhooks: BTreeSet<u8>,
+    /// The devices whose program cannot send.
+    pub without_http: BTreeSet<u8>,
     /// The devices that do not reach the receiver.
     pub without_internet: BTreeSet<u8>,
     /// The receiver answers with 400 to a message that has this word.
@@ -138,6 +140,10 @@ impl PeerNetwork for SimulatedDevice {
 }
 
 impl NotifyHost for SimulatedDevice {
+    fn can_post(&self) -> bool {
+        !self.world().without_http.contains(&self.1)
+    }
+
     async fn post(&self, post: OutgoingPost) -> Result<PostResponse, String> {
         let status = {
             let (mut world, body) = (self.world(), String::from_utf8(post.body).unwrap());

@@ -57,6 +57,16 @@ async fn a_message_is_sent_again_if_its_sender_dies_before_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn nobody_waits_for_a_device_that_was_built_without_http() {
+    let cluster = SimulatedDevice::default();
+    cluster.world().without_http.insert(0);
+    (0..2).for_each(|device| cluster.at(device).start());
+    cluster.add(URL, "hook").await.unwrap();
+    cluster.notifier().raise("k", report("bad"));
+    assert_eq!(cluster.titles().await, ["bad"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_device_that_missed_earlier_troubles_raises_a_new_one() {
     let cluster = SimulatedDevice::cluster(2).await;
     cluster.at(1).kill();
