@@ -45,6 +45,9 @@ impl NotifyService {
             None
         });
         let notifier = Notifier::new(identity.key().id(), network, stored.as_deref(), config.alert_webhook.clone());
+        if !config.notify {
+            notifier.forget_targets();
+        }
         Self { notifier, file: Arc::new((path, identity)), takes_part: config.notify }
     }
 }

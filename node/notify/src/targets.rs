@@ -103,6 +103,14 @@ impl NotifierState {
 }
 
 impl Notifier {
+    /// Deletes this device's copy of the cluster's targets, also on disk. The other devices keep theirs.
+    pub fn forget_targets(&self) {
+        self.change(|state| {
+            let ledger = &mut state.ledger;
+            ledger.revision += u64::from(std::mem::take(&mut ledger.targets).iter().next().is_some());
+        });
+    }
+
     /// Refuses a guest, and fetches the changes that this device has missed.
     async fn prepare(&self, host: &impl NotifyHost) -> Result<(), ApiProblem> {
         if !host.trusts(self.device()) {

@@ -179,6 +179,15 @@ async fn a_removed_address_leaves_every_disk_and_a_guest_neither_gets_nor_adds_o
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_device_whose_owner_declines_later_deletes_the_addresses() {
+    let cluster = SimulatedDevice::cluster(1).await;
+    assert!(cluster.disk().contains(URL));
+    cluster.notifier().forget_targets();
+    pass(1).await;
+    assert!(!cluster.disk().contains(URL));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_webhook_that_is_set_on_several_devices_is_told_once_and_stays_on_them() {
     let cluster = SimulatedDevice::default();
     cluster.world().webhooks.extend([1, 2]);
