@@ -16,7 +16,7 @@ use rc_node_model::api::{CheckpointView, DeviceNames, extra_name};
 use rc_node_model::capabilities::CHECKPOINT_CAPABILITY;
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::reports::{DriverError, TaskReport};
-use rc_node_notify::{Notifier, TroubleReport};
+use rc_node_notify::{Notifier, TaskJob, TroubleReport};
 use rc_scheduler::{DeviceId, Status, TaskId, TaskSpec};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -45,8 +45,12 @@ impl CheckpointCluster {
             let Some(cause) = cause else { return notifier.end_job(&key, "has no trouble with checkpoints any more") };
             let (this, notifier, device) = (self.clone(), notifier.clone(), name.changes().borrow().clone());
             boxed::spawn(async move {
-                let job = this.task(task).await.ok().and_then(|report| extra_name(&report));
-                let job = job.unwrap_or_else(|| format!("task {task}"));
+                let found = this.task(task).await.ok();
+                let spec = found.as_ref().and_then(|found| found.spec.as_ref());
+                if spec.is_some_and(|spec| !TaskJob::of(task, spec).is_reported(u64::MAX)) {
+                    return;
+                }
+                let job = found.and_then(|found| extra_name(&found)).unwrap_or_else(|| format!("task {task}"));
                 let title = format!("the checkpoints of {job} fail on {device}");
                 let report = TroubleReport::new("checkpoint_failed", &title, &cause).job(&job).device(&device);
                 notifier.raise(&key, report.hint(&format!("rc-node show {task}")).field("task_id", task.to_string()));
