@@ -263,13 +263,9 @@ fn a_checkpoint_without_room_is_reported_and_the_task_goes_on() {
         task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("no room"))
     });
     assert!(succeeds(&node, &["ps", "-o", "wide"]).contains("no checkpoint is made"));
-    // Other messages, such as one about the store, may come first.
-    until("the target is told", PATIENCE, || {
-        let texts: Vec<_> = hook.messages().iter().map(Value::to_string).collect();
-        let is_it =
-            |text: &String| text.contains("checkpoint_failed") && text.contains("no room") && text.contains(&id);
-        if texts.iter().any(is_it) { Ok(()) } else { Err(format!("{texts:?}")) }
-    });
+    let message = hook.message("the checkpoints of");
+    assert!(message["event"] == "checkpoint_failed" && message["task_id"] == id, "{message:#}");
+    assert!(message["cause"].as_str().is_some_and(|cause| cause.contains("no room")), "{message:#}");
     succeeds(&node, &["cancel", &id]);
     until("the notes go", PATIENCE, || match node.dir.join("checkpoints").join(&id).exists() {
         true => Err(String::new()),

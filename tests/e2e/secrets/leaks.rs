@@ -146,5 +146,9 @@ fn a_marked_value_that_was_used_and_printed_is_nowhere() {
     // The logs of the nodes are beside their data directories.
     let all = attic.dir.parent().expect("a directory");
     assert!(files_with(all, CONTROL).len() >= 2);
-    assert_eq!(files_with(all, MARK), [] as [PathBuf; 0]);
+    // A cancelled task has its result before its device has removed the directory with the secret file.
+    until("no file has the value", PATIENCE, || match files_with(all, MARK) {
+        found if found.is_empty() => Ok(()),
+        found => Err(format!("{found:?}")),
+    });
 }
