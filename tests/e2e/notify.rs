@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 const COMMANDS: [&str; 2] = ["--allow", "command"];
+const IF_GOOD: &str = "test $MODE = good";
 
 fn alone(flags: &[&str]) -> (Device, TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -32,6 +33,11 @@ fn fail(node: &Device, name: &str, more: &[&str]) -> String {
     let id = node.submit(&[&["python_eval", "-p", "expression=1/0", "--name", name], more].concat());
     assert_eq!(node.result(&id, PATIENCE)["status"], "failed");
     id
+}
+
+/// Sets the secret that decides whether [`IF_GOOD`] succeeds, also in a retry.
+fn set_mode(node: &Device, mode: &str) {
+    assert_eq!(finish(node.command(&["secret", "set", "MODE", "--force"]), mode.as_bytes()).code, 0);
 }
 
 /// Waits until the first target is in a state.
@@ -162,7 +168,8 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
     let quiet = fail(&node, "quiet", &["--label", "notify=off"]);
 
     // The first round fails, and a retry succeeds.
-    let task = json!({"task_type": "command", "payload": {"command": "test $RC_TASK_EPOCH != 1"}});
+    set_mode(&node, "bad");
+    let task = json!({"task_type": "command", "payload": {"command": IF_GOOD, "secrets": ["MODE"]}});
     write("batch.json", &json!({"name": "thumbnails", "tasks": vec![&task; 20]}).to_string());
     write(
         "flow.json",
@@ -193,6 +200,7 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
     );
     assert!(["trace_id", "decided_by_id", "at", "cause"].iter().all(|field| alert[field].is_string()), "{alert:#}");
 
+    set_mode(&node, "good");
     assert_eq!(run(&["batch", "retry-failed", &batch]).code, 0);
     receiver.message("thumbnails has succeeded");
     webhook.message("thumbnails has succeeded");
@@ -209,10 +217,12 @@ fn a_command_that_fails_at_a_terminal_pages_nobody_and_one_in_a_script_does() {
     terminal.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &node.dir);
     finish(terminal, b"");
     assert_eq!(node.json(&["show", "last"])["status"], "failed");
-    node.say(&["exec", "--", "sh", "-c", "test $RC_TASK_EPOCH != 1"]);
-    receiver.message("sh -c");
-    assert_eq!(node.say(&["retry", "last"]).code, 0);
-    receiver.message("sh -c 'test $RC_TASK_EPOCH != 1' has succeeded");
+    set_mode(&node, "bad");
+    node.say(&["exec", "--secret", "MODE", "--", "sh", "-c", IF_GOOD]);
+    let message = receiver.message("sh -c");
+    set_mode(&node, "good");
+    assert_eq!(node.say(&["retry", message["task_id"].as_str().expect("an id")]).code, 0);
+    receiver.message(&format!("sh -c '{IF_GOOD}' has succeeded"));
     assert_eq!(receiver.titles().len(), 2, "{:?}", receiver.titles());
 }
 
@@ -315,7 +325,7 @@ fn a_real_ntfy_shows_title_and_text_as_they_were_written() {
         "--",
         "sh",
         "-c",
-        "yes ééééé | head -c 90000 | tr -d '\\n'; echo ' last'; exit 1",
+        "yes ééééé | head -n 9000 | tr -d '\\n'; echo ' last'; exit 1",
     ]);
     let (message, _) = until("ntfy has it", PATIENCE, || {
         let (mut stream, mut answer) = (TcpStream::connect(&at).map_err(|error| error.to_string())?, String::new());
