@@ -69,8 +69,7 @@ fn a_failed_run_is_told_once_with_its_last_lines_and_so_is_the_next_success() {
         let add =
             ["schedule", "add", "backup", "@yearly", "--name", "own-name", "--secret", "KEY", "--", "sh", "-c", script];
         assert_eq!(barn.say(&add).code, 0);
-        let run = cellar.json(&["schedule", "run", "backup"]);
-        cellar.result(run["task_id"].as_str().expect("an id"), PATIENCE)
+        cellar.result(cellar.say(&["schedule", "run", "backup"]).out.trim(), PATIENCE)
     };
     let failed = schedule("seq 100000; echo \"bad key $KEY\"; exit 3");
     let message = receiver.message("backup failed on barn");
@@ -88,7 +87,7 @@ fn a_failed_run_is_told_once_with_its_last_lines_and_so_is_the_next_success() {
     trio.nodes[0].kill();
     let (barn, cellar) = (&trio.nodes[1], &trio.nodes[2]);
     assert_eq!(barn.say(&["schedule", "add", "backup", "@yearly", "--", "true"]).code, 0);
-    cellar.json(&["schedule", "run", "backup"]);
+    assert_eq!(cellar.say(&["schedule", "run", "backup"]).code, 0);
     let end = receiver.message("backup has succeeded");
     assert_eq!(
         [&end["event"], &end["resolves"], &end["key"]],
@@ -176,7 +175,7 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
         &json!({"name": "report", "tasks": {"a": task, "b": {"task_type": "echo", "after": ["a"]}}}).to_string(),
     );
     let batch = run(&["batch", "submit", "batch.json", "--wait"]);
-    assert_eq!(batch.code, 9, "{batch:?}");
+    assert_eq!(batch.code, 1, "{batch:?}");
     let batch = receiver.message("thumbnails failed on attic")["batch_id"].as_str().expect("an id").to_owned();
     run(&["flow", "run", "flow.json", "--wait"]);
     assert!(receiver.message("report failed")["cause"].as_str().is_some_and(|cause| cause.starts_with("a: ")));
