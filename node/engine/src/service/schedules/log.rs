@@ -7,6 +7,7 @@ use rc_node_model::catalog::{
 };
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::schedule::DueTimes;
+use rc_node_model::states::SkippedRun;
 use rc_scheduler::TaskId;
 use std::collections::BTreeMap;
 
@@ -48,7 +49,9 @@ impl ScheduleLog {
     fn tidy(&mut self) {
         // Both sides of a split submit the same task, and one of them may have seen it end.
         let key = |run: &ScheduleRun| (run.due_ms, run.task.clone(), run.batch.clone());
-        self.runs.sort_by_cached_key(|run| (key(run), run.end.is_none(), run.at_ms));
+        // The side without a suitable device calls it missed, although the other one has run it.
+        let is_missed = |run: &ScheduleRun| run.end.as_ref().is_some_and(|end| end.0 == SkippedRun::Missed.word());
+        self.runs.sort_by_cached_key(|run| (key(run), run.end.is_none(), is_missed(run), run.at_ms));
         self.runs.dedup_by_key(|run| key(run));
         self.runs.sort_by_key(|run| run.at_ms);
         // The due times that a long run holds back must not push it out.
@@ -97,6 +100,15 @@ mod tests {
         log.runs.extend([ScheduleRun { at_ms: 99, ..run(39) }, ended(38)]);
         log.tidy();
         assert_eq!(log.runs[28..], [ended(38), run(39)], "the other side of a split submitted the same task later");
+    }
+
+    #[test]
+    fn a_run_that_one_side_of_a_split_has_done_was_not_missed() {
+        let missed = ScheduleRun { end: Some(("missed".to_owned(), String::new())), ..run(1) };
+        let done = ScheduleRun { at_ms: 2, ..ended(1) };
+        let mut log = ScheduleLog { runs: vec![missed, done.clone()], ..ScheduleLog::default() };
+        log.tidy();
+        assert_eq!(log.runs, [done]);
     }
 
     #[test]
