@@ -100,6 +100,8 @@ fn a_run_by_hand_obeys_overlap_and_a_late_or_failed_run_is_a_trouble() {
         add(&trio, 0, &["divide", "@yearly", "--type", "python_eval", "-p", expression]);
         run(&["divide"]);
         trouble(&trio, "divide", kind);
+        let resumed = trio.nodes[0].api().call("POST", "/v1/schedules/divide/resume", "", PATIENCE).expect("an answer");
+        assert_eq!(resumed.json()["trouble"]["kind"].as_str(), kind);
     }
     let never = trio.nodes[0].say(&["schedule", "add", "x", "@daily", "--late", "0s", "--type", "echo"]);
     assert!(never.code == 2 && never.err.contains("must be 1s to 365d"), "{never:?}");

@@ -125,6 +125,7 @@ impl<N: NodeApi> ClusterService<N> {
     pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
+        let log = logs(self).await?.remove(&spec.id);
         let paused = if paused { ScheduleEdit::Pause } else { ScheduleEdit::Resume }.leaves_paused(spec.paused);
         if spec.paused != paused {
             // A due time during the pause is not missed, but not meant.
@@ -134,7 +135,7 @@ impl<N: NodeApi> ClusterService<N> {
             let work = self.catalog().payload(&schedule).await?;
             ack_devices = store(self, &schedule.name, &spec, &work, &schedule.blobs).await?.ack_devices;
         }
-        let view = view(self, &schedule.name, &spec, None).await;
+        let view = view(self, &schedule.name, &spec, log.as_ref()).await;
         Ok(ScheduleView { ack_devices, ..view })
     }
 
