@@ -115,8 +115,9 @@ fn zone_file(offset_s: i32) -> Vec<u8> {
 
 #[test]
 fn devices_with_other_time_zone_data_run_a_due_time_once() {
-    /// The second and the third device see the due time so much later.
-    const BEHIND_S: i32 = 7;
+    /// The second and the third device see the due time so much later: long after the turn of the first, which comes
+    /// within 10 s.
+    const BEHIND_S: i32 = 20;
     let now_s = || SystemTime::now().duration_since(UNIX_EPOCH).expect("a set clock").as_secs();
     let zones = tempfile::tempdir().expect("a temporary directory");
     let write = |offset_s: i32| {
@@ -130,7 +131,7 @@ fn devices_with_other_time_zone_data_run_a_due_time_once() {
     let trio = Trio::start_with(&[], |node| {
         node.prefix = vec!["env".to_owned(), format!("TZDIR={}", zones.path().join(&node.name).display())];
     });
-    let due_s = now_s() + 25;
+    let due_s = now_s() + 15;
     write(43_200 - i32::try_from(due_s % 86_400).expect("less than a day"));
     add(&trio, 0, &["noon", "0 12 * * *", "--zone", "Test", "--type", "echo"]);
     // On a very busy machine, the due time has passed by now.
@@ -138,8 +139,8 @@ fn devices_with_other_time_zone_data_run_a_due_time_once() {
         return;
     }
     statuses(&trio, 0, "noon", &["completed"]);
-    // Each device has had its turn after two runs of another schedule.
-    add(&trio, 0, &["clock", "every 10s", "--zone", "Test", "--type", "echo"]);
-    statuses(&trio, 0, "clock", &["", ""]);
+    // One of the others has the first or the second turn, and turns are 5 s apart.
+    let over_s = due_s + u64::from(BEHIND_S.unsigned_abs()) + 8;
+    until("another device has had its turn", PATIENCE, || (now_s() >= over_s).then_some(()).ok_or_else(String::new));
     assert_eq!(runs(&trio, 1, "noon").expect("runs").len(), 1);
 }
