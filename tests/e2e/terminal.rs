@@ -72,7 +72,9 @@ fn use_shell(screen: &Screen, dir: &Path) {
     screen.prompt("there>");
 
     // A full-screen program gets every byte as it is.
-    let pasted: String = (0..20_000).map(|n| format!("{n} ü€\t\x03\x04\x1a\x13\r~.\n~~")).collect();
+    // The escape comes only at the beginning: later, a busy machine could pause right after it, as a person does.
+    let lines: String = (0..20_000).map(|n| format!("{n} ü€\t\x03\x04\x1a\x13\r\n~~")).collect();
+    let pasted = format!("\r~.\n{lines}");
     fs::write(dir.join("paste"), &pasted).expect("room");
     let sum = Command::new("cksum").stdin(fs::File::open(dir.join("paste")).expect("a file")).output().expect("cksum");
     let read = format!("head -c {} >got", pasted.len());
