@@ -51,7 +51,7 @@ impl ResumableLink {
 
     /// Moves some bytes from or to the local stream. Nothing is lost if the future is dropped.
     async fn serve_local(&mut self) {
-        let bytes_max = if self.side == LinkSide::Client { INPUT_BYTES_MAX } else { WINDOW_BYTES };
+        let bytes_max = if self.side == LinkSide::Command { WINDOW_BYTES } else { INPUT_BYTES_MAX };
         let (mut chunk, waiting) = ([0; DATA_BYTES_MAX], self.inbox.as_slices().0);
         tokio::select! {
             read = self.reader.read(&mut chunk), if !self.is_read_to_end && self.outbox.len() < bytes_max => match read {
