@@ -129,7 +129,10 @@ fn a_run_that_takes_too_long_is_waited_for_replaced_or_left_alone() {
     }
     let skipped = statuses(&trio, 1, "skip", &["running", "skipped"]);
     assert_eq!(skipped[1]["detail"], "the previous run was still going");
-    statuses(&trio, 1, "replace", &["cancelled", ""]);
+    until("a run is replaced", PATIENCE, || {
+        let runs = runs(&trio, 1, "replace")?;
+        runs.iter().any(|run| run["status"] == "cancelled").then_some(()).ok_or(format!("{runs:#?}"))
+    });
     let queued = statuses(&trio, 1, "queue", &["completed", "completed"]);
     let time = |run: &Value, of: &str| {
         let task = trio.nodes[1].json(&["result", run["task_id"].as_str().expect("an id")]);

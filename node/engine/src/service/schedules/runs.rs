@@ -59,6 +59,10 @@ impl SeenRun {
         !matches!(self.view.status.as_str(), UNKNOWN)
     }
 
+    fn is_working(&self) -> bool {
+        self.standing == RunStanding::Running && Status::from_word(&self.view.status) != Some(Status::Assigned)
+    }
+
     /// Asks for the state of an entry's task or batch.
     pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>, spec: &ScheduleSpec, run: ScheduleRun) -> Self {
         let mut seen = Self::logged(run);
@@ -152,7 +156,8 @@ pub(super) async fn make_way<N: NodeApi>(
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
             cancel_all(service, batch).await?;
         }
-        if seen.standing == RunStanding::Stranded {
+        // Otherwise runs that replace each other before they start would never be a trouble.
+        if seen.standing == RunStanding::Stranded || seen.run.due_ms.is_some() && !seen.is_working() {
             let why = seen.why().map_or_else(String::new, |why| format!(": {why}"));
             seen.view.detail = Some(format!("it still waited for a device when the next run came{why}"));
             (seen.view.cause, seen.standing) = (None, RunStanding::Ended);
