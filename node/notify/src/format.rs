@@ -77,12 +77,12 @@ impl Notification {
     /// One message in place of many.
     pub(crate) fn summary(troubles: &[(&String, &Trouble)], now_ms: u64) -> Self {
         let line = |trouble: &Trouble| match trouble.is_open() {
-            true => trouble.report.title.clone(),
+            true => format!("{}: {}", trouble.report.title, one_line(&trouble.report.cause)),
             false => format!("{} (before: {})", trouble.end_title, trouble.report.title),
         };
         let item = |(key, trouble): &(&String, &Trouble)| {
             let event = if trouble.is_open() { &trouble.report.kind[..] } else { RESOLVED };
-            json!({"event": event, "key": key, "title": line(trouble)})
+            json!({"event": event, "key": key, "title": line(trouble), "hint": trouble.report.hint})
         };
         let title = format!("{} more notifications", troubles.len());
         let mut report = TroubleReport::new("summary", &title, "there were too many to send one by one");

@@ -91,10 +91,11 @@ impl NotifierState {
         }
     }
 
-    pub(crate) fn prune(&mut self) {
+    /// Forgets old and surplus troubles. Returns how many of them a target was still waiting for.
+    pub(crate) fn prune(&mut self) -> u64 {
         let targets: Vec<_> = self.targets().map(|(name, target)| (name.clone(), target.added_ms)).collect();
         let is_untold = |trouble: &Trouble| targets.iter().any(|(name, added)| untold(trouble, name, *added).is_some());
-        self.dropped += self.ledger.prune(clock::now().wall_ms, is_untold);
+        self.ledger.prune(clock::now().wall_ms, is_untold)
     }
 }
 
@@ -180,6 +181,8 @@ impl Notifier {
                 state.ledger.change_trouble(key, |trouble| {
                     trouble.begin(clock::now().wall_ms.max(trouble.seen_ms.saturating_add(1)), report);
                 });
+                // Only here: other devices send lasting troubles again, which would be counted each time.
+                state.dropped += state.prune();
             }
         });
     }
