@@ -119,9 +119,10 @@ impl Notifier {
     /// Raises or ends the trouble of a schedule whose run is late or was missed. A failed run is that of its task.
     pub fn schedule_seen(&self, name: &str, trouble: Option<&ScheduleTrouble>) {
         let key = format!("late/{name}");
-        let Some(trouble) = trouble.filter(|trouble| trouble.kind != ScheduleTrouble::FAILED) else {
-            return self.end(&key, &format!("{name} is no longer behind its schedule"));
-        };
+        let Some(trouble) = trouble else { return self.end(&key, &format!("{name} is no longer behind its schedule")) };
+        if trouble.kind == ScheduleTrouble::FAILED {
+            return;
+        }
         let state = if trouble.kind == ScheduleTrouble::MISSED { "has missed a run" } else { "is late" };
         let report = TroubleReport::new(&format!("run_{}", trouble.kind), &format!("{name} {state}"), &trouble.detail);
         let report = TroubleReport { device: trouble.device.clone(), ..report }

@@ -105,7 +105,10 @@ impl ScheduleRunner {
                 let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
                 let runs = seen_runs(service, spec, &log).await;
                 let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
-                service.schedule_trouble_seen(name, health.trouble().as_ref());
+                let trouble = health.trouble();
+                if trouble.is_some() || health.has_recovered() {
+                    service.schedule_trouble_seen(name, trouble.as_ref());
+                }
                 known.look = (health.next_look_ms(), *stored_as);
                 let (is_rare, runs) = (health.is_rare(), with_ends(runs));
                 if is_rare && runs.iter().zip(&log.runs).any(|(now, before)| before.may_be_open() && !now.may_be_open())

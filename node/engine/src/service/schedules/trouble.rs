@@ -37,6 +37,13 @@ impl ScheduleHealth<'_> {
         self.overdue().or_else(|| self.late()).or_else(|| self.last_end()).filter(|_| !self.spec.paused)
     }
 
+    /// Whether an earlier trouble is over if there is none now. A late run that was cancelled has mended nothing.
+    pub(super) fn has_recovered(&self) -> bool {
+        let last_end =
+            self.runs.iter().rev().find(|seen| seen.standing == RunStanding::Ended && seen.run.skipped.is_none());
+        self.spec.paused || last_end.is_some_and(|seen| Status::from_word(&seen.view.status) == Some(Status::Completed))
+    }
+
     /// The time of the next look at which the answer may differ without a due time being done.
     pub(super) fn next_look_ms(&self) -> u64 {
         let soon = |since_ms: u64| self.now_ms + (self.now_ms.saturating_sub(since_ms) / 4).clamp(LOOK_MS.0, LOOK_MS.1);
