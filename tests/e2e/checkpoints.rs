@@ -274,6 +274,15 @@ fn a_checkpoint_without_room_is_reported_and_the_task_goes_on() {
 }
 
 #[test]
+fn a_directory_that_stays_empty_is_reported() {
+    let (node, _dir) = lone(&[]);
+    let id = submit(&node, &["--checkpoint-every", "1s"], "mkdir states; echo 1 > states/count; sleep 1000");
+    shown(&node, &id, "it tells", |task| {
+        task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("state is still empty"))
+    });
+}
+
+#[test]
 fn a_wrong_directory_is_refused_with_its_cause() {
     let (node, dir) = lone(&[]);
     let file = dir.path().join("state");

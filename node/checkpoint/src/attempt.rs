@@ -31,7 +31,9 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The user is told when a checkpoint is overdue by its interval, but not sooner than this.
 const OVERDUE_MIN: Duration = Duration::from_secs(10);
-/// Time to wait for such a moment before SIGTERM, and before SIGKILL.
+/// The user is told when the directory is still empty after so many intervals, and after this time.
+const EMPTY_MAX: (u32, Duration) = (3, Duration::from_secs(30));
+/// Time to wait for a moment without a half-written file before SIGTERM, and before SIGKILL.
 const SIGTERM_PATIENCE: Duration = Duration::from_secs(6);
 const SIGKILL_PATIENCE: Duration = Duration::from_secs(2);
 
@@ -148,10 +150,20 @@ impl AttemptCheckpoints {
                 self.due = (began + self.every.max(least)).max(Instant::now() + self.every / 2);
                 self.next_try = self.due;
             }
+            let saved = saved.and_then(|is_new| self.check_filled().map(|()| is_new));
             if let Some(cause) = self.report(saved).await {
                 return cause;
             }
         }
+    }
+
+    /// A task whose directory was mistyped would look protected.
+    fn check_filled(&self) -> Result<(), SnapshotError> {
+        if self.latest().is_some() || self.began.elapsed() < (self.every * EMPTY_MAX.0).max(EMPTY_MAX.1) {
+            return Ok(());
+        }
+        let name = self.dir.name.display();
+        Err(SnapshotError::Failed(format!("{name} is still empty; the program must write its state there")))
     }
 
     /// Freezes the command if that is possible, and finds its half-written files.
