@@ -53,3 +53,22 @@ fn a_kept_directory_is_readable_whatever_its_modes_and_gives_way_on_a_full_disk(
         said => Err(said.out),
     });
 }
+
+#[test]
+fn a_command_that_fails_on_a_full_disk_blames_the_device() {
+    let Some(mut lan) = Lan::new(1, crate::net::Family::Both) else { return };
+    lan.hosts[0].limit_home(400);
+    lan.start_cluster(|_| ["--allow", "command"].map(String::from).into());
+    let host = &lan.hosts[0];
+    let fails = "'echo ready; while test $(stat -f -c %a .) -gt 200; do sleep 0.1; done; exit 3'";
+    host.run(&format!("rc-node exec --detach --max-retries 0 --crash-limit 1 -- sh -c {fails}"));
+    until("it runs", PATIENCE, || {
+        Some(host.say("rc-node logs last").out).filter(|out| out == "ready\n").ok_or_else(String::new)
+    });
+    // The log of tasks still has room.
+    host.run("head -c $(($(stat -f -c '%a * %S' .) - 600000)) /dev/zero >filler");
+    until("the disk is blamed", PATIENCE, || match host.say("rc-node show last").out {
+        shown if shown.contains("disk is full, and it exited with code 3") => Ok(()),
+        shown => Err(shown),
+    });
+}

@@ -9,12 +9,16 @@ use super::files::WorkDirSnapshot;
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
 use super::{missing, outputs};
+use rc_node_base::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_scheduler::DeviceFault;
+
+/// With less room than this for its work directory, the failure of a command is blamed on the device.
+const FULL_DISK_BYTES: u64 = 1 << 20;
 
 /// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on memory.
 pub(super) async fn conclude(
@@ -35,6 +39,8 @@ pub(super) async fn conclude(
             && code == 128 + libc::SIGXFSZ
         {
             ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
+        } else if code != 0 && file_system_space(&inputs.work).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {
+            ended.why = CommandEndCause::OverLimit(ExceededLimit::FullDisk(code));
         }
     }
     let (stdout, stderr) = ctx.captured();

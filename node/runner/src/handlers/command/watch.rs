@@ -48,6 +48,8 @@ pub(super) enum ExceededLimit {
     FileCount,
     #[error("its files took {0} bytes, and the device's disk is nearly full")]
     FreeSpace(u64),
+    #[error("the device's disk is full, and it exited with code {0}")]
+    FullDisk(i32),
 }
 
 /// The highest values measured.
