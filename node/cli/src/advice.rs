@@ -85,8 +85,10 @@ fn unquoted(error: &clap::Error, args: impl Iterator<Item = String>) -> Option<C
         return Some(CliError::usage("the command of `map` must be one quoted argument", hint));
     }
     let is_time = !word.starts_with('-') && args.windows(2).any(|words| words == ["schedule", "add"]);
-    let hint = "put them in quotes: rc-node schedule add NAME '0 2 * * *' -- CMD";
-    is_time.then(|| CliError::usage("the times of a schedule must be one quoted argument", hint))
+    let hint = "rc-node schedule add NAME '0 2 * * *' -- CMD";
+    is_time.then(|| {
+        CliError::usage("the times of a schedule must be one quoted argument, and its command must follow `--`", hint)
+    })
 }
 
 /// The error for a wrong whole number, which clap explains in Rust's words: "0 is not in 1..=200".

@@ -291,7 +291,11 @@ fn by_name(task_type: &str, more: &[String]) -> CliError {
     } else if typed.starts_with('{') {
         format!("rc-node submit {task_type} --payload {}", shell_word(&typed))
     } else {
-        example(task_type, Some(&typed)).unwrap_or_else(|| format!("rc-node submit {task_type} -p FIELD={typed}"))
+        example(task_type, Some(&typed)).unwrap_or_else(|| {
+            format!(
+                "rc-node submit {task_type} -p FIELD=VALUE; for a program: rc-node exec --detach -- {task_type} {typed}"
+            )
+        })
     };
     CliError::usage(format!("unexpected {typed:?} after the task type"), hint)
 }
