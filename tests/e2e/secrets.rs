@@ -140,7 +140,7 @@ fn a_device_that_was_offline_runs_the_task_when_the_one_that_set_the_secret_is_g
 #[test]
 fn phones_and_devices_whose_owners_refuse_get_no_secret() {
     let trio = Trio::start_with(COMMANDS, |node| match node.name.as_str() {
-        "barn" => node.flags.extend(["--secrets", "false"].map(String::from)),
+        "barn" => node.flags.push("--no-secrets".to_owned()),
         "cellar" => node.flags.extend(["--role", "mobile"].map(String::from)),
         _ => {}
     });

@@ -115,11 +115,11 @@ settings! {
     no_mdns: bool = "RC_NODE_NO_MDNS"
         => |to, is_off| to.node.mdns = !is_off,
 
-    /// Whether this device takes secrets and runs the commands that use them [default: true]
-    #[arg(long, value_name = "BOOL", value_parser = parse_switch)]
+    /// Neither take secrets nor run the commands that use them
+    #[arg(long, num_args = 0, default_missing_value = "true", value_name = "BOOL")]
     #[serde(deserialize_with = "switch")]
-    secrets: bool = "RC_NODE_SECRETS"
-        => |to, is_on| to.node.secrets = *is_on,
+    no_secrets: bool = "RC_NODE_NO_SECRETS"
+        => |to, is_off| to.node.secrets = !is_off,
 
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
     /// file_operation and http_request, the permissions software, network_access, read_files and write_files, and

@@ -6,7 +6,7 @@ use rc_node_config::{HttpSetting, NodeSettings, SettingsLayer};
 use std::path::PathBuf;
 
 /// Settings whose default is not a value. The help and the manual describe it in their own words.
-const DESCRIBED: [&str; 12] = [
+const DESCRIBED: [&str; 14] = [
     "name",
     "speed",
     "micromamba",
@@ -15,6 +15,8 @@ const DESCRIBED: [&str; 12] = [
     "bandwidth",
     "listen",
     "no_mdns",
+    "no_secrets",
+    "no_notify",
     "max_task_time",
     "page_cert",
     "tasks_without_token",
