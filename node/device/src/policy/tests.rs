@@ -363,7 +363,7 @@ fn limits_are_read_shown_and_checked() {
     }
     assert_eq!(
         shown(&set(&[("battery.min", "off")]).unwrap()),
-        "off | 60 | off | 40 | 36 | off | off | off | off | off"
+        "off | 60 | off | 40 | 36 | off | off | off | off | off | 20"
     );
     // If only one of a pair is given, the other one is adjusted.
     assert_eq!(set(&[("battery.min", "70")]).unwrap().get(LimitKey::BatteryResume), "70");
