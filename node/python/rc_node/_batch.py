@@ -6,11 +6,11 @@ import logging
 import threading
 import time
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from . import _calls, _command, _packages, _project, _reports
+from . import _calls, _command, _notes, _packages, _project, _reports
 from ._errors import ConnectionLost, Error, NoDevice, RequestRefused
 from ._job import PackedJob, PreparedCall
 from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
@@ -28,6 +28,8 @@ _QUICK_SECONDS = 0.05
 # Starting a process rarely takes longer.
 _START_SECONDS = 0.5
 _WANTS_MAX, _LOSSES_MAX = 64, 5
+# After so many conflicts, calls take turns, because only one of those that run at once can succeed.
+_CONFLICTS_FREE = 1
 
 
 class CallFuture(Future[Any]):
@@ -41,7 +43,7 @@ class CallFuture(Future[Any]):
         self.batch: CallBatch | None = None
         self.unfit: Unfit = {}
         self.described: Any = None
-        self.losses = 0
+        self.losses = self.conflicts = 0
         self.wants: list[str] = []
         self._end = threading.RLock()
 
@@ -84,6 +86,8 @@ class CallBatch:
         self.unfit: Unfit = dict(calls[0][0].unfit)
         self._count, self._start = len(calls), time.monotonic()
         self._id: str | None = None
+        #: The calls whose files were written before this task was packed, or that belong to it.
+        self._writes = 0
         self._reader = ReportReader()
         self._held: list[Report] = []
         self._is_cancelled = self._is_stopped = False
@@ -115,6 +119,12 @@ class CallBatch:
 
     def run(self) -> None:
         """Returns when each call is settled or back in the queue."""
+        takes_turns = any(future.conflicts > _CONFLICTS_FREE for future in self.futures())
+        with self._executor._turn if takes_turns else nullcontext():
+            self._writes = _project.writes
+            self._run()
+
+    def _run(self) -> None:
         try:
             outcome, job = self._submit()
         except (NoDevice, RequestRefused) as error:
@@ -220,8 +230,7 @@ class CallBatch:
             if kind in ("value", "error"):
                 self._executor._took(future.kind, details[0], number == 0)
                 del self.open[number]
-                if not future.cancelled():
-                    _project.write(details[2])
+                if not future.cancelled() and self._write(future, call, *details[2]):
                     if kind == "value":
                         future.settle(_reports.loads(details[1]))
                     else:
@@ -236,6 +245,25 @@ class CallBatch:
         except Exception as error:
             self.open.pop(number, None)
             future.settle(error=error)
+
+    def _write(self, future: CallFuture, call: PreparedCall, changes: Any, printed: int, is_mixed: bool) -> bool:
+        """Writes the files of a call. If others have changed them meanwhile, the call runs again on what they left."""
+        try:
+            _project.write(changes)
+        except _project.WriteConflict as conflict:
+            self._executor._packer.forget_processes(call.setting)
+            # A call that has lost against another one will get its turn, but a program may write a file for ever.
+            future.losses += self._writes == _project.writes
+            if is_mixed or not self._executor._repeats or future.losses > _LOSSES_MAX:
+                raise
+            if printed:
+                _notes.warn("conflict", conflict.path)
+            future.conflicts, call.printed = future.conflicts + 1, 0
+            self._executor._put_back([future])
+            return False
+        self._writes += bool(changes)
+        call.setting.has_written |= bool(changes)
+        return True
 
     def _grant(self, future: CallFuture, call: PreparedCall, path: str, is_shared: bool, printed: int) -> None:
         if future.wants.count(path) > 1 or len(future.wants) >= _WANTS_MAX:

@@ -96,6 +96,9 @@ class Executor(BaseExecutor):
             raise ValueError("a warm process takes any number of calls; leave out `warm` or `max_tasks_per_child`")
         first = None if initializer is None else (initializer, tuple(initargs))
         options = JobOptions(python, software, packages, data, dict(env or {}), first, str(warm) if warm else None)
+        sandbox = fields.get("sandbox") or {}
+        options.has_device_files = bool(sandbox.get("allow_filesystem") or sandbox.get("allowed_paths"))
+        options.is_one_process = max_workers == 1 and not max_tasks_per_child
         self._packer = JobPacker(client or Client(), options)
         self._client = self._packer.client
         self._own = None if client else self._client
@@ -120,6 +123,7 @@ class Executor(BaseExecutor):
         """Also follows ``fork``: the parent's calls and threads are not the child's."""
         self._lock = threading.Condition()
         self._queue: deque[CallFuture] = deque()
+        self._turn = threading.Lock()
         self._lanes = 0
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.

@@ -11,15 +11,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Callable
 
-from . import _inputs, _packages, _project, _reports, _settings
+from . import _inputs, _notes, _packages, _project, _reports, _settings
 from ._client import Client
 from ._errors import RemoteError
-from ._files import log
 from ._paths import AnyPath
 from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot
+from ._worker import content
 from ._worker.files import DATA, LINK
 from ._worker.main import RAW
 from ._worker.output import RESULTS
@@ -48,6 +48,10 @@ class JobOptions:
     env: Mapping[str, str] = field(default_factory=dict)
     initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
     warm: str | None = None
+    #: The task may use files of the device, so fewer absolute paths lead into the copy.
+    has_device_files: bool = False
+    #: The standard pool would run all calls in one process.
+    is_one_process: bool = False
     #: The job is one call in a task that nobody sends again; it fails if the call raises.
     is_task: bool = False
     is_keyed: bool = False
@@ -68,6 +72,9 @@ class CallSetting:
     token: str = field(default_factory=lambda: os.urandom(8).hex())
     #: The files of earlier jobs. A warm process serves only jobs with the same ones.
     attached: dict[str, str] = field(default_factory=dict)
+    #: The number of jobs so far, and whether a call has written files.
+    jobs: int = 0
+    has_written: bool = False
 
 
 @dataclass
@@ -111,9 +118,9 @@ class JobPacker:
         self._named = [os.path.abspath(path) for path in _names(options.data)]
         for path in self._named:
             os.stat(path)
-        self._warned: set[str] = set()
+        self._is_wide = not options.is_task and not options.has_device_files
         self.reset()
-        self._blobs: dict[object, str] = {}
+        self._blobs: dict[tuple[Any, ...], str] = {}
         self._directories: dict[str | int, Json] = {}
         self._wanted: set[str] = set()
 
@@ -131,8 +138,8 @@ class JobPacker:
     def _renew(self, is_for_lambda: bool = False) -> CallSetting:
         old = self._setting
         is_same = old is not None and old.project.cwd == os.getcwd() and is_for_lambda
-        project = old.project if old and is_same else ProjectFiles(self._named, self._options.is_keyed)
-        setting = CallSetting(Snapshot(project.roots), project, _settings.InterpreterSettings())
+        project = old.project if old and is_same else ProjectFiles(self._named, self._options.is_keyed, self._is_wide)
+        setting = CallSetting(Snapshot(project.roots, self._is_wide), project, _settings.InterpreterSettings())
         if not is_for_lambda:
             setting.snapshot.take_early()
         if self._options.initializer:
@@ -158,10 +165,8 @@ class JobPacker:
             return True
         if pickled.has_lambda:
             return not setting.snapshot.is_current(plan)
-        for name in {name for (_, name), _ in rebound} - self._warned:
-            self._warned.add(name)
-            advice = "as with ProcessPoolExecutor; pass the new value as an argument, or use a new executor"
-            log.warning("functions see %s as it was at the executor's first call, %s", name, advice)
+        for (_, name), _ in rebound:
+            _notes.warn("rebound", name)
         return False
 
     def prepare(self, function: object, calls: Sequence[object]) -> list[PreparedCall | Exception]:
@@ -192,6 +197,12 @@ class JobPacker:
             self._blobs.clear()
             self._directories.clear()
 
+    def forget_processes(self, setting: CallSetting) -> None:
+        """Leaves the warm processes behind, because one has files that were not written here."""
+        setting.token = os.urandom(8).hex()
+        with self._packing:
+            self._blobs = {key: blob for key, blob in self._blobs.items() if not isinstance(key[0], str)}
+
     def grant(self, call: PreparedCall, path: str, is_shared: bool) -> None:
         """Sends a path with the next try of a call, or raises. A file that two calls have needed goes with all."""
         with self._packing:
@@ -206,10 +217,11 @@ class JobPacker:
     def _attach(self, job: PackedJob, files: dict[str, str], source: bytes | str) -> str:
         """Stores bytes or a file once, and returns the name that the process finds it under."""
         about = os.stat(source) if isinstance(source, str) else None
+        log = content.log_stamp(source) if isinstance(source, str) else (0, 0)
         # Python remembers the hash of an object, which is cheaper for each job than a digest.
-        key = (source, about.st_ctime_ns, about.st_size) if about else (len(source), hash(source), source[:64])
+        key = (source, about.st_ctime_ns, about.st_size, log) if about else (len(source), hash(source), source[:64])
         if key not in self._blobs:
-            self._blobs[key] = self.client.put_blob(source)
+            self._blobs[key] = self.client.put_blob(content.read(str(source)) if any(log) else source)
         job.has_large_files |= about is not None
         job.has_large_state |= about is None and len(source) > 1 << 20 and source not in self._archives
         name = f"{DATA}-{self._blobs[key][:20]}"
@@ -262,7 +274,10 @@ class JobPacker:
         given_too = [*given, *(setting.initializer or ())[:1]]
         words = set[str]().union(*(each.words for each in [*segments.values(), *given_too, *(c.args for c in calls)]))
         words.update(*(words_in(each.data) for each in given_too))
-        with self._packing:
+        with self._packing, _project.lock:
+            is_first, setting.jobs = setting.jobs == 0, setting.jobs + 1
+            project.include(dict(snapshot.temporary))
+            roots = project.redirected() if self._is_wide else ()
             files = setting.attached if warm and len(setting.attached) < _PARTS_MAX else {}
 
             def part(data: bytes) -> bytes | str:
@@ -291,10 +306,21 @@ class JobPacker:
             variables = {**settings.variables(words), **self._options.env}
             fields["variables"] = snapshot.dumps(variables).data
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
+        fields.update(has_written=setting.has_written)
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
         fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
         fields.update({name: True for name in ("takes_files", "passes_files") if getattr(self._options, name)})
-        env = {**settings.at_start, **self._options.env}
+        fields.update(
+            {"roots": roots, "notes": self._notes(words, settings), "late settings": settings.late(words, is_first)}
+        )
+        if self._options.is_one_process and not is_first and not warm:
+            used = [
+                snapshot.segments[key] for call in calls[:1] for key, is_required in call.function_plan if is_required
+            ]
+            for _, name in sorted(key for part in used for key in part.assigns):
+                _notes.warn("assigned", name)
+        # The payload of a task must be the same in each run.
+        env = {**(settings.at_start if self._options.is_task else settings.with_seed()), **self._options.env}
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
         entries = [{"path": name, "blob": blob} for name, blob in sorted(files.items())]
@@ -305,6 +331,14 @@ class JobPacker:
         job.payload.update({name: value for name, value in more.items() if value})
         self._add_input(job, pickle.dumps(fields, 4))
         return job
+
+    def _notes(self, words: set[str], settings: _settings.InterpreterSettings) -> list[str]:
+        """The kinds of notes that a device sends."""
+        if self._options.is_task:
+            return []
+        has_other_seed = "hash" in words and settings.with_seed() != settings.at_start
+        kinds = ["hidden", "polled", "prefix", "variable", *["hash"] * has_other_seed, *["pid"] * ("getpid" in words)]
+        return [*kinds, "outside", "stray"] if self._is_wide else kinds
 
     def _libraries(self) -> list[Json]:
         for number, data in enumerate(self._archives):

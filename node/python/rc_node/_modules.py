@@ -137,9 +137,9 @@ class SourceFile:
 
     @cached_property
     def assigned(self) -> list[list[str]]:
-        """The targets of assignments such as ``a.b.c = 1``, each as its names."""
+        """The targets of assignments such as ``a.b.c = 1`` and of ``del a.b``, each as its names."""
         nodes = [node for node in ast.walk(ast.parse(self.text)) if isinstance(node, ast.Attribute)]
-        return [ast.unparse(node).split(".") for node in nodes if isinstance(node.ctx, ast.Store)]
+        return [ast.unparse(node).split(".") for node in nodes if not isinstance(node.ctx, ast.Load)]
 
     def alike(self, code: CodeType) -> list[CodeType]:
         return self._by_place.get((code.co_name, code.co_firstlineno), [])
@@ -192,11 +192,27 @@ def _statement(source: SourceFile, line: int) -> SourceFile:
     return SourceFile(source.file, b"", "\n" * start + "\n".join(source.text.split("\n")[start:end]) + "\n", [])
 
 
+def named_variables(words: set[str]) -> list[tuple[str, str]]:
+    """The variables of loaded modules for which some code has all words, as for ``os.path.exists``."""
+    found = []
+    modules = sorted(word for word in words if word in sys.modules and word != "sys")
+    for name in modules:
+        if type(sys.modules.get(name)) is ModuleType:
+            named = sorted(vars(sys.modules[name]).keys() & words)
+            found += [(name, variable) for variable in named]
+            modules += [f"{name}.{word}" for word in named if f"{name}.{word}" in sys.modules]
+    return found
+
+
+def assigned(script: ModuleType) -> list[list[str]]:
+    source = source_file(locations(script)[0]) if locations(script) else None
+    return source.assigned if source else []
+
+
 def patched(script: ModuleType) -> list[tuple[str, str]]:
     """The variables of other modules that a script assigns. Those of ``sys`` belong to this process."""
-    source = source_file(locations(script)[0]) if locations(script) else None
     found = []
-    for *path, name in source.assigned if source else ():
+    for *path, name in assigned(script):
         owner: Any = script
         for step in path:
             owner = vars(owner).get(step) if type(owner) is ModuleType else None

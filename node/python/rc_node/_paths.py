@@ -100,6 +100,8 @@ def program() -> str:
         found = shutil.which("rc-node", path=path)
         if found:
             return found
+    if "RC_TASK_ID" in os.environ:
+        raise NoNode("a task cannot reach the cluster", hint="return the work to the caller, or use a pool of threads")
     raise NoNode(
         "no node runs here, and the program `rc-node` is not installed", hint=f"install it, or set {PROGRAM_VARIABLE}"
     )

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import builtins
 import io
 import pickle
 import re
 import sys
 import threading
 from concurrent.futures import Executor, Future
+from contextlib import suppress
+from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
@@ -25,6 +28,9 @@ if TYPE_CHECKING:
 Key = tuple[str, str]
 
 _NEVER_SENT = (Client, Executor, Future, threading.Thread)
+# Objects of these modules link the processes of one machine.
+_SHARING = {f"multiprocessing.{name}" for name in ("connection", "heap", "managers", "pool", "queues", "shared_memory")}
+_SHARING |= {"multiprocessing.sharedctypes", "multiprocessing.synchronize"}
 # Code with one of these words may use any variable of its module.
 _DYNAMIC = {"globals", "eval", "exec", "modules", "__main__", "__subclasses__", "get_type_hints", "f_globals"}
 # A larger variable is taken when a call first needs it, not in advance.
@@ -56,6 +62,12 @@ class PickledValue:
     kind: str = ""
     #: Why a variable cannot travel.
     refusal: str = ""
+    #: No other object can take its place.
+    is_unique: bool = False
+
+
+class SharedMemoryError(pickle.PicklingError):
+    """A copy of the object would not do, so neither would the one that an import makes."""
 
 
 class SegmentTooLong(Exception):
@@ -97,9 +109,13 @@ class CallPickler(ValuePickler):
                 )
             self.made.needs.update({(name, each): True for each in used})
             self.made.assigns.update((name, each) for each in assigned)
+        added = [each for each in used if each not in variables and _is_added(each)]
+        self.made.needs.update({("builtins", each): False for each in added})
         # `import a.b` binds only `a`.
         values = [variables.get(each) for each in used] + [_content(cell) for cell in function.__closure__ or ()]
         packages = [value.__name__ for value in values if type(value) is ModuleType]
+        self.made.words.update("pickle" for value in values if value is pickle.load or value is pickle.loads)
+        self.made.words.update(packages)
         for package in packages:
             below = [f"{package}.{word}" for word in sorted(words) if f"{package}.{word}" in sys.modules]
             packages += below
@@ -122,18 +138,24 @@ class CallPickler(ValuePickler):
     def instance(self, thing: Any) -> Any:
         if issubclass(type(thing), _NEVER_SENT):
             raise pickle.PicklingError(f"cannot pickle {type(thing).__name__!r} object")
+        kind = type(thing)
+        # As with threads, the lock of a module may exclude only the calls of one process.
+        if kind.__module__ in _SHARING and kind.__name__ not in ("Lock", "RLock", "Namespace", "RemoteError"):
+            why = "it works only among the processes of one machine; let the calls return their parts instead"
+            raise SharedMemoryError(f"cannot send a {kind.__name__} of multiprocessing: {why}")
         holder = self.snapshot.holder(thing)
-        if holder is None:
-            return NotImplemented
-        self.made.needs.update(self.snapshot.module_needs(holder[0]))
-        return rebuild.imported, holder
+        reduced: Any = NotImplemented
+        if holder is not None:
+            self.made.needs.update(self.snapshot.module_needs(holder[0]))
+            reduced = rebuild.imported, holder
+        return _context_variable(thing, reduced) if kind is ContextVar else reduced
 
 
 class PathPickler(CallPickler):
     """Also marks the paths into the project. That is slower, because it looks at each object."""
 
     def persistent_id(self, thing: Any) -> Any:
-        if type(thing) is str and (thing + "/").startswith(self.snapshot.roots):
+        if type(thing) is str and thing[:1] == "/" and self.snapshot.is_inside(thing):
             return "path", thing.encode("utf-8", "surrogatepass")
         return None
 
@@ -167,6 +189,23 @@ class SegmentPickler(PathPickler):
             self.made.needs.update(self.snapshot.module_needs(key[0]))
             return "held", *key, type(thing)
         return super().persistent_id(thing) if type(thing) is str else None
+
+
+def _is_added(name: str) -> bool:
+    """Whether the program has put a name into ``builtins``, as ``gettext.install`` does."""
+    value = vars(builtins).get(name)
+    is_usual = value is None or type(value).__module__ == "_sitebuiltins" or name[0].isupper()
+    return not is_usual and getattr(value, "__name__", None) != name and not name.startswith("__")
+
+
+def _context_variable(variable: ContextVar[Any], reduced: Any) -> Any:
+    default = {}
+    with suppress(LookupError):
+        default["default"] = Context().run(variable.get)
+    if reduced is NotImplemented:
+        reduced = rebuild.call, ("contextvars", "ContextVar", (variable.name,), default)
+    value = variable.get(default)
+    return reduced if value is default else (*reduced, (value,), None, None, rebuild.set_variable)
 
 
 def _content(cell: Any) -> Any:

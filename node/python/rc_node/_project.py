@@ -12,16 +12,18 @@ import pickle
 import stat
 import sys
 import tempfile
+import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from . import _modules, _packages
 from ._errors import RemoteError
 from ._ignore import IgnoreRules
-from ._worker.files import APPEND, CLOSED, DIRECTORY, FILE, GONE, HIDDEN, LINK, STUB
+from ._worker import content
+from ._worker.files import APPEND, CLOSED, DATABASE, DIRECTORY, FILE, GONE, HIDDEN, LINK, STUB
 
 Entry = tuple[Any, ...]
 
@@ -34,6 +36,17 @@ _WANTED_BYTES_MAX = 1 << 30
 # File systems round dates, so a path that is this young may change again without a new date.
 _SETTLED_NS = 50_000_000
 
+#: Held while the changes of a call are written, and while files are read for a device.
+lock = threading.RLock()
+#: The number of calls whose changes were written.
+writes = 0
+
+
+class WriteConflict(RemoteError):
+    """A file is no longer what a call has built its change on."""
+
+    path: str
+
 
 def _stamp(path: str) -> tuple[int, ...]:
     try:
@@ -41,6 +54,10 @@ def _stamp(path: str) -> tuple[int, ...]:
     except OSError:
         return (0,)
     return about.st_ctime_ns, about.st_mtime_ns, about.st_size
+
+
+def _length(path: str) -> int:
+    return os.path.getsize(path) + content.log_stamp(path)[0]
 
 
 def _parents(path: str) -> list[str]:
@@ -65,9 +82,10 @@ def import_path() -> list[str]:
 
 class ProjectFiles:
     """Not for several threads at once. ``named`` are paths that travel although they are large, hidden or ignored. A
-    project that ``is_minimal`` has only the needed modules, and no dates: it is the same in each run."""
+    project that ``is_minimal`` has only the needed modules, and no dates: it is the same in each run. One that
+    ``is_wide`` also has the directories next to that of the script."""
 
-    def __init__(self, named: Iterable[str], is_minimal: bool = False) -> None:
+    def __init__(self, named: Iterable[str], is_minimal: bool = False, is_wide: bool = False) -> None:
         self.cwd, self.named, self._is_minimal = os.getcwd(), list(named), is_minimal
         script = _modules.locations(sys.modules["__main__"])
         self._home = os.path.dirname(script[0]) if script else self.cwd
@@ -80,8 +98,11 @@ class ProjectFiles:
             if not _is_crowded(parent)
             and any(os.path.exists(f"{parent}/{mark}") for mark in (".git", "pyproject.toml"))
         ]
+        near = [path for path in _parents(self._home)[: 2 * is_wide] if path.count("/") > 1 and path[:5] != "/usr/"]
+        marked = [*marked[:1], *(path for path in near if not _is_crowded(path))]
         #: Absolute paths below these directories lead into the copy.
-        self.roots = list(dict.fromkeys([self._home, self.cwd, *self.path, *marked[:1], *self.named]))
+        self.roots = list(dict.fromkeys([self._home, self.cwd, *self.path, *marked, *self.named]))
+        self._temporary: dict[str, str] = {}
         self.entries: dict[str, Entry] = {}
         #: The large files that all calls get.
         self.large = [path for path in self.named if not os.path.isdir(path)]
@@ -93,6 +114,16 @@ class ProjectFiles:
         self._rules, self._tops = IgnoreRules(), set[str]()
         self._base: tuple[dict[str, Entry], bytes] = ({}, b"")
         self._changes: dict[str, Entry] = {}
+
+    def include(self, temporary: dict[str, str]) -> None:
+        """Adds temporary files and directories, each with the directory in it that a call has named."""
+        if len(temporary) > len(self._temporary):
+            self._temporary, self._stamps = temporary, None
+
+    def redirected(self) -> tuple[str, ...]:
+        """The roots for paths that reach a device without a prefix. ``/tmp`` itself stays the device's."""
+        roots = [*self.roots, *self._temporary]
+        return tuple(root + "/" for root in roots if root not in ("/", "/tmp", tempfile.gettempdir()))
 
     def packed(self, sources: Mapping[str, _modules.SourceFile], room: int) -> tuple[bytes, dict[str, Entry]]:
         """An archive of the project, and the entries that have changed since; these take at most ``room`` bytes."""
@@ -118,8 +149,11 @@ class ProjectFiles:
         self._stamps = stamps
         packages = [os.path.dirname(file) for file in self._sources if os.path.dirname(file) not in self.path]
         wanted = [path if os.path.isdir(path) else os.path.dirname(path) for path in reversed(self._wanted)]
-        self._tops = {self._home, self.cwd, *self.path, *packages}
-        for directory in self._tops | {os.path.dirname(path) for path in self.named}:
+        temporary = [path for path in self._temporary.values() if os.path.isdir(path)]
+        loose = list(filter(os.path.isfile, self._temporary))
+        wanted += temporary
+        self._tops = {self._home, self.cwd, *self.path, *packages, *temporary}
+        for directory in self._tops | {os.path.dirname(path) for path in [*self.named, *loose]}:
             self.entries.update({path: (CLOSED,) for path in [directory, *_parents(directory)] if path != "/"})
         filled = [*(os.path.dirname(path) for path in self._wanted if os.path.isfile(path)), *packages]
         filled = [path for path in [*filled, *([] if self._is_minimal else [self._home])] if not _is_crowded(path)]
@@ -132,6 +166,8 @@ class ProjectFiles:
                 seen.add(directory)
                 is_filled = any((directory + "/").startswith(top + "/") for top in filled)
                 todo += self._list(directory, is_filled, directory in wanted or directory in packages)
+        for path in loose:
+            self._add(path, True)
         for directory in [] if self._is_minimal else self.path:
             if self.entries.get(directory) != (DIRECTORY,):
                 for name in self._names(directory):
@@ -180,6 +216,9 @@ class ProjectFiles:
         except OSError:
             return False
         is_directory = stat.S_ISDIR(about.st_mode)
+        if content.is_log(path):
+            self._stamps.update({path: _stamp(path)} if path.endswith("-wal") else {})
+            return False
         if self._is_hidden(path, is_directory):
             self.entries.setdefault(path, (HIDDEN,))
             return False
@@ -198,16 +237,15 @@ class ProjectFiles:
             date = 0 if self._is_minimal else about.st_mtime_ns
             self.entries[path] = entry or (STUB, about.st_size, about.st_mode & 0o777, date)
             if entry is None and not is_ignored and path not in self._sources:
-                self.stubs.setdefault(os.path.basename(path), {})[path] = about.st_size
+                self.stubs.setdefault(os.path.basename(path), {})[path] = about.st_size + content.log_stamp(path)[0]
         return False
 
     def small(self, path: str) -> Entry | None:
         """The entry of a small file."""
         with suppress(OSError):
             about = os.stat(path)
-            if stat.S_ISREG(about.st_mode) and about.st_size <= SMALL_BYTES_MAX:
-                with open(path, "rb") as file:
-                    return FILE, file.read(), about.st_mode & 0o777, 0 if self._is_minimal else about.st_mtime_ns
+            if stat.S_ISREG(about.st_mode) and _length(path) <= SMALL_BYTES_MAX:
+                return FILE, content.read(path), about.st_mode & 0o777, 0 if self._is_minimal else about.st_mtime_ns
         return None
 
     def grant(self, path: str, is_for_all: bool) -> bool:
@@ -221,8 +259,9 @@ class ProjectFiles:
             if os.path.getsize(path) > _WANTED_BYTES_MAX:
                 raise self.refusal(path, f"it has more than {_WANTED_BYTES_MAX >> 30} GiB")
             # Raises the error that the function would get here.
-            open(path, "rb").close()
-            if os.path.getsize(path) > SMALL_BYTES_MAX:
+            if not os.access(path, os.R_OK):
+                open(path, "rb").close()
+            if _length(path) > SMALL_BYTES_MAX:
                 self.large += [path] if is_for_all and path not in self.large else []
                 return is_for_all
         self._wanted += [] if path in self._wanted else [path]
@@ -235,22 +274,45 @@ class ProjectFiles:
         return RemoteError(text, code="input_failed", hint=f"to send it: Executor(data=[{path!r}])")
 
 
-def write(changes: Iterable[Entry]) -> None:
-    """Does here what a call has done to its copy of the project."""
-    for path, kind, *details in changes:
-        if kind == DIRECTORY:
-            os.makedirs(path, exist_ok=True)
-        elif kind == GONE and os.path.isdir(path) and not os.path.islink(path):
-            # Hidden files in it were not on the device.
-            with suppress(OSError):
-                os.rmdir(path)
-        elif kind in (GONE, LINK):
-            with suppress(FileNotFoundError):
-                os.remove(path)
-            if kind == LINK:
-                os.symlink(details[0], path)
-        else:
-            with open(path, "ab" if kind == APPEND else "wb") as file:
-                file.write(details[0])
-            if details[1]:
-                os.chmod(path, os.stat(path).st_mode | details[1])
+def write(changes: Sequence[Entry]) -> None:
+    """Does here what a call has done to its copy of the project; or raises ``WriteConflict``, and does nothing."""
+    global writes
+    if not changes:
+        return
+    with lock:
+        for path, _, base, *_ in changes:
+            if base is not None and base != (
+                content.hashed(content.read(path)).digest() if os.path.isfile(path) else b""
+            ):
+                text = f"the call has changed {path}, which has changed here meanwhile; none of its files were written"
+                error = WriteConflict(text, code="conflict", hint="let each call write its own file, or append to it")
+                error.path = path
+                raise error
+        writes += 1
+        for path, kind, _, *details in changes:
+            _write(path, kind, *details)
+
+
+def _write(path: str, kind: int, data: Any = None, mode: int = 0) -> None:
+    if kind == DIRECTORY:
+        os.makedirs(path, exist_ok=True)
+    elif kind == GONE and os.path.isdir(path) and not os.path.islink(path):
+        # Hidden files in it were not on the device.
+        with suppress(OSError):
+            os.rmdir(path)
+    elif kind in (GONE, LINK):
+        with suppress(FileNotFoundError):
+            os.remove(path)
+        if kind == LINK:
+            os.symlink(data, path)
+    elif kind == APPEND:
+        with open(path, "ab") as file:
+            file.write(data)
+    else:
+        content.write(path, data, kind == DATABASE)
+    if mode:
+        os.chmod(path, os.stat(path).st_mode | mode)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: globals().update(lock=threading.RLock()))

@@ -6,6 +6,7 @@ import base64
 import codecs
 import io
 import logging
+import os
 import pickle
 import re
 import sys
@@ -15,7 +16,7 @@ from concurrent.futures import BrokenExecutor
 from contextlib import suppress
 from typing import Any
 
-from . import _packages
+from . import _notes, _packages
 from ._client import Client
 from ._errors import Error, RemoteError, RemoteTraceback, TaskFailed
 from ._files import log
@@ -43,8 +44,8 @@ class MissingModule(RemoteError, ModuleNotFoundError):
 
 
 class _ResultUnpickler(rebuild.ValueUnpickler):
-    def persistent_load(self, path: bytes) -> str:
-        return path.decode("utf-8", "surrogatepass")
+    def persistent_load(self, path: bytes | tuple[bytearray]) -> str | bytes:
+        return bytes(path[0]) if isinstance(path, tuple) else path.decode("utf-8", "surrogatepass")
 
 
 def loads(data: bytes) -> Any:
@@ -186,6 +187,8 @@ class ReportReader:
             self._show("stdout" if kind == output.STDOUT else "stderr", data)
         elif kind in (output.STDOUT_ENCODED, output.STDERR_ENCODED):
             self._show("stdout" if kind == output.STDOUT_ENCODED else "stderr", base64.b64decode(data))
+        elif self._is_shown and kind == output.NOTE:
+            _notes.warn(*os.fsdecode(base64.b64decode(data)).split(" ", 1))
         elif self._is_shown:
             self._record += base64.b64decode(data)
             if kind == output.RECORD:

@@ -13,10 +13,13 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-# These describe this machine, and would mislead programs on another one.
-_MACHINE = re.compile(r"PATH|HOME|PWD|OLDPWD|TMP|TEMP|TMPDIR|SHELL|LANG|_|(RC|RCNODE|LD|DYLD|XDG|LC)_.*|PYTHON.*")
+from . import _notes
+from ._worker.rebuild import PACKAGES
+
 _SECRET = re.compile("KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|URL|URI|DSN", re.IGNORECASE)
 _AT_IMPORT = dict(os.environ)
+# No other process can get the random seed that this one has.
+_HASH_SEED = str(int.from_bytes(os.urandom(4), "big"))
 
 
 @cache
@@ -32,7 +35,7 @@ class InterpreterSettings:
     """The settings at one moment."""
 
     def __init__(self) -> None:
-        self._variables = {name: value for name, value in os.environ.items() if not _MACHINE.fullmatch(name)}
+        self._variables = {name: value for name, value in os.environ.items() if not _notes.MACHINE.fullmatch(name)}
         changed = {name for name, value in self._variables.items() if _inherited().get(name) != value}
         self._always = {"TZ", *(name for name in changed if not _SECRET.search(name))}
         self.argv = list(sys.argv)
@@ -64,13 +67,51 @@ class InterpreterSettings:
                 texts = [getattr(part, "pattern", part) or "" for part in (message, module)]
                 self.calls.append(("warnings", "filterwarnings", (action, texts[0], category, texts[1], line)))
 
+        self._numpy: list[tuple[str, str, tuple[Any, ...], dict[str, Any]]] = []
+        self._random: Any = None
+        # Another thread may be importing it.
+        with suppress(KeyError, AttributeError):
+            numpy = sys.modules["numpy"]
+            printing = {name: value for name, value in numpy.get_printoptions().items() if type(value) in (int, bool)}
+            self._numpy = [("numpy", "seterr", (), numpy.geterr()), ("numpy", "set_printoptions", (), printing)]
+            generator = sys.modules["numpy.random"].mtrand._rand
+            # `seed` drops the sequence with which the generator began.
+            if generator._bit_generator._seed_seq is None:
+                name, key, *rest = generator.get_state()
+                self._random = (name, key.tolist(), *rest)
+
+    def with_seed(self) -> dict[str, str]:
+        """The variables with which a process starts, so that strings have the same hashes in all of them."""
+        is_chosen = self.at_start.get("PYTHONHASHSEED", "").isdigit()
+        return self.at_start if is_chosen else {"PYTHONHASHSEED": _HASH_SEED}
+
+    def late(self, words: set[str], is_first: bool) -> list[tuple[Any, ...]]:
+        """Like ``calls``, with keywords, for libraries. Each begins with whether code names the library."""
+        calls = list(self._numpy)
+        if self._random and "random" in words and "numpy" in words and "seed" not in words:
+            if is_first:
+                calls.append(("numpy.random", "set_state", (self._random,), {}))
+            else:
+                # Each process would draw the same numbers.
+                _notes.warn("seed", "numpy.random.seed")
+        late = [("numpy" in words, *call) for call in calls]
+        if words & {"current_process", "parent_process"}:
+            late.append((True, f"{PACKAGES[1]}.rebuild", "become_child", (), {}))
+        return late
+
     def named_in(self, data: bytes) -> set[str]:
         """The environment variables whose names are strings in a pickle."""
         return {name for name in self._variables if b"%c%s\x94" % (len(name) & 255, os.fsencode(name)) in data}
 
     def variables(self, words: Iterable[str]) -> dict[str, str]:
-        """The environment variables that code names, and those that the program has set, unless they look secret."""
-        return {name: self._variables[name] for name in sorted(self._variables.keys() & {*words, *self._always})}
+        """The environment variables that code names. Unless they look secret, also those that the program has set,
+        those whose prefix code names, such as ``APP_``, and the fields of pydantic's settings."""
+        named = {*words, *self._always}
+        prefixes = tuple(word.upper() for word in named if word.endswith("_") and word[0] != "_")
+        fields = named if "BaseSettings" in named else ()
+        implied = {name for name in self._variables if name.startswith(prefixes) or name.lower() in fields}
+        named.update(name for name in implied if not _SECRET.search(name))
+        return {name: self._variables[name] for name in sorted(self._variables.keys() & named)}
 
 
 def loggers() -> list[tuple[str, int, bool, bool]]:

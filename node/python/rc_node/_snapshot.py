@@ -13,13 +13,16 @@ import io
 import os
 import pickle
 import sys
-from collections import Counter, OrderedDict, defaultdict
+import tempfile
+from collections import defaultdict
 from collections.abc import Iterable
 from contextlib import suppress
+from contextvars import ContextVar
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
-from . import _modules
+from . import _hidden, _modules
+from ._hidden import CONTAINERS
 from ._picklers import (
     CallPickler,
     Key,
@@ -28,18 +31,25 @@ from ._picklers import (
     PickledValue,
     SegmentPickler,
     SegmentTooLong,
+    SharedMemoryError,
     words_in,
 )
 from ._worker import rebuild
-from ._worker.reduce import is_definition, is_dispatcher, is_named
-from ._worker.state import IMPORT, MAKE
+from ._worker.reduce import is_cached, is_definition, is_dispatcher, is_named
+from ._worker.state import CACHE, IMPORT, MAKE, DeletedValue, ImportedPart, imported_like, kind_of
 
 #: Segments in the order in which they are read, and whether the call cannot do without each.
 Plan = tuple[tuple[Key, bool], ...]
 
 #: Objects of these types stay as the import of the user's module makes them on the device.
 IMPORTED_TYPES: list[type] = []
-_CONTAINERS = (dict, list, set, OrderedDict, defaultdict, Counter)
+# Code with a word of each of these sets may read a pickle that names any class of the script.
+_UNPICKLING = (
+    {"pickle", "joblib", "torch", "dill", "shelve", "read_pickle", "allow_pickle"},
+    {"load", "loads", "shelve", "read_pickle", "Unpickler"},
+)
+# An object that cannot be pickled is taken apart so far.
+_DEPTH_MAX = 4
 _UNSHARED = (str, bytes, tuple, frozenset, ModuleType, CodeType, BuiltinFunctionType)
 _MODULE_ATTRIBUTES = ("__file__", "__package__", "__doc__", "__path__")
 _NO_VARIABLES = {*_MODULE_ATTRIBUTES, "__name__", "__spec__", "__loader__", "__builtins__", "__warningregistry__"}
@@ -48,9 +58,12 @@ _NO_VARIABLES = {*_MODULE_ATTRIBUTES, "__name__", "__spec__", "__loader__", "__b
 class Snapshot:
     """Not for several threads at once. ``roots`` are the directories of the project."""
 
-    def __init__(self, roots: Iterable[str]) -> None:
+    def __init__(self, roots: Iterable[str], has_temporary: bool = False) -> None:
         self.roots = tuple(root + "/" for root in roots if root != "/")
-        self._marks = [os.fsencode(root[:-1]) for root in self.roots]
+        self._temp = [tempfile.gettempdir() + "/"] if has_temporary else []
+        self._marks = [os.fsencode(root[:-1]) for root in (*self.roots, *self._temp)]
+        #: The entries of the directory for temporary files that values name, each with the first directory named in it.
+        self.temporary: dict[str, str] = {}
         self.segments: dict[Key, PickledValue] = {}
         #: The objects of the segments, by their ids.
         self.shared: dict[int, tuple[Key, int]] = {}
@@ -67,6 +80,18 @@ class Snapshot:
         self._plans: dict[frozenset[tuple[Key, bool]], Plan] = {}
         self._loaded = 0
         self._patched = _modules.patched(sys.modules["__main__"])
+        self._assigned = {path[-1] for path in _modules.assigned(sys.modules["__main__"])}
+
+    def is_inside(self, path: str) -> bool:
+        """Whether a string is a path into the project, or into something temporary that exists here."""
+        if (path + "/").startswith(self.roots):
+            return True
+        if not path.startswith(tuple(self._temp)):
+            return False
+        top = self._temp[0] + path[len(self._temp[0]) :].partition("/")[0]
+        if top not in self.temporary and top == os.path.normpath(top) and os.path.exists(top):
+            self.temporary[top] = os.path.normpath(path) if os.path.isdir(path) else top
+        return top in self.temporary
 
     # Modules.
 
@@ -120,6 +145,12 @@ class Snapshot:
         if issubclass(type(thing), tuple(IMPORTED_TYPES)):
             key = self._bound.get(id(thing))
             return None if key is None or self.is_by_value(key[0]) else key
+        if type(thing) is ContextVar:
+            modules = [(name, vars(each)) for name, each in list(sys.modules.items()) if type(each) is ModuleType]
+            keys = [(name, key) for name, found in modules for key, value in list(found.items()) if value is thing]
+            return min(
+                (key for key in keys if not self.is_by_value(key[0])), key=lambda key: self.is_own(key[0]), default=None
+            )
         name = type(thing).__module__
         if name not in self._libraries:
             is_library = name != "builtins" and name in sys.modules and not self.is_own(name)
@@ -154,7 +185,20 @@ class Snapshot:
         for module, variable in self._patched:
             if not self.is_own(module) and (variable in words or module.partition(".")[0] in tops):
                 needs.update({(IMPORT, module): False, (module, variable): False})
+        for module, variable in _modules.named_variables(words):
+            if not self.is_own(module) and self._is_patch(vars(sys.modules[module])[variable]):
+                needs.update({(IMPORT, module): False, (module, variable): True})
+        if all(words & each for each in _UNPICKLING):
+            script = _variables(sys.modules["__main__"])
+            names = [name for name, value in script if is_definition(value) and value.__module__ == "__main__"]
+            needs.update({("__main__", name): False for name in names})
         return needs
+
+    def _is_patch(self, value: Any) -> bool:
+        """Whether the program has put this value into an installed module, as ``mock.patch`` does."""
+        if type(value).__module__ == "unittest.mock":
+            return hasattr(type(value), "assert_called")
+        return is_definition(value) and self.is_own(str(getattr(value, "__module__", "")))
 
     def take_early(self) -> None:
         """Takes the small variables that the script's functions use, so that later calls see the same moment."""
@@ -174,48 +218,105 @@ class Snapshot:
             made = self.segments[key] = self._take_module(*key)
             return made
         variables = getattr(self._module(key[0]), "__dict__", {})
-        if key[1] not in variables or key[1] in _NO_VARIABLES:
+        if key[1].endswith(CACHE):
+            made = self.segments[key] = self._take_hidden(key, variables)
+            return made
+        if (key[1] not in variables and key not in self._patched) or key[1] in _NO_VARIABLES:
             return PickledValue()
-        value = self._values[key] = variables[key[1]]
+        value = self._values[key] = variables.get(key[1], DeletedValue)
+        parts = self._parts(key, value)
         try:
-            made, pickler = self._dumped(SegmentPickler, self._parts(key, value), is_early)
+            made = self._segment(key, parts, is_early)
         except SegmentTooLong:
             del self._values[key]
             raise
         except Exception as error:
-            made = self._instead(key, value, error)
-        else:
-            for number, (index, thing) in pickler.memo.copy().items():
-                if not issubclass(type(thing), _UNSHARED) and not self._is_imported(thing):
-                    self.shared[number] = (key, index)
-                    made.kept.append(thing)
-        made.words |= words_in(made.data) if not is_definition(value) else set()
+            made = self._instead(key, parts, error)
+        made.needs.update({(key[0], key[1] + member + CACHE): False for member in self._hiding(key[0], value)})
+        # The fields of pydantic's settings name environment variables.
+        made.words |= words_in(made.data) if not is_definition(value) or b"BaseSettings" in made.data else set()
         made.needs.update(self.module_needs(key[0]))
-        made.kind = "" if is_definition(value) or issubclass(type(value), ModuleType) else type(value).__name__
-        if any(step == MAKE for step, _ in made.needs):
-            # It holds something of the script, so no import can make it.
+        made.kind = "" if is_definition(value) or issubclass(type(value), ModuleType) else kind_of(value)
+        if any(step == MAKE for step, _ in made.needs) or made.is_unique:
+            # No import can make it, for example because it holds something of the script.
             made.kind = MAKE
         self.segments[key] = made
         return made
+
+    def _segment(self, key: Key, parts: tuple[Any, Any, Any], is_limited: bool = False) -> PickledValue:
+        made, pickler = self._dumped(SegmentPickler, parts, is_limited)
+        for number, (index, thing) in pickler.memo.copy().items():
+            if not issubclass(type(thing), _UNSHARED) and not self._is_imported(thing):
+                self.shared[number] = (key, index)
+                made.kept.append(thing)
+        return made
+
+    def _hiding(self, module: str, value: Any) -> list[str]:
+        """The functions with state that a definition of a module is or has, as suffixes of its name."""
+        if not is_definition(value) or value.__module__ != module:
+            return []
+        return [f".{name}" for name in _hidden.methods(value)] if isinstance(value, type) else [""] * is_cached(value)
+
+    def _take_hidden(self, key: Key, variables: dict[str, Any]) -> PickledValue:
+        """The defaults of a method, or a small cache. The program may have changed the objects in it; those that do not
+        travel are computed again."""
+        name, _, member = key[1].removesuffix(CACHE).partition(".")
+        with suppress(Exception):
+            function = rebuild.method(variables[name], member) if member else variables[name]
+            target = _Reduced(rebuild.method, variables[name], member) if member else function
+            if not is_cached(function):
+                return self._segment(key, (target, None, _hidden.attributes(function, set())), is_limited=True)
+            calls = _hidden.cached_calls(function)
+            if self._failure(calls, is_limited=True):
+                calls = [call for call in calls[-128:] if not self._failure(call, is_limited=True)]
+            if calls:
+                return self._segment(key, (target, calls, None), is_limited=True)
+        return PickledValue(pickle.dumps((None, None, None), 4))
+
+    def _failure(self, value: Any, is_limited: bool = False) -> Exception | None:
+        try:
+            self._dumped(SegmentPickler, value, is_limited)
+        except Exception as error:
+            return error
+        return None
+
+    def _partly(self, parts: dict[Any, Any], depth: int = 0) -> dict[Any, Any]:
+        """Items or attributes, with an ``ImportedPart`` for each that cannot be pickled."""
+        parts = dict(parts)
+        for name, part in parts.items():
+            if (error := self._failure(part)) is not None:
+                is_open = _is_filled_in_place(part) and depth < _DEPTH_MAX
+                inner = (part if isinstance(part, dict) else getattr(part, "__dict__", {})) if is_open else {}
+                refusal = str(error) if isinstance(error, SharedMemoryError) and not inner else ""
+                parts[name] = ImportedPart(kind_of(part), self._partly(inner, depth + 1), refusal)
+        return parts
 
     def _is_imported(self, thing: Any) -> bool:
         if is_definition(thing):
             return is_named(thing) and not self.is_by_value(thing.__module__)
         return self.holder(thing) is not None
 
-    def _instead(self, key: Key, value: Any, error: Exception) -> PickledValue:
-        """The segment of a variable that cannot be pickled; the import of a module may make it."""
+    def _instead(self, key: Key, parts: tuple[Any, Any, Any], error: Exception) -> PickledValue:
+        """The segment of a variable that cannot be pickled; the import of a module may make it, or a part of it."""
+        value, *others = parts
         holder = self._bound.get(id(value), key)
-        if holder != key and not self.is_by_value(holder[0]):
-            made = self._dumped(CallPickler, (_ImportedValue(holder), None, None))[0]
+        if holder != key and not self.is_by_value(holder[0]) and not isinstance(error, SharedMemoryError):
+            made = self._dumped(CallPickler, (_Reduced(imported_like, *holder, kind_of(value)), None, None))[0]
             made.needs.update(self.module_needs(holder[0]))
             return made
-        return PickledValue(refusal=f"the variable {key[1]} cannot be sent to another device: {error}")
+        try:
+            if any(others):
+                content, attributes = (self._partly(each) if isinstance(each, dict) else each for each in others)
+                return self._segment(key, (value, content, attributes))
+        except Exception as later:
+            error = later
+        refusal = f"the variable {key[1]} cannot be sent to another device: {error}"
+        return PickledValue(refusal=refusal, is_unique=isinstance(error, SharedMemoryError))
 
     def _parts(self, key: Key, value: Any) -> tuple[Any, Any, Any]:
         """A variable's value; and the content and the attributes to put into it, if the device's import makes it."""
         if self.held.get(id(value), [None])[0] == key and not self.is_by_value(key[0]):
-            if type(value) not in _CONTAINERS:
+            if type(value) not in CONTAINERS:
                 return value, None, dict(getattr(value, "__dict__", {}))
             factory = {"default_factory": value.default_factory} if type(value) is defaultdict else None
             return value, dict(value) if isinstance(value, dict) else list(value), factory
@@ -228,14 +329,15 @@ class Snapshot:
                 None,
             )
         if isinstance(value, type) and not is_named(value):
-            return _ImportedValue(key), None, None
+            return _Reduced(rebuild.imported, *key), None, None
         return value, None, self._data_attributes(value) if is_named(value) else None
 
     def _data_attributes(self, definition: Any) -> dict[str, Any]:
         """The attributes of an imported class or function that the program may have changed."""
         if type(definition) not in (type, abc.ABCMeta, FunctionType):
             return {}
-        return {
+        is_ours = type(definition) is FunctionType and self.is_own(definition.__globals__.get("__name__", ""))
+        return (_hidden.attributes(definition, self._assigned) if is_ours else {}) | {
             name: value
             for name, value in vars(definition).items()
             if not name.startswith(("__", "_abc_"))
@@ -263,11 +365,15 @@ class Snapshot:
             if (is_module or is_definition(value)) and variable in str(value.__name__).split("."):
                 # The import binds it, too. Only a definition of this module has something to add.
                 home = value.__name__ if is_module else value.__module__
-                is_plain = is_module or (is_named(value) and (home != name or not self._data_attributes(value)))
+                has_state = (
+                    not is_module and home == name and (self._hiding(name, value) or self._data_attributes(value))
+                )
+                is_plain = is_module or (is_named(value) and not has_state)
                 if is_plain and not self.is_by_value(home) and not is_dispatcher(value):
                     made.needs.update(self.module_needs(home))
                     continue
             made.needs[name, variable] = False
+        made.needs.update({key: False for key in self._patched if key[0] == name})
         return made
 
     # Plans.
@@ -287,8 +393,10 @@ class Snapshot:
             replaced = {*assigned, *(each for key in keys for each in self.segments[key].assigns)}
             for key in keys:
                 if self.segments[key].refusal and reached[key] and key not in replaced:
-                    remedy = "create it in the function, in an `initializer=`, or at the top of a module of its own"
-                    raise pickle.PicklingError(f"{self.segments[key].refusal}; {remedy}")
+                    remedy = (
+                        "" if self.segments[key].is_unique else "; create it in the function or in an `initializer=`"
+                    )
+                    raise pickle.PicklingError(self.segments[key].refusal + remedy)
             self._plans[asked] = tuple((key, reached[key] and not self.segments[key].refusal) for key in keys)
         return self._plans[asked]
 
@@ -300,7 +408,7 @@ class Snapshot:
 
     def is_current(self, plan: Plan) -> bool:
         """Whether the variables of a plan would pickle as they did."""
-        other = Snapshot(root[:-1] for root in self.roots)
+        other = Snapshot((root[:-1] for root in self.roots), bool(self._temp))
         other._own, other._by_value, other._unnamed = self._own, self._by_value, self._unnamed
         other._bound, other.held, other._libraries = self._bound, self.held, self._libraries
         return all(other._take(key).data == self.segments[key].data for key, _ in plan if key in self._values)
@@ -317,14 +425,14 @@ class _UnnamedModule(ModuleType):
         return self._variables
 
 
-class _ImportedValue:
-    """Pickles as the variable of a module."""
+class _Reduced:
+    """Pickles as the result of a call on the device."""
 
-    def __init__(self, key: Key) -> None:
-        self._key = key
+    def __init__(self, function: Any, *args: Any) -> None:
+        self._call = function, args
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return rebuild.imported, self._key
+        return self._call
 
 
 def _variables(module: ModuleType) -> list[tuple[str, Any]]:
@@ -333,7 +441,7 @@ def _variables(module: ModuleType) -> list[tuple[str, Any]]:
 
 def _is_filled_in_place(value: Any) -> bool:
     kind: Any = type(value)
-    if kind in (*_CONTAINERS, object, SimpleNamespace, argparse.Namespace):
+    if kind in (*CONTAINERS, object, SimpleNamespace, argparse.Namespace):
         return True
     is_custom = kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not object.__reduce__
     if is_custom or hasattr(kind, "__setstate__") or issubclass(kind, tuple(IMPORTED_TYPES)):

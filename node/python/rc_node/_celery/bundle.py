@@ -18,6 +18,7 @@ from .. import _command, _inputs, _modules, _packages, _project
 from .._client import Client
 from .._results import Json
 from .._settings import InterpreterSettings
+from .._worker import content
 from .._worker.files import DATA, LINK
 from . import settings
 from .process import ANSWER_FILE
@@ -64,7 +65,7 @@ class WorkerBundle:
         self._sources = {file: source for file in files if (source := _modules.source_file(file))}
         self._words = set[str]().union(*(source.words for source in self._sources.values()))
         interpreter = InterpreterSettings()
-        self._flags, self._variables = interpreter.flags, interpreter.at_start
+        self._flags, self._variables = interpreter.flags, interpreter.with_seed()
         loggers = {"": logging.root, **logging.root.manager.loggerDict}
         self._worker = {
             "hostname": hostname,
@@ -106,14 +107,15 @@ class WorkerBundle:
 
     def _store(self, source: bytes | str, entries: dict[str, Json]) -> str:
         """Stores bytes, a file or a directory, and returns its name on the device."""
-        key = (source, os.stat(source).st_ctime_ns) if isinstance(source, str) else source
+        log = content.log_stamp(source) if isinstance(source, str) else (0, 0)
+        key = (source, os.stat(source).st_ctime_ns, log) if isinstance(source, str) else source
         if key not in self._stored:
             if isinstance(source, str) and os.path.isdir(source):
                 options = _inputs.StoreOptions(self._client._wire.address.data, True, is_data=True)
                 name = f"{DATA}-{zlib.crc32(os.fsencode(source)):x}"
                 self._stored[key] = self._client._take(_inputs.store(Path(source), name, options))[0]
             else:
-                blob = self._client.put_blob(source)
+                blob = self._client.put_blob(content.read(str(source)) if any(log) else source)
                 self._stored[key] = {"path": f"{DATA}-{blob[:20]}", "blob": blob}
         entry = self._stored[key]
         entries[entry["path"]] = entry
@@ -122,7 +124,7 @@ class WorkerBundle:
     def payload(self, fields: Json, call: Json) -> Json:
         """The payload of the command for a call. Takes its own options out of a task's ``fields``."""
         entries: dict[str, Json] = {}
-        with self._lock:
+        with self._lock, _project.lock:
             if time.monotonic() - self._stored_at >= _STORED_SECONDS:
                 able = [device for device in self._client.devices() if "command" in device["task_types"]]
                 # Version 0.1.0 takes no read-only data.
@@ -140,7 +142,8 @@ class WorkerBundle:
             archives = [_packages.runtime(True), *(_packages.archive(*which) for which in chosen if which[0])]
             project = self._project(fields)
             files, changes = project.packed(self._sources, _CHANGES_BYTES_MAX)
-            changes = dict(changes)
+            # A task that may use files of the device means those.
+            changes, roots = dict(changes), () if fields.get("sandbox") else project.redirected()
             for path in dict.fromkeys([*project.named, *project.large]):
                 changes[path] = project.small(path) or (LINK, self._store(path, entries))
             worker = pickle.dumps({**self._worker, "files": files, "cwd": project.cwd, "path": project.path}, 4)
@@ -152,7 +155,7 @@ class WorkerBundle:
         more["data" if self._has_data else "in"] = list(entries.values())
         payload.update({name: value for name, value in more.items() if value})
         payload["env"] = {**env, "RCNODE_WARM": str(warm)} if warm and not more["secrets"] else env
-        line = base64.b64encode(pickle.dumps({**call, "changes": changes}, 4))
+        line = base64.b64encode(pickle.dumps({**call, "changes": changes, "roots": roots}, 4))
         text = _command.text_input(line)
         return {**payload, **({"stdin": text} if text else {"stdin_blob": self._client.put_blob(line)})}
 

@@ -79,6 +79,7 @@ class TaskProcess:
         if not _is_first_lease(call["term"]):
             return ["again"]
         self._files.update(call["changes"])
+        self._files.guard.roots = call["roots"]
         with ExitStack() as stack:
             try:
                 task = self._application.task(call["name"], call["module"], call["ancestors"])
@@ -126,7 +127,7 @@ class TaskProcess:
         self._prepare(task, call)
         if self._files.is_changed:
             # The worker has written these files itself.
-            self._files.changes()
+            self._files.undo()
         before = {name: value for name, value in vars(request).items() if name != "_children"}
         self._relay.task = task
         try:

@@ -2,11 +2,17 @@
 
 An entry is a tuple that begins with its kind. Files that were not sent are stubs, and directories whose entries were
 not all sent are closed. A call that touches one of them is stopped, so that it never computes with missing data.
+
+A change is a path, a kind, its base and details. The base is the hash of the content that the call has built on, empty
+for no file, or ``None`` if it does not matter. The caller refuses changes whose base is not what it has.
 """
 
 import os
 import stat
 import sys
+
+from . import content
+from .guards import PathGuard, absolute
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -14,85 +20,95 @@ if TYPE_CHECKING:
 
 #: The directory of the copy, and the beginning of the names of blobs in the work directory.
 PREFIX, DATA = "rc-files", "rc-data"
-FILE, LINK, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND = range(8)
+FILE, LINK, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND, DATABASE = range(9)
 _CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.truncate", "os.chmod", "os.symlink", "os.system", "os.fork"}
-_READING = {"os.rename", "os.link", "sqlite3.connect", "ctypes.dlopen"}
-_EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", "subprocess.Popen", *_CHANGING, *_READING}
-
-
-class GuardedStat:
-    """``os.stat``, which raises no audit event. Not a function, because ``pathlib`` keeps it in a class."""
-
-    def __init__(self, original: "Any", check: "Callable[[Any], None]") -> None:
-        self._original, self._check = original, check
-        for supported in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
-            if original in supported:
-                supported.add(self)
-
-    def __call__(self, path: "Any", *args: "Any", **keywords: "Any") -> "Any":
-        try:
-            return self._original(path, *args, **keywords)
-        except FileNotFoundError:
-            if keywords.get("dir_fd") is None:
-                self._check(path)
-            raise
+_READING = {"os.rename", "os.link", "ctypes.dlopen"}
+_EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", "subprocess.Popen", "sqlite3.connect", *_CHANGING, *_READING}
 
 
 class ProjectCopy:
-    def __init__(self, want: "Callable[[str], None]") -> None:
+    def __init__(self, want: "Callable[[str], None]", note: "Callable[[str, str], None]" = lambda *_: None) -> None:
         self.home = os.getcwd()
         self.prefix = os.path.join(self.home, PREFIX)
-        self.is_changed = False
-        self._want, self._lstat = want, os.lstat
+        #: A file may have changed since the last look; and at any time, so that it may still be open.
+        self.is_changed = self.was_changed = False
+        self._want, self._note, self._lstat = want, note, os.lstat
         self._entries: dict[str, tuple[Any, ...]] = {}
         self._absent: dict[str, int] = {}
         self._known: dict[str, tuple[int, int, int]] = {}
         #: The files that were opened for writing, and whether only to append.
         self._written: dict[str, bool] = {}
-        self._is_watching = False
+        #: The hashes of the files whose changes were reported; ``None`` for those that were removed.
+        self._hashes: dict[str, Any] = {}
+        #: The paths that calls have read or looked for, and those that this call has replaced without a look.
+        self._seen: set[str] = set()
+        self._replaced: set[str] = set()
+        self._databases: set[str] = set()
+        self._opened: set[str] = set()
+        #: The files that each process empties and keeps open, so that it would drop what others have written.
+        self.stale: set[str] = set()
+        #: The last look has found a change that Python did not make.
+        self.has_unexplained = False
         os.mkdir(self.prefix)
+        self.guard = PathGuard(self.prefix, self._stats, note)
         if hasattr(sys, "addaudithook"):
             sys.addaudithook(self._audit)
-        os.stat, os.lstat = GuardedStat(os.stat, self._missed), GuardedStat(os.lstat, self._missed)
 
     def update(self, entries: "dict[str, tuple[Any, ...]]", can_ask: bool = True) -> None:
         """Writes the entries that are new to this process. If no caller waits, directories are as they are."""
-        self._is_watching = False
+        self.guard.is_on = False
         for path in sorted(entries):
             if self._entries.get(path) != entries[path]:
+                if entries[path][0] == STUB and not self._written.get(path) and self._is_held(path):
+                    # A file that is open already would not be asked for.
+                    self._want(path)
                 self._entries[path] = entries[path]
                 self._write(path, *(entries[path] if can_ask or entries[path][0] != CLOSED else (DIRECTORY,)))
-        self._is_watching = True
+        self.guard.is_on = True
 
     def undo(self) -> None:
         """Restores the entries that have changed, and forgets all other changes."""
-        self.update({path: self._entries.pop(path) for path, *_ in self.changes() if path in self._entries})
+        emptied = self.emptied()
+        changed = [path for path, *_ in self.changes()]
+        self.update({path: self._entries.pop(path) for path in changed if path in self._entries})
+        self.stale.update(emptied)
 
-    def _write(self, path: str, kind: int, content: "Any" = None, mode: int = 0, date_ns: int = 0) -> None:
+    def emptied(self) -> "list[str]":
+        """The files of the caller that were emptied since the last look, and are still open."""
+        return [path for path in self._replaced if path in self._entries and _is_open(self.prefix + path)]
+
+    def _is_held(self, path: str) -> bool:
+        return path in self._databases or (path in self._opened and _is_open(self.prefix + path))
+
+    def _write(self, path: str, kind: int, data: "Any" = None, mode: int = 0, date_ns: int = 0) -> None:
         here = self.prefix + path
         self._absent.pop(path, None)
+        self._hashes.pop(path, None)
+        if kind == LINK and self._is_held(path):
+            kind, data = FILE, content.read(os.path.join(self.home, data))
         if kind in (STUB, HIDDEN, CLOSED):
             self._absent[path] = kind
         was = self._known.pop(path, (0,))[0]
         if stat.S_ISDIR(was) and kind not in (DIRECTORY, CLOSED):
             __import__("shutil").rmtree(here)
             self._known = {name: about for name, about in self._known.items() if not name.startswith(path + "/")}
-        elif was and not stat.S_ISDIR(was) and not (kind == FILE and stat.S_ISREG(was)):
+        elif was and not stat.S_ISDIR(was) and not (kind in (FILE, STUB) and stat.S_ISREG(was)):
+            # Other files are changed in place, because they may be open.
             os.remove(here)
         if kind in (GONE, HIDDEN):
             return
         if kind in (DIRECTORY, CLOSED):
             os.makedirs(here, exist_ok=True)
         elif kind == LINK:
-            os.symlink(os.path.join(self.home, content), here)
+            os.symlink(os.path.join(self.home, data), here)
         else:
-            with open(here, "wb") as file:
-                try:
-                    file.write(content) if kind == FILE else file.truncate(content)
-                except OSError:
-                    # The task may have a limit for the length of files.
-                    if kind == FILE:
-                        raise
+            content.write(here, data if kind == FILE else b"", path in self._databases)
+            try:
+                if kind == STUB:
+                    os.truncate(here, data)
+            except OSError:
+                # The task may have a limit for the length of files.
+                pass
             # Other programs must fail to read a stub.
             os.chmod(here, mode | 0o600 if kind == FILE else 0o200)
             os.utime(here, ns=(date_ns, date_ns))
@@ -100,22 +116,24 @@ class ProjectCopy:
 
     def _about(self, here: str) -> "tuple[int, int, int]":
         about = self._lstat(here)
-        return (
-            (stat.S_IFDIR, 0, 0) if stat.S_ISDIR(about.st_mode) else (about.st_mode, about.st_size, about.st_mtime_ns)
-        )
+        if stat.S_ISDIR(about.st_mode):
+            return stat.S_IFDIR, 0, 0
+        length, date = content.log_stamp(here) if here[len(self.prefix) :] in self._databases else (0, 0)
+        return about.st_mode, about.st_size + length, about.st_mtime_ns + date
 
     def _inside(self, given: "Any") -> str:
         """The caller's name of a path; empty if it is not in the copy."""
-        try:
-            path = os.path.abspath(os.fsdecode("." if given is None else given))
-        except (TypeError, ValueError, OSError):
-            return ""
+        path = absolute(given)
         is_inside = path.startswith(self.prefix + "/") and "/__pycache__" not in path
         return path[len(self.prefix) :] if is_inside else ""
 
+    def _stats(self, given: "Any") -> None:
+        self._seen.add(self._inside(given))
+        self._missed(given)
+
     def _missed(self, given: "Any", is_read: bool = False) -> None:
         """Stops the call if the caller may have a path that is not here. Hidden paths only seem not to exist."""
-        path = self._inside(given) if self._is_watching else ""
+        path = self._inside(given) if self.guard.is_on else ""
         if not path or os.access(self.prefix + path, os.F_OK):
             return
         while path not in self._entries and path not in self._known and path != "/":
@@ -127,12 +145,13 @@ class ProjectCopy:
 
     def _reads(self, given: "Any") -> None:
         path = self._inside(given)
+        self._seen.add(path)
         if self._absent.get(path) in (STUB, HIDDEN):
             self._want(path)
         self._missed(given, is_read=True)
 
     def _audit(self, event: str, args: "tuple[Any, ...]") -> None:
-        if event not in _EVENTS or not self._is_watching:
+        if event not in _EVENTS or not self.guard.is_on:
             return
         if event == "open":
             self._opens(args[0], args[2])
@@ -146,27 +165,78 @@ class ProjectCopy:
         elif event == "os.chdir":
             self._missed(args[0])
         else:
-            self.is_changed = True
-            if event == "subprocess.Popen":
-                for word in args[1] if isinstance(args[1], (list, tuple)) else ():
-                    if self._absent.get(self._inside(word)) == STUB:
-                        self._reads(word)
+            self.is_changed = self.was_changed = True
+            if event in ("os.remove", "os.rename", "os.truncate"):
+                self._written.update({self._inside(each): False for each in args[: 1 + (event == "os.rename")]})
+            if event == "os.rename" and self._inside(args[1]) not in self._seen:
+                self._replaced.add(self._inside(args[1]))
+            if event in ("subprocess.Popen", "os.system"):
+                self._runs(*(args[1:3] if event == "subprocess.Popen" else (["-c", args[0]], None)))
+            elif event == "sqlite3.connect":
+                self._connects(args[0])
+            elif event == "os.truncate":
+                self._reads(args[0])
+                self._make_writable(self._inside(args[0]))
             elif event in _READING:
                 self._reads(args[0])
                 moved = self._inside(args[0])
                 for path in self._absent if moved else ():
                     if (path + "/").startswith(moved + "/"):
                         self._want(path)
+                if event == "os.rename" and self._absent.get(self._inside(args[1])) == STUB:
+                    del self._absent[self._inside(args[1])]
             elif event in ("os.remove", "os.rmdir", "os.mkdir") and args[-1] in (None, -1):
                 self._missed(args[0])
                 if event == "os.remove":
                     self._absent.pop(self._inside(args[0]), None)
 
+    def _runs(self, command: "Any", directory: "Any") -> None:
+        """Asks for the stubs that a command names, also by a pattern for the shell."""
+        if isinstance(command, list):
+            # `Popen` has copied the caller's list, and goes on with this one.
+            command[1:] = map(self.guard.redirected, command[1:])
+        given = command if isinstance(command, (list, tuple)) else [command]
+        words = [os.fsdecode(word) for word in given if isinstance(word, (str, bytes, os.PathLike))]
+        if "-c" in words[:-1]:
+            words += __import__("re").findall(r"""(?:>\s*)?[^\s'"|&;<>()=]+""", words[words.index("-c") + 1])
+        stubs = [path for path, kind in self._absent.items() if kind == STUB]
+        for path in filter(None, (self._inside(os.path.join(absolute(directory), word)) for word in words)):
+            is_pattern = "-c" in words and ("*" in path or "?" in path)
+            for each in __import__("fnmatch").filter(stubs, path) if is_pattern else [path]:
+                if self._absent.get(each) == STUB and each.count("/") == path.count("/"):
+                    self._want(each)
+
+    def _connects(self, given: "Any") -> None:
+        name, options = os.fsdecode(given), ""
+        if name.startswith("file:"):
+            parts = __import__("urllib.parse").parse
+            name, options = parts.unquote(parts.urlsplit(name).path), parts.urlsplit(name).query
+        path = "" if name in ("", ":memory:") or "mode=memory" in options else self._inside(name)
+        if not path:
+            return
+        self._reads(name)
+        is_linked = self._entries.get(path, (GONE,))[0] == LINK
+        if not is_linked or not ("immutable=1" in options or ("mode=ro" in options and not content.needs_log(name))):
+            self._databases.add(path)
+            self._make_writable(path)
+
+    def _make_writable(self, path: str) -> None:
+        """Copies a file that is a link to read-only data."""
+        here, entry = self.prefix + path, self._entries.get(path, (GONE,))
+        self.guard.is_on = False
+        if entry[0] == LINK and os.path.islink(here):
+            os.remove(here)
+            __import__("shutil").copyfile(os.path.join(self.home, entry[1]), here)
+            self._known[path] = self._about(here)
+        self.guard.is_on = True
+
     def _opens(self, given: "Any", flags: int) -> None:
         path = self._inside(given)
         if not path:
+            if flags & (os.O_WRONLY | os.O_RDWR) and not absolute(given).startswith(self.prefix):
+                self.guard.strays.add(absolute(given))
             return
-        is_replaced = bool(flags & os.O_TRUNC)
+        is_replaced = bool(flags & os.O_TRUNC and not flags & os.O_EXCL)
         is_appended = bool(flags & os.O_APPEND and flags & os.O_WRONLY)
         if not is_replaced and not is_appended:
             self._reads(given)
@@ -174,17 +244,17 @@ class ProjectCopy:
             self._missed(given)
         if not flags & (os.O_WRONLY | os.O_RDWR):
             return
-        self.is_changed = True
+        self.is_changed = self.was_changed = True
         self._written[path] = is_appended and self._written.get(path, True)
-        here, entry = self.prefix + path, self._entries.get(path, (GONE,))
+        self._opened.add(path)
+        self.guard.polls.pop(self.prefix + path, None)
+        self.stale.discard(path)
+        if is_replaced and path not in self._seen:
+            self._replaced.add(path)
         if is_replaced and self._absent.pop(path, None) == STUB:
-            os.chmod(here, entry[2] | 0o600)
-        elif entry[0] == LINK and os.path.islink(here):
-            # The link leads to read-only data.
-            self._is_watching = False
-            os.remove(here)
-            __import__("shutil").copyfile(os.path.join(self.home, entry[1]), here)
-            self._known[path], self._is_watching = self._about(here), True
+            os.chmod(self.prefix + path, self._entries[path][2] | 0o600)
+        else:
+            self._make_writable(path)
 
     def regard_as_complete(self, directory: str) -> None:
         """Lets a call find nothing in a closed directory, instead of stopping it."""
@@ -192,7 +262,7 @@ class ProjectCopy:
 
     def take_over(self, cwd: str) -> None:
         """Moves the files that the step before has passed on into the call's directory, over those of the project."""
-        self._is_watching = False
+        self.guard.is_on = False
         for directory, below, names in os.walk(self.home):
             path = (cwd + directory[len(self.home) :]).rstrip("/")
             if directory == self.home:
@@ -206,13 +276,13 @@ class ProjectCopy:
         for name in os.listdir(self.home):
             if name != PREFIX and not name.startswith(DATA):
                 __import__("shutil").rmtree(os.path.join(self.home, name))
-        self._is_watching = True
+        self.guard.is_on = True
 
     def hand_over(self, cwd: str) -> None:
         """Leaves in the work directory what the call's directory has beyond the project, and nothing of the copy."""
         import shutil
 
-        self._is_watching = False
+        self.guard.is_on = False
         os.chdir(self.home)
         start, own = (self.prefix + cwd).rstrip("/"), [name for name in os.listdir() if name.startswith(DATA)]
         for directory, below, names in os.walk(start):
@@ -240,47 +310,118 @@ class ProjectCopy:
         return next((path for path in stubs if os.path.basename(path) in text), "") if is_refusal else ""
 
     def changes(self) -> "list[tuple[Any, ...]]":
-        """The paths that have changed since the last look, each with its new entry."""
-        self._is_watching = self.is_changed = False
+        """The changes since the last look."""
+        self.guard.is_on = self.is_changed = False
         found: dict[str, tuple[int, int, int]] = {}
         waiting = [""]
         while waiting:
             directory = waiting.pop()
             for name in os.listdir(self.prefix + directory):
                 path = f"{directory}/{name}"
-                found[path] = self._about(self.prefix + path)
-                if stat.S_ISDIR(found[path][0]):
-                    waiting.append(path)
-        changes: list[tuple[Any, ...]] = [(path, GONE) for path in sorted(set(self._known) - set(found), reverse=True)]
-        for path, about in sorted(found.items()):
-            before = self._known.get(path)
-            is_rewritten = self._written.get(path) is False and before is not None and before[1] == about[1]
-            if (about != before or is_rewritten) and "/__pycache__" not in path:
-                changes += self._change(path, about[0], before[1] if before else 0)
-        self._known, self._is_watching = found, True
-        # A file may stay open from call to call.
-        self._written = {path: True for path, is_appended in self._written.items() if is_appended}
+                if not content.is_log(self.prefix + path):
+                    found[path] = self._about(self.prefix + path)
+                    waiting += [path] if stat.S_ISDIR(found[path][0]) else []
+        gone = sorted(set(self._known) - set(found), reverse=True)
+        changes: list[tuple[Any, ...]] = [(path, GONE, self._base(path)) for path in gone]
+        self._hashes.update(dict.fromkeys(gone))
+        try:
+            for path, about in sorted(found.items()):
+                before = self._known.get(path)
+                is_rewritten = self._written.get(path) is False and before is not None and before[1] == about[1]
+                if (about != before or is_rewritten) and "/__pycache__" not in path:
+                    changes += self._change(path, about[0], before)
+            files = {path for path, kind, *_ in changes if kind == FILE}
+            self.has_unexplained = bool(files - self._written.keys())
+            self.was_changed |= bool(changes)
+        finally:
+            self._known, self.guard.is_on = found, True
+            self._seen, self._replaced = self._seen - self._replaced, set()
+            # A file may stay open from call to call.
+            self._written = {path: True for path, is_appended in self._written.items() if is_appended}
         return changes
 
-    def _change(self, path: str, mode: int, length: int) -> "list[tuple[Any, ...]]":
+    def _hash(self, path: str) -> "Any":
+        """The hash of a file as this process believes the caller to have it."""
+        kind, data, *_ = (*self._entries.get(path, (GONE,)), None)
+        if path not in self._hashes and kind in (FILE, LINK):
+            source = os.path.join(self.home, data) if kind == LINK else ""
+            return None if os.path.isdir(source) else content.hashed(content.read(source) if source else data)
+        return self._hashes.get(path)
+
+    def _base(self, path: str) -> "bytes | None":
+        if path in self._replaced or "/__pycache__" in path:
+            return None
+        hashed, nearest = self._hash(path), path
+        if hashed is not None or path in self._hashes:
+            return hashed.digest() if hashed else b""
+        while nearest not in self._entries and nearest != "/":
+            nearest = os.path.dirname(nearest)
+        is_missing = self._entries.get(nearest, (CLOSED,))[0] in ((GONE,) if nearest == path else (GONE, DIRECTORY))
+        return b"" if is_missing and path not in self._known else None
+
+    def _change(self, path: str, mode: int, before: "tuple[int, int, int] | None") -> "list[tuple[Any, ...]]":
         here = self.prefix + path
         if stat.S_ISDIR(mode):
-            return [(path, DIRECTORY)]
+            return [(path, DIRECTORY, None)]
         target = os.readlink(here) if stat.S_ISLNK(mode) else ""
         if target and not target.startswith(os.path.join(self.home, DATA)):
-            return [(path, LINK, target.replace(self.prefix, ""))]
+            return [(path, LINK, None, target.replace(self.prefix, ""))]
         is_stub, is_appended = self._absent.get(path) == STUB, self._written.get(path, False)
         if not os.path.isfile(here):
             return []
+        if path in self.stale:
+            why = "an import or the initializer keeps it open, and each process would write it from the start"
+            raise OSError(f'cannot write {path}: {why}; open it with the mode "a"')
         if is_stub:
             os.chmod(here, 0o600)
-        with open(here, "rb") as file:
-            if is_stub and not is_appended and file.read(1) == b"\0":
-                raise OSError(f"another program has changed {path}, which was not sent; name it in `data=`")
-            file.seek(length if is_appended else 0)
-            content = file.read()
+        if is_appended:
+            with open(here, "rb") as file:
+                file.seek(before[1] if before else 0)
+                data = file.read()
+        else:
+            data = content.read(here)
         if is_stub and is_appended:
             os.chmod(here, 0o200)
+        elif is_stub and data[:1] == b"\0":
+            raise OSError(f"another program has changed {path}, which was not sent; name it in `data=`")
         elif is_stub:
             del self._absent[path]
-        return [(path, APPEND if is_appended else FILE, content, mode & 0o111 if not target else 0)]
+        data = without_prefix(data, self.prefix)
+        if str(os.getpid()) in "".join(c if c.isdigit() else " " for c in os.path.basename(path)).split():
+            self._note("pid", path)
+        if PREFIX.encode() in data or PREFIX in path:
+            self._note("prefix", path)
+        bits = mode & 0o111 if not target else 0
+        if is_appended:
+            # Lines of several calls add up. But a call that has found no file may have written a heading.
+            base = self._base(path) if before is None and path in self._seen else None
+            hashed = self._hash(path) if before else content.hashed(b"")
+            if hashed:
+                hashed.update(data)
+                self._hashes[path] = hashed
+            return [(path, APPEND, base, data, bits)]
+        base, self._hashes[path] = self._base(path), content.hashed(data)
+        if path not in self._databases:
+            return [(path, FILE, base, data, bits)]
+        # Reading a database may move its log into it.
+        return [] if base == self._hashes[path].digest() else [(path, DATABASE, base, data, bits)]
+
+
+def without_prefix(data: bytes, prefix: str) -> bytes:
+    """Text with the caller's paths. Binary formats store the lengths of strings, so they stay as they are."""
+    if os.fsencode(prefix) not in data or b"\0" in data:
+        return data
+    try:
+        return data.decode().replace(prefix, "").encode()
+    except UnicodeError:
+        return data
+
+
+def _is_open(path: str) -> bool:
+    for descriptor in range(3, 256):
+        try:
+            if os.path.samestat(os.fstat(descriptor), os.stat(path)):
+                return True
+        except OSError:
+            continue
+    return False

@@ -2,7 +2,8 @@
 
 A report is a kind, the number of a call and details:
 
-- ``value``, ``error``: the seconds, the pickle or the description of the exception, and the changed files
+- ``value``, ``error``: the seconds, the pickle or the description of the exception, and the effects: the
+  changed files, the amount of output, and whether earlier calls may have made some of the changes
 - ``unfit``: this device cannot run the call; why, and whether that holds for all calls of the function
 - ``wants``: the call has touched a path that was not sent, and was stopped
 - ``broken``: the initializer has failed
@@ -18,7 +19,8 @@ import time
 import types
 
 from . import pickle, rebuild
-from .files import PREFIX, ProjectCopy
+from .files import PREFIX, ProjectCopy, without_prefix
+from .guards import watch_hashes, watch_variables
 from .output import RESULTS, CallerChannel
 from .state import ModuleState
 
@@ -28,7 +30,8 @@ if TYPE_CHECKING:
 
 #: Begins a job that is not base64; all further input belongs to it.
 RAW = b"raw\n"
-# After a call of this length, a look for files that compiled code has written costs next to nothing.
+# After a call of this length, a look for files that compiled code has written costs next to nothing. Shorter calls get
+# one if they are the first or the last of a job, or if the process has written before.
 _LOOK_SECONDS = 0.25
 _NEVER = float("inf")
 _CAN_REDUCE = sys.version_info >= (3, 8)
@@ -46,9 +49,11 @@ def dumps(value: object, prefix: str) -> bytes:
     from .reduce import ValuePickler
 
     class ResultPickler(ValuePickler):
-        def persistent_id(self, thing: object) -> "bytes | None":
+        def persistent_id(self, thing: object) -> object:
             if type(thing) is str and prefix in thing:
                 return (thing.replace(prefix, "") or "/").encode("utf-8", "surrogatepass")
+            if type(thing) is bytes and without_prefix(thing, prefix) is not thing:
+                return (bytearray(without_prefix(thing, prefix)),)
             return None
 
     file = io.BytesIO()
@@ -58,19 +63,25 @@ def dumps(value: object, prefix: str) -> bytes:
 
 class CallRunner:
     def __init__(self) -> None:
-        self.files = ProjectCopy(self.stop_for)
+        self.files = ProjectCopy(self.stop_for, self._note)
         self.channel = CallerChannel(self.files.prefix)
-        self.state = ModuleState(self.files.prefix)
+        self.state = ModuleState(self.files.prefix, self.channel.note)
         self.job: dict[str, Any] = {}
         self.has_failed = self.is_initialized = False
         self._lock = _thread.allocate_lock()
         #: The call that runs, since when, and the first one that must not begin.
         self._number, self._since, self._limit = 0, 0.0, 0
-        self._is_shared = True
+        self._is_shared = self._has_looked = True
+        self._late: list[Any] = []
         self._forwarder: Any = None
         self._variables: set[str] = set()
         sys.modules["__main__"] = types.ModuleType("__main__")
         sys.dont_write_bytecode = True
+
+    def _note(self, kind: str, subject: str) -> None:
+        # The caller's variables replace what an import has found.
+        if not self.channel.is_muted and kind in self.job.get("notes", ()):
+            self.channel.note(kind, subject)
 
     def part(self, part: "bytes | str") -> bytes:
         """Long parts of a job are files."""
@@ -81,6 +92,8 @@ class CallRunner:
 
     def run(self, job: "dict[str, Any]") -> None:
         self.channel.begin()
+        self._number, self._is_shared = 0, True
+        self.files.guard.roots = job["roots"]
         base = {} if self.job else pickle.loads(self.part(job["project"]))
         self.files.update({**base, **job["changes"]}, can_ask=not job["is_task"])
         sys.path[:0] = [path for path in (self.files.prefix + path for path in job["path"]) if path not in sys.path]
@@ -88,6 +101,8 @@ class CallRunner:
         # The initializer may have changed those of earlier jobs.
         os.environ.update({name: variables[name] for name in set(variables) - self._variables})
         self._variables.update(variables)
+        if "hash" in job["notes"] and isinstance(hash, types.BuiltinFunctionType):
+            watch_hashes(self.files.prefix, self._note)
         if not self.job:
             self._adopt(job)
         self.job, self._number, self._limit = job, 0, len(job["calls"])
@@ -126,12 +141,27 @@ class CallRunner:
                 os.remove(RESULTS)
             self.files.take_over(job["cwd"])
         os.chdir(self.files.prefix + job["cwd"])
+        watch_variables(self.files.prefix, self._note)
+        self._late = job["late settings"]
         sys.argv, settings = self.state.loads(job["settings"])
         for module, name, args in settings:
             try:
                 rebuild.imported(module, name)(*args)
             except AttributeError:
                 # An older Python lacks some.
+                continue
+
+    def _adopt_late(self) -> None:
+        """Takes over the settings of libraries, which are too slow to import for calls that do not use them."""
+        late, self._late = self._late, []
+        for is_named, module, *call in late:
+            if not is_named and module.partition(".")[0] not in sys.modules:
+                self._late.append((is_named, module, *call))
+                continue
+            try:
+                rebuild.call(module, *call)
+            except (ImportError, TypeError):
+                # The function's own import reports a missing library.
                 continue
 
     def _watch(self, done: "Any") -> None:
@@ -153,7 +183,9 @@ class CallRunner:
                 self.job["plans"][plan], lambda key: (self.part(segments[key][0]), segments[key][1], segments[key][2])
             )
             self._forward_logs()
-            return self.state.loads(self.part(data))
+            loaded = self.state.loads(self.part(data))
+            self._adopt_late()
+            return loaded
         finally:
             self.channel.flush()
             self.channel.is_muted = False
@@ -171,9 +203,11 @@ class CallRunner:
                 initializer, initargs = self._load(*self.job["initializer"])
                 stage = "initializer"
                 initializer(*initargs)
+                self.files.stale.update(self.files.emptied() if self.job["has_written"] else ())
                 stage = "load"
             self.is_initialized, self._is_shared = True, False
             words, named = self._load(plan, args) if self.job["plans"][plan] else self.state.loads(args)
+            self._adopt_late()
             stage, start = "call", time.monotonic()
             self._since = start
             value = functions[function](*words, **named)
@@ -192,6 +226,9 @@ class CallRunner:
             return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, described
         if stage == "load" and missing:
             return "unfit", "module", missing, self._is_shared, 0, described
+        if stage == "load" and isinstance(error, (AttributeError, ImportError)):
+            advice = "if the device has another version of a package, name that in Executor(software=[…])"
+            described = None, f"the call cannot be unpickled: {described[1]}; {advice}", described[2]
         if missing:
             return "unfit", "import", missing, self._is_shared, self.channel.printed, described
         return ("broken", described) if stage == "initializer" else ("error", seconds, described)
@@ -219,11 +256,16 @@ class CallRunner:
         kind, details = report[0], report[1:]
         if kind in ("value", "error"):
             try:
-                is_due = is_last or self.files.is_changed or details[0] > _LOOK_SECONDS
+                is_due = is_last or self._number == 0 or self.files.was_changed or details[0] > _LOOK_SECONDS
                 # Nobody writes the files of a task back to the caller.
-                details += (self.files.changes() if is_due and not self.job["is_task"] else [],)
+                changes = self.files.changes() if is_due and not self.job["is_task"] else []
+                details += ((changes, self.channel.printed, self.files.has_unexplained and not self._has_looked),)
+                self._has_looked = is_due
             except OSError as error:
-                kind, details, self.has_failed = "error", (details[0], self._described(error), []), True
+                kind, details, self.has_failed = "error", (details[0], self._described(error), ([], 0, False)), True
+            self.files.guard.end_call(details[1] if kind == "value" else b"")
+            if kind == "value" and PREFIX.encode() in details[1]:
+                self._note("prefix", "a result")
         self.channel.report(kind, self._number, *details)
         if kind == "broken" or (kind == "unfit" and details[0] == "import" and not self.is_initialized):
             self.exit()

@@ -23,6 +23,9 @@ _LINE_BYTES_MAX = 48 * 1024
 FRAME_START, FRAME_END = b"\x1erc", b"\x1f"
 #: The kinds of frames: text for the two streams, base64 for them, and a part and the last part of a log record.
 STDOUT, STDERR, STDOUT_ENCODED, STDERR_ENCODED, RECORD_PART, RECORD = b"1", b"2", b"o", b"e", b"+", b"="
+#: The frame of a note, which the caller may turn into a warning.
+NOTE = b"!"
+_NOTES_MAX = 200
 # A pipe does not mix writes of up to 4 KiB with those of other processes.
 _FRAME_BYTES_MAX = 3000
 
@@ -65,6 +68,7 @@ class CallerChannel:
         #: The amount of output of this call, and how much of it the caller has from an earlier try.
         self.printed = self.skipped = 0
         self.is_muted = False
+        self._noted: set[tuple[str, str]] = set()
         self._streams = [
             io.TextIOWrapper(io.BufferedWriter(FramedStream(self, number)), "utf-8", errors, line_buffering=True)
             for number, errors in ((1, "surrogateescape"), (2, "backslashreplace"))
@@ -117,6 +121,12 @@ class CallerChannel:
             for start in range(0, len(record), _FRAME_BYTES_MAX):
                 end = start + _FRAME_BYTES_MAX
                 self._frame(RECORD_PART if end < len(record) else RECORD, _encoded(record[start:end]))
+
+    def note(self, kind: str, subject: str) -> None:
+        if (kind, subject) not in self._noted and len(self._noted) < _NOTES_MAX and self._pid == os.getpid():
+            with self._lock:
+                self._noted.add((kind, subject))
+                self._frame(NOTE, _encoded(os.fsencode(f"{kind} {subject}")[: _FRAME_BYTES_MAX // 2]))
 
     def flush(self) -> None:
         for stream in self._streams:

@@ -139,6 +139,36 @@ def make_cached(function: "Any", maxsize: "int | None", typed: bool) -> "Any":
     return imported("functools").lru_cache(maxsize, typed)(function)
 
 
+def unwrapped(member: "Any") -> "Any":
+    return member.__func__ if type(member) in (classmethod, staticmethod) else member
+
+
+def method(kind: type, name: str) -> "Any":
+    return unwrapped(vars(kind)[name])
+
+
+def fill_cache(cached: "Any", calls: "list[tuple[Any, Any, Any]]") -> None:
+    """An ``lru_cache`` takes entries only from its function, so that gets code which returns them."""
+    function, scope = cached.__wrapped__, {}  # type: (Any, dict[str, Any])
+    # The code must have as many free variables as the function has cells.
+    cells = "".join(f"cell{number}," for number in range(len(function.__code__.co_freevars)))
+    exec(f"def make({cells}): return lambda *args, _rc_result, **named: (_rc_result, {cells})[0]", scope)
+    before = function.__code__, function.__kwdefaults__
+    cached.cache_clear()
+    try:
+        function.__code__ = scope["make"](*function.__code__.co_freevars).__code__
+        for args, keywords, result in calls:
+            function.__kwdefaults__ = {"_rc_result": result}
+            cached(*args, **keywords)
+    finally:
+        function.__code__, function.__kwdefaults__ = before
+
+
+def set_variable(variable: "Any", state: "tuple[object]") -> None:
+    """Sets a ``ContextVar``."""
+    variable.set(state[0])
+
+
 def fill_dispatcher(dispatcher: "Any", registry: "dict[type, Any]") -> None:
     for kind, function in registry.items():
         dispatcher.register(kind, function)
@@ -146,6 +176,16 @@ def fill_dispatcher(dispatcher: "Any", registry: "dict[type, Any]") -> None:
 
 def call(module: str, name: str, args: "tuple[Any, ...]", keywords: "dict[str, Any]") -> "Any":
     return imported(module, name)(*args, **keywords)
+
+
+def become_child() -> None:
+    """Tells ``multiprocessing`` that this is not the main process."""
+    process = imported("multiprocessing.process")
+    process.current_process().name = "ForkProcess-1"
+    if hasattr(process, "_ParentProcess"):
+        process._parent_process = process._ParentProcess(
+            "MainProcess", imported("os").getppid(), imported("os").pipe()[0]
+        )
 
 
 def known_class(token: str) -> "Any":

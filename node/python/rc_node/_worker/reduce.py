@@ -55,6 +55,10 @@ def is_definition(thing: Any) -> bool:
     return type(thing) in (types.FunctionType, _CACHED) or issubclass(type(thing), type)
 
 
+def is_cached(thing: Any) -> bool:
+    return type(thing) is _CACHED
+
+
 def is_dispatcher(thing: Any) -> bool:
     """Whether ``functools.singledispatch`` has made it."""
     return type(thing) is types.FunctionType and thing.__code__ is _DISPATCHER

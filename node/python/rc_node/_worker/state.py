@@ -14,6 +14,60 @@ if TYPE_CHECKING:
 
 #: Stand in a key where a variable has its module: a module to import or to make, and a source text.
 IMPORT, MAKE, SOURCE = "<import>", "<make>", "<source>"
+#: Follows the name of a function or a method in the key of its cache and its defaults.
+CACHE = "()"
+
+
+def kind_of(value: object) -> str:
+    """What a value that cannot travel must have in common with the one that an import makes."""
+    kind = type(value)
+    if kind.__module__ == "sqlite3" and kind.__name__ == "Connection":
+        connection: Any = value
+        try:
+            if not kind.execute(connection, "pragma database_list").fetchone()[2]:  # type: ignore[attr-defined]
+                return f"Connection to memory after {connection.total_changes} changes"
+        except Exception:
+            # It is closed, or belongs to another thread.
+            return kind.__name__
+    return kind.__name__
+
+
+class ImportedPart:
+    """Stands in a segment for a part that cannot be pickled. The import's value takes its place, with these items or
+    attributes, unless there is a refusal."""
+
+    def __init__(self, kind: str, parts: "dict[Any, Any]", refusal: str = "") -> None:
+        self.kind, self.parts, self.refusal = kind, parts, refusal
+
+
+class MissingPart(RuntimeError):
+    """The import has made nothing like a part that cannot be pickled."""
+
+
+def imported_like(module: str, name: str, kind: str) -> "Any":
+    value = rebuild.imported(module, name)
+    if kind_of(value) != kind:
+        raise RuntimeError(f"{module}.{name} cannot be pickled, and is no longer what its import makes")
+    return value
+
+
+def _merged(old: "Any", parts: "dict[Any, Any]", later: "list[tuple[Any, Any]]") -> "dict[Any, Any]":
+    """Replaces each ``ImportedPart``, or raises. ``later`` gets the dictionaries to update, and their items."""
+    for name, part in list(parts.items()):
+        if type(part) is ImportedPart and part.refusal:
+            parts[name] = UnsentValue(part.refusal)
+        elif type(part) is ImportedPart:
+            if name not in old or kind_of(old[name]) != part.kind:
+                raise MissingPart(f"its part {name!r} cannot be pickled")
+            parts[name] = old[name]
+            if part.parts:
+                inner = old[name] if isinstance(old[name], dict) else vars(old[name])
+                later.append((inner, _merged(inner, part.parts, later)))
+    return parts
+
+
+class DeletedValue:
+    """Stands in a segment for a variable that the script has deleted."""
 
 
 class UnsentValue:
@@ -41,8 +95,8 @@ class StateUnpickler(rebuild.ValueUnpickler):
 class ModuleState:
     """The segments that this process has read."""
 
-    def __init__(self, prefix: str) -> None:
-        self._prefix = prefix
+    def __init__(self, prefix: str, note: "Callable[[str, str], None]") -> None:
+        self._prefix, self._note = prefix, note
         self._objects: dict[Key, dict[int, Any]] = {}
         self._failures: dict[Key, BaseException] = {}
         self._held: dict[Key, Any] = {}
@@ -90,6 +144,7 @@ class ModuleState:
             failed = [key for key in todo if not self._read(key, read(key), values)]
             is_late = any(isinstance(self._failures[key], NameError) for key in failed)
             todo = failed if is_late and len(failed) < len(todo) else []
+        failed = [key for key in failed if not key[1].endswith(CACHE)]
         for key in failed:
             self._fall_back(key, read(key)[1])
         # A module that has done without an optional import keeps the flags that say so.
@@ -124,19 +179,15 @@ class ModuleState:
                 raise self._failures[IMPORT, module]
             reader = StateUnpickler(data, self)
             value, content, attributes = reader.load()
-            if content is not None and callable(value):
-                rebuild.fill_dispatcher(value, content)
-            elif content is not None:
-                value.clear()
-                (value.extend if isinstance(value, list) else value.update)(content)
-            for attribute, part in (attributes or {}).items():
-                (type if isinstance(value, type) else object).__setattr__(value, attribute, part)
+            _fill(value, content, attributes)
         except Exception as error:
             self._failures[key] = error
             return False
         self._failures.pop(key, None)
         self._objects[key] = reader.memo.copy()  # type: ignore[attr-defined,unused-ignore]
-        if isinstance(value, bool) and module not in self._made:
+        if value is DeletedValue or name.endswith(CACHE):
+            vars(sys.modules[module]).pop(name, None)
+        elif isinstance(value, bool) and module not in self._made:
             flags[key] = value
         else:
             vars(sys.modules[module])[name] = value
@@ -146,5 +197,27 @@ class ModuleState:
         """Keeps what the import has made of a variable, if that is of the caller's type."""
         module, name = key
         variables = vars(sys.modules.get(module, types.ModuleType(module)))
-        if name not in variables or kind not in ("", type(variables[name]).__name__):
+        if name in variables and (module == "builtins" or kind in ("", kind_of(variables[name]))):
+            if isinstance(self._failures[key], MissingPart):
+                self._note("import", f"{module}.{name}")
+        else:
             variables[name] = UnsentValue(f"{module}.{name} is not on this device: {self._failures[key]}")
+
+
+def _fill(value: "Any", content: "Any", attributes: "dict[str, Any] | None") -> None:
+    """Puts the caller's content and attributes into an object that an import has made."""
+    later: list[tuple[Any, Any]] = []
+    attributes = _merged(vars(value), attributes, later) if attributes and hasattr(value, "__dict__") else attributes
+    if content is not None and callable(value):
+        (rebuild.fill_cache if isinstance(content, list) else rebuild.fill_dispatcher)(value, content)
+    elif content is not None:
+        content = _merged(value, content, later) if isinstance(content, dict) else content
+        value.clear()
+        (value.extend if isinstance(value, list) else value.update)(content)
+    for name, part in (attributes or {}).items():
+        if name.startswith("<") and callable(value):
+            rebuild.fill_cell(value.__closure__[value.__code__.co_freevars.index(name[1:-1])], (part,))
+        else:
+            (type if isinstance(value, type) else object).__setattr__(value, name, part)
+    for inner, parts in later:
+        inner.update(parts)

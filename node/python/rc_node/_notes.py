@@ -1,0 +1,60 @@
+"""Warnings for calls that have done something else than they would in the standard pool, and had no way to tell."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from . import _modules
+from ._files import log
+
+#: These variables describe this machine, and would mislead programs on another one.
+MACHINE = re.compile(r"PATH|HOME|PWD|OLDPWD|TMP|TEMP|TMPDIR|SHELL|LANG|_|(RC|RCNODE|LD|DYLD|XDG|LC)_.*|PYTHON.*")
+_KEEPS = 'Executor(warm="1m") keeps a process from call to call'
+_TEXTS = {
+    "hidden": "a call has looked for {0}, which is hidden and was not sent; to send it: Executor(data=[{0!r}])",
+    "outside": "a call has looked for {0}, which is outside the project and was not sent; "
+    "name it in Executor(data=[…]), and give the function its absolute path",
+    "stray": "a call has written {0}, which is outside the project and stays on the device; "
+    "write below the current directory, or into a temporary directory that the function gets as an argument",
+    "polled": "a call keeps looking for {0}, but sees the files as they were when it began; "
+    "to stop a call, cancel its future",
+    "prefix": "{0} holds a path of the device's copy of the project; give the function relative paths",
+    "variable": "a call has looked for the environment variable {0}, which was not sent; "
+    "to send it: Executor(env={{{0!r}: …}})",
+    "import": "functions see {0} as the import of its module makes it, because a part of it cannot be pickled; "
+    "change it in an `initializer=`",
+    "rebound": "functions see {0} as it was at the executor's first call, as with ProcessPoolExecutor; "
+    "pass the new value as an argument, or use a new executor",
+    "assigned": "a call assigns {0}, but later calls may begin with its first value again; " + _KEEPS,
+    "hash": "hash() of a string is the same in all calls, but not as in this program; "
+    "start it with PYTHONHASHSEED=0, or use zlib.crc32",
+    "pid": "{0} seems to be named after a process, but processes on devices may have the same id and so replace "
+    "each other's files; use uuid.uuid4()",
+    "seed": "only the first process continues from {0}(); seed in the function for numbers that repeat",
+    "conflict": "{0} has changed during a call that changed it too, so the call runs again and repeats its output",
+}
+# A program that has ever new reasons has been told enough.
+_WARNINGS_MAX = 20
+
+_warned: set[tuple[str, str]] = set()
+
+
+def _matters(kind: str, subject: str) -> bool:
+    """A device notes all that a call misses; most of it is missing here, too."""
+    if kind == "variable":
+        return subject in os.environ and not MACHINE.fullmatch(subject)
+    if kind == "hidden":
+        return os.path.isfile(subject) and "/.git/" not in subject
+    if kind == "outside":
+        path = os.path.expanduser(subject)
+        return "/." not in subject and os.path.exists(path) and not _modules.is_installed(os.path.dirname(path))
+    return True
+
+
+def warn(kind: str, subject: str) -> None:
+    if (kind, subject) not in _warned and _matters(kind, subject):
+        earlier = sum(each == kind for each, _ in list(_warned))
+        if earlier < _WARNINGS_MAX:
+            _warned.add((kind, subject))
+            log.warning("%s", _TEXTS[kind].format(subject))

@@ -1,0 +1,140 @@
+"""Stands between a call and the device: leads the caller's paths into the copy, and notices what the call looks for in
+vain or leaves behind. The caller turns these notes into warnings; see ``_notes.py``."""
+
+import builtins
+import io
+import os
+import sys
+import time
+
+from . import rebuild
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, Callable
+
+# The functions of `os` that begin with paths, and the number of these.
+_FUNCTIONS = dict.fromkeys(("open", "stat", "lstat", "access", "listdir", "scandir", "chdir", "mkdir", "rmdir"), 1)
+_FUNCTIONS.update(remove=1, unlink=1, chmod=1, utime=1, truncate=1, rename=2, replace=2)
+_SYSTEM = tuple(f"/{name}/" for name in ("bin", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr"))
+# A call that misses a file so often, for so long, is waiting for it.
+_POLLS, _POLL_SECONDS = 5, 1.0
+
+
+def absolute(given: "Any") -> str:
+    """Empty for a descriptor."""
+    try:
+        return os.path.abspath(os.fsdecode("." if given is None else given))
+    except (TypeError, ValueError, OSError):
+        return ""
+
+
+class GuardedFunction:
+    """Not a function, because ``pathlib`` keeps these in a class."""
+
+    def __init__(self, original: "Any", paths: int, guard: "PathGuard") -> None:
+        self.__wrapped__, self._paths, self._guard = original, paths, guard
+        self.__name__, self._is_stat = original.__name__, original in (os.stat, os.lstat)
+        for supported in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks, os.supports_effective_ids):
+            if original in supported:
+                supported.add(self)
+
+    def __reduce__(self) -> "Any":
+        return rebuild.imported, ("builtins" if self is vars(builtins)["open"] else "os", self.__name__)
+
+    def __call__(self, *args: "Any", **keywords: "Any") -> "Any":
+        guard = self._guard
+        if not guard.is_on or not args or keywords.get("dir_fd") is not None:
+            return self.__wrapped__(*args, **keywords)
+        args = (*map(guard.redirected, args[: self._paths]), *args[self._paths :])
+        if self._is_stat:
+            # It raises no audit event.
+            guard.on_stat(args[0])
+        try:
+            return self.__wrapped__(*args, **keywords)
+        except OSError as error:
+            if not isinstance(error, FileExistsError):
+                guard.failed(absolute(args[0]))
+            raise
+
+
+class PathGuard:
+    def __init__(self, prefix: str, on_stat: "Callable[[Any], None]", note: "Callable[[str, str], None]") -> None:
+        self.is_on, self.on_stat, self._note = False, on_stat, note
+        #: The caller's directories that lead into the copy, each with a slash.
+        self.roots: tuple[str, ...] = ()
+        #: The files outside the copy that were opened for writing.
+        self.strays: set[str] = set()
+        self._prefix, self._home = prefix, os.path.dirname(prefix)
+        # The device may be the caller's, and have its Python and its work directories below a root.
+        own = [self._home, sys.prefix, sys.base_prefix, *map(os.path.realpath, os.listdir(self._home)), *sys.path]
+        self._own = tuple(path + "/" for path in own if path)
+        #: How often this call has missed each path, and since when.
+        self.polls: dict[str, tuple[int, float]] = {}
+        vars(os).update({name: GuardedFunction(vars(os)[name], paths, self) for name, paths in _FUNCTIONS.items()})
+        vars(builtins)["open"] = vars(io)["open"] = GuardedFunction(open, 1, self)
+
+    def redirected(self, given: "Any") -> "Any":
+        """A path that has come without the prefix: from the code, or from the content of a file."""
+        path = os.fspath(given) if isinstance(given, (str, os.PathLike)) else None
+        if not isinstance(path, str) or not (path + "/").startswith(self.roots) or (path + "/").startswith(self._own):
+            return given
+        return given if any(own.startswith(path + "/") for own in self._own) else self._prefix + path
+
+    def failed(self, path: str) -> None:
+        if path.startswith(self._prefix + "/"):
+            count, since = self.polls.get(path, (0, time.monotonic()))
+            self.polls[path] = count + 1, since
+            if "/." in path[len(self._prefix) :]:
+                self._note("hidden", path[len(self._prefix) :])
+            if count >= _POLLS and time.monotonic() - since > _POLL_SECONDS:
+                self._note("polled", path[len(self._prefix) :])
+        elif path.startswith(self._home + "/"):
+            self._note("outside", "~" + path[len(self._home) :])
+        elif path and not (path + "/").startswith((*_SYSTEM, *self._own)):
+            self._note("outside", path)
+
+    def end_call(self, result: bytes) -> None:
+        """Notes the files that stay on the device. Temporary and hidden ones count only if the result names them."""
+        strays, self.strays, self.polls = self.strays, set(), {}
+        for path in strays:
+            name = "~" + path[len(self._home) :] if path.startswith(self._home + "/") else path
+            is_scratch = name.startswith(("~/tmp", "~/rc-", *_SYSTEM)) or "/." in name
+            if (not is_scratch or os.fsencode(path) in result) and os.access(path, os.F_OK) and os.path.isfile(path):
+                self._note("stray", name)
+
+
+def _is_users(frame: "Any", prefix: str) -> bool:
+    return bool(frame.f_code.co_filename.startswith(prefix) or frame.f_globals.get("__name__") == "__main__")
+
+
+def watch_variables(prefix: str, note: "Callable[[str, str], None]") -> None:
+    """Notes the environment variables that the user's own code misses."""
+
+    class WatchedEnvironment(type(os.environ)):  # type: ignore[misc]
+        def __getitem__(self, name: str) -> "Any":
+            try:
+                return super().__getitem__(name)
+            except KeyError:
+                frame = sys._getframe(1)
+                while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc", "posixpath"):
+                    frame = frame.f_back
+                if _is_users(frame, prefix):
+                    note("variable", name)
+                raise
+
+    os.environ.__class__ = WatchedEnvironment
+
+
+def watch_hashes(prefix: str, note: "Callable[[str, str], None]") -> None:
+    """Notes that the user's own code computes with the hash of a string."""
+    original = hash
+
+    def watched(value: object) -> int:
+        frame = sys._getframe(1)
+        if frame.f_code.co_name != "__hash__" and isinstance(value, (str, bytes)) and _is_users(frame, prefix):
+            note("hash", "")
+        return original(value)
+
+    watched.__module__, watched.__qualname__ = "builtins", "hash"
+    vars(builtins)["hash"] = watched
