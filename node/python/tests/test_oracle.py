@@ -1,7 +1,7 @@
 """Runs programs with `Executor` and with `ProcessPoolExecutor`, and compares output, exit code and files.
 
 `RC_OTHER_PYTHON` names a Python of another version than that of the devices; the programs then run in it, too.
-`RC_TEST_SEEDS` is the number of generated programs.
+`RC_TEST_PART=K/N` chooses every Nth of them for that. `RC_TEST_SEEDS` is the number of generated programs.
 """
 
 import os
@@ -89,6 +89,7 @@ class SameAsTheStandardPool(NodeCase):
             (project / name).parent.mkdir(parents=True, exist_ok=True)
             (project / name).write_text(text.replace("POOL", "from pools import Pool, show"), "utf-8")
         variables = {**environment(self.home), "RC_NODE_DATA_DIR": str(self.node.data), "GIVEN": "outside"}
+        variables["APP_LEVEL"] = "9"
         variables.update(PYTHONPATH=f"{SOURCES}{os.pathsep}{helpers}", PYTHONIOENCODING="utf-8")
         # The cache of bytecode would confuse programs that have the same path, length and second.
         command = [python, "-B", *arguments]
@@ -112,7 +113,8 @@ class SameAsTheStandardPool(NodeCase):
     def test_the_table_from_another_version_of_python(self):
         other = os.environ.get("RC_OTHER_PYTHON", "python3.13")
         needs(other)
-        for name, arguments, files in table():
+        part, parts = map(int, os.environ.get("RC_TEST_PART", "1/3").split("/"))
+        for name, arguments, files in list(table())[part - 1 :: parts]:
             if "the same Python" not in name and name != "notebook":
                 with self.subTest(name):
                     self.compare(other, arguments, files)

@@ -5,6 +5,7 @@ import gc
 import os
 import random
 import resource
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,6 +14,7 @@ import textwrap
 import time
 import unittest
 import weakref
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import calls
@@ -29,6 +31,9 @@ def until(condition):
 
 
 class PoolCase(NodeCase):
+    #: The longest run of a script.
+    seconds = 5 * PATIENCE
+
     def executor(self, **options):
         executor = rc_node.Executor(self.client, name=self.id(), **options)
         self.addCleanup(executor.__exit__, KeyboardInterrupt, KeyboardInterrupt(), None)
@@ -37,7 +42,7 @@ class PoolCase(NodeCase):
     def statuses(self):
         return sorted(task["status"] for task in self.client.tasks(limit=1000) if task["name"] == self.id())
 
-    def start(self, code, files=(), is_home=False):
+    def start(self, code, files=(), is_home=False, python=sys.executable):
         """Starts a script in a new directory, where `pool` is an executor."""
         self.project = Path(tempfile.mkdtemp(dir=self.directory))
         head = f"import os, time, rc_node\npool = rc_node.Executor(name={self.id()!r})\n"
@@ -48,14 +53,14 @@ class PoolCase(NodeCase):
         variables = {**environment(self.project if is_home else self.home), "PYTHONPATH": str(SOURCES)}
         variables.update(RC_NODE_DATA_DIR=str(self.node.data), RC_NODE_PROGRAM=rc_node.program(), SPARE="no-spare")
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        process = subprocess.Popen([sys.executable, "main.py"], cwd=self.project, env=variables, **options)
+        process = subprocess.Popen([python, "main.py"], cwd=self.project, env=variables, **options)
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
         return process
 
     def output(self, *script, **options):
         process = self.start(*script, **options)
-        out, self.errors = process.communicate(timeout=5 * PATIENCE)
+        out, self.errors = process.communicate(timeout=self.seconds)
         self.assertEqual(process.returncode, 0, self.errors)
         return out.splitlines()
 
@@ -133,6 +138,16 @@ class Processes(PoolCase):
                 until(lambda: set(self.statuses()) == {"cancelled"})
         self.assertEqual(process.returncode, -signal.SIGTERM)
 
+    def test_the_end_of_the_program_waits_for_calls_and_takes_no_more(self):
+        code = """
+        import atexit
+        atexit.register(lambda: print(*pool.submit(abs, 1)))
+        other = rc_node.Executor(3)
+        other.submit(print, "done"); other.shutdown(wait=False)
+        """
+        self.assertEqual(self.output(code), ["done"])
+        self.assertIn("RuntimeError: cannot schedule new futures", self.errors)
+
     def test_forked_children_get_their_own_results(self):
         code = """
         client = rc_node.Client()
@@ -205,7 +220,7 @@ class Variables(PoolCase):
 
 class Files(PoolCase):
     FILES = (
-        (".env", "hidden"),
+        (".env", "concealed"),
         (".gitignore", "token.txt\nbuilt/\n"),
         ("token.txt", "ignored"),
         ("notes.txt", "notes"),
@@ -248,13 +263,13 @@ class Files(PoolCase):
         packer = _job.JobPacker(rc_node.Client(), _job.JobOptions())
         _job._PART_BYTES_MAX = _job._TEXT_BYTES_MAX = 1 << 30
         job = base64.b64decode(packer.pack(packer.prepare(abs, [((1,), {})]), {}, True).payload["stdin"])
-        print([text.encode()[::-1] in job for text in ("neddih", "derongi", "eraps-on", "tpircs eht yb tes")])
+        print([text.encode()[::-1] in job for text in ("delaecnoc", "derongi", "eraps-on", "tpircs eht yb tes")])
         with rc_node.Executor(data=[".env", "built"], env={"GIVEN": "1"}) as named:
             show(named, ".env"); show(named, "built/a.txt")
             print(named.submit(lambda: os.environ["API_TOKEN"] + os.environ["GIVEN"]).result())
         """
         lines = self.output(self.READ + code, self.FILES[:5])
-        self.assertEqual(lines, [str([False] * 4), "begun", "6", "begun", "5", "set by the script1"])
+        self.assertEqual(lines, [str([False] * 4), "begun", "9", "begun", "5", "set by the script1"])
 
     def test_ignore_files_are_read_as_for_in(self):
         names, parts = ("a", "b.txt", "ab", "c d"), ("a", "b.txt", "*", "**", "*.txt", "a?", "[a-b]*", "[!a]*", "c\\ d")
@@ -275,6 +290,197 @@ class Files(PoolCase):
             rules = _ignore.IgnoreRules()
             kept = [path for path in top.rglob("*") if not rules.is_ignored(str(path), path.is_dir(), {str(top)})]
             self.assertEqual({str(path.relative_to(top)) for path in kept}, {entry[0] for entry in listed}, seed)
+
+
+class Conflicts(PoolCase):
+    #: The handler of a call's log record runs here before the call's files are written.
+    MEANWHILE = """
+        import logging, pathlib
+        def meanwhile(*steps):
+            steps, handler = list(steps), logging.Handler()
+            handler.emit = lambda record: steps and steps.pop(0)()
+            logging.getLogger("call").handlers = [handler]
+        def tell(): logging.getLogger("call").warning("")
+        COUNT = pathlib.Path("count.txt")
+        def count():
+            tell(); COUNT.write_text(COUNT.read_text() + "c")
+            with open("log.txt", "a") as log: log.write("l")
+        """
+
+    def test_a_call_whose_file_has_changed_runs_again(self):
+        code = """
+        def other(): COUNT.write_text(COUNT.read_text() + "o")
+        def claim(): tell(); open("claim", "x").close()
+        def replace(): tell(); COUNT.write_text("r"); return COUNT.read_text()
+        for pool in (pool, rc_node.Executor(warm="1m")):
+            COUNT.write_text(""); open("log.txt", "w").close()
+            meanwhile(other, other, other); pool.submit(count).result()
+            print(COUNT.read_text(), open("log.txt").read())
+        meanwhile(pathlib.Path("claim").touch); print(type(pool.submit(claim).exception()).__name__)
+        meanwhile(other); print(rc_node.Executor(requirements={"max_retries": 0}).submit(replace).result())
+        meanwhile(other); print(rc_node.Executor(requirements={"max_retries": 0}).submit(count).exception().code)
+        meanwhile(*[other] * 99); print(pool.submit(count).exception().code, "c" in COUNT.read_text())
+        """
+        expected = ["oooc l", "oooc l", "FileExistsError", "r", "conflict", "conflict False"]
+        self.assertEqual(self.output(self.MEANWHILE + code), expected)
+        self.assertIn("count.txt has changed during a call", self.errors)
+
+    def test_a_database_may_stay_open_on_both_sides(self):
+        code = """
+        import sqlite3
+        def connect():
+            global db
+            db = sqlite3.connect("a.db", isolation_level=None, check_same_thread=False)
+        def add(n): db.execute("insert into t values(?, zeroblob(100000))", [n])
+        def remote(n): tell(); add(n)
+        connect(); db.execute("pragma journal_mode=wal"); db.execute("create table t(n, b)")
+        meanwhile(lambda: add(-1))
+        pool = rc_node.Executor(initializer=connect, warm="1m")
+        for n in range(3): pool.submit(remote, n).result(); add(10 + n)
+        print([n for n, in db.execute("select n from t")], *db.execute("pragma integrity_check"))
+        """
+        self.assertEqual(self.output(self.MEANWHILE + code), ["[-1, 0, 10, 1, 11, 2, 12] ('ok',)"])
+
+    def test_a_file_that_each_process_would_empty_is_refused(self):
+        code = """
+        import lib
+        lib.out.write("heading")
+        print(pool.submit(lib.row).exception()); print(open("a.txt").read())
+        def start():
+            global out
+            out = open("b.txt", "w", buffering=1)
+        def row(text): print(text, file=out)
+        pool = rc_node.Executor(initializer=start)
+        pool.submit(row, "first").result()
+        print(pool.submit(row, "second").exception()); print(open("b.txt").read(), end="")
+        """
+        lib = (
+            "import io\nout = io.TextIOWrapper(open('a.txt', 'wb', 0), write_through=True)\ndef row(): out.write('row')"
+        )
+        lines = self.output(code, {"lib.py": lib})
+        self.assertEqual(lines[1::2], ["heading", "first"])
+        for line in lines[::2]:
+            self.assertRegex(line, r'^cannot write .*/[ab].txt: .* the mode "a"')
+
+
+class Differences(PoolCase):
+    """A call that cannot do what it would in the standard pool says so."""
+
+    def test_warnings(self):
+        code = """
+        import lib, tempfile
+        N, lib.service.db = 0, __import__("sqlite3").connect(":memory:")
+        def harmless():
+            with tempfile.NamedTemporaryFile(delete=False): pass
+            return os.path.exists(".none"), os.path.exists("/none"), os.getenv("no" + "ne".upper()), hash(1)
+        def hidden(): os.path.exists(".env")
+        def outside(): os.path.exists(os.path.expanduser("~/main.py"))
+        def stray(): open(os.path.expanduser("~/out.txt"), "w").close()
+        def polls():
+            for _ in range(7): os.path.exists("stop"); time.sleep(0.2)
+        def prefix(): return os.getcwd().replace("/", "_")
+        def variable(): os.getenv("spare".upper())
+        def hashes(): hash("a")
+        def process(): open(f"{os.getpid()}.txt", "w").close()
+        def part(): lib.service
+        def counts():
+            global N
+            N += 1
+        pool.submit(harmless).result()
+        pool = rc_node.Executor(1)
+        for call in (hidden, outside, stray, polls, prefix, variable, hashes, process, part, counts):
+            pool.submit(call).result()
+        """
+        lib = "class Service:\n    def __init__(self): self.db = None\nservice = Service()"
+        self.output(code, {".env": "", "lib.py": lib}, is_home=True)
+        expected = [
+            r"/\.env, which is hidden",
+            "for ~/main.py, which is outside",
+            "written ~/out.txt",
+            "looking for /.*/stop",
+        ]
+        expected += ["a result holds a path", "variable SPARE", "PYTHONHASHSEED", "named after a process"]
+        expected += ["lib.service as the import", "assigns N"]
+        self.assertRegex(self.errors, "^" + "".join(f".*{text}.*\n" for text in expected) + "$")
+
+    def test_errors(self):
+        code = """
+        import json, lib, multiprocessing
+        from lib import DB
+        class Newer:
+            def __reduce__(self): return getattr, (json, "only_in_a_newer_version")
+        def shared(): return COUNTER.value
+        def alias(): return DB.execute("select * from t").fetchall()
+        def nested(): return rc_node.Executor().submit(abs, 1).result()
+        COUNTER = multiprocessing.Value("i")
+        DB.execute("insert into t values(1)")
+        for call in ([shared], [id, multiprocessing.Pipe()], [lib.count], [lib.rows], [alias], [id, Newer()], [nested]):
+            print(str(pool.submit(*call).exception()).replace("\\n", " "))
+        """
+        lib = """
+        import multiprocessing, sqlite3
+        COUNTER, DB = multiprocessing.RawValue("i"), sqlite3.connect(":memory:")
+        DB.execute("create table t(n)")
+        def count(): COUNTER.value += 1
+        def rows(): return DB.execute("select * from t").fetchall()
+        """
+        expected = [
+            *["only among the processes of one machine"] * 3,
+            "lib.DB is not on this device",
+            "lib.DB cannot be",
+        ]
+        expected += [r"another version.*software=", "a task cannot reach the cluster"]
+        lines = self.output(code, {"lib.py": textwrap.dedent(lib)})
+        self.assertRegex("\n".join(lines), "^" + "\n".join(f".*{text}.*" for text in expected) + "$")
+
+
+class WithLibraries(PoolCase):
+    """The device lets commands use the packages of these tests."""
+
+    # Commands have a low priority, so on a busy machine these imports wait for all other tests.
+    seconds = 9 * PATIENCE
+
+    @classmethod
+    def setUpClass(cls):
+        needs("sklearn", "pydantic")
+        # Commands cannot look into the home directory of root.
+        cls.packages = tempfile.mkdtemp(prefix="rc-py-")
+        cls.addClassCleanup(shutil.rmtree, cls.packages)
+        os.chmod(cls.packages, 0o755)
+        for distribution in _packages._required(["scikit-learn", "pydantic"]).values():
+            for file in (file for file in distribution.files if not {"..", "tests", "__pycache__"} & set(file.parts)):
+                copy, compiled = Path(cls.packages, file), cache_from_source(file.locate())
+                (copy.parent / "__pycache__").mkdir(parents=True, exist_ok=True)
+                shutil.copy2(file.locate(), copy)
+                # Compiling would take longer than the rest of the test.
+                if file.suffix == ".py" and os.path.exists(compiled):
+                    shutil.copy(compiled, copy.parent / "__pycache__")
+        cls.options = (*cls.options, "--software", cls.packages)
+        super().setUpClass()
+
+    def test_numpy_pydantic_and_a_grid_search(self):
+        code = """
+        import numpy as np, pydantic
+        class User(pydantic.BaseModel):
+            n: int
+            @pydantic.field_validator("n")
+            @classmethod
+            def more(cls, n): return n + 1
+        def draw(): return np.random.rand(), np.geterr()["divide"], User(n="1")
+        np.random.seed(0); np.seterr(divide="raise")
+        pool = rc_node.Executor(env=ENV)
+        first, second = pool.submit(draw).result(), pool.submit(draw).result()
+        print(first == draw(), first != second)
+        from sklearn import datasets, model_selection, svm
+        def scores():
+            search = model_selection.GridSearchCV(svm.SVC(), {"C": [0.1, 10]}, cv=2)
+            return search.fit(*datasets.load_iris(return_X_y=True)).cv_results_["mean_test_score"].tolist()
+        here = scores()
+        with rc_node.parallel_config(2, env=ENV, name="search"): print(scores() == here)
+        """
+        self.assertEqual(self.output(code.replace("ENV", repr({"PYTHONPATH": self.packages}))), ["True True", "True"])
+        self.assertIn("only the first process continues from numpy.random.seed()", self.errors)
+        self.assertTrue(any(task["name"] == "search" for task in self.client.tasks()))
 
 
 class Packages(PoolCase):
@@ -378,8 +584,12 @@ class OldDevice(PoolCase):
         def f(name): print(tqdm.__name__); return K * open(name).read()
         pool = rc_node.Executor(1, initializer=load, warm="1m", packages=["tqdm"])
         print([len(text) for text in pool.map(f, ["small", "large.bin"])])
+        def count(_):
+            with open("small", "r+") as file: number = int(file.read()); file.seek(0); file.write(str(number + 1))
+        print(len(list(rc_node.Executor().map(count, range(4)))), open("small").read())
         """
-        self.assertEqual(self.output(code, {"small": "1", "large.bin": 300_000}), ["tqdm", "tqdm", "[2, 600000]"])
+        lines = self.output(code, {"small": "1", "large.bin": 300_000})
+        self.assertEqual(lines, ["tqdm", "tqdm", "[2, 600000]", "4 5"])
 
 
 class Software(PoolCase):
@@ -404,6 +614,20 @@ class Software(PoolCase):
         """
         self.output(code)
         self.assertTrue(any(task["name"] == "search" for task in self.client.tasks()))
+
+    @unittest.skipUnless(
+        os.environ.get("RC_TEST_SOURCES"), "set RC_TEST_SOURCES=1 to install from conda-forge and PyPI"
+    )
+    def test_a_caller_with_another_python_gets_its_own(self):
+        other = Path(tempfile.mkdtemp(dir=self.directory))
+        subprocess.run([os.environ.get("RC_OTHER_PYTHON", "python3.13"), "-m", "venv", other], check=True)
+        subprocess.run([other / "bin/pip", "install", "-q", "--no-compile", "numpy==2.3.5"], check=True)
+        code = """
+        import numpy, sys
+        def versions(numbers): return numpy.__version__, sys.version_info[:2], int(numbers.sum())
+        print(rc_node.Executor(software=["numpy"]).submit(versions, numpy.arange(4)).result())
+        """
+        self.assertEqual(self.output(code, python=other / "bin/python"), ["('2.3.5', (3, 13), 6)"])
 
 
 if __name__ == "__main__":
