@@ -66,6 +66,16 @@ class PickledValue:
     is_unique: bool = False
 
 
+class DeviceCall:
+    """Pickles as the result of a call on the device."""
+
+    def __init__(self, function: Any, *args: Any) -> None:
+        self._call = function, args
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._call
+
+
 class SharedMemoryError(pickle.PicklingError):
     """A copy of the object would not do, so neither would the one that an import makes."""
 

@@ -25,6 +25,7 @@ from . import _hidden, _modules
 from ._hidden import CONTAINERS
 from ._picklers import (
     CallPickler,
+    DeviceCall,
     Key,
     LimitedBuffer,
     PathPickler,
@@ -263,7 +264,7 @@ class Snapshot:
         name, _, member = key[1].removesuffix(CACHE).partition(".")
         with suppress(Exception):
             function = rebuild.method(variables[name], member) if member else variables[name]
-            target = _Reduced(rebuild.method, variables[name], member) if member else function
+            target = DeviceCall(rebuild.method, variables[name], member) if member else function
             if not is_cached(function):
                 return self._segment(key, (target, None, _hidden.attributes(function, set())), is_limited=True)
             calls = _hidden.cached_calls(function)
@@ -301,7 +302,7 @@ class Snapshot:
         value, *others = parts
         holder = self._bound.get(id(value), key)
         if holder != key and not self.is_by_value(holder[0]) and not isinstance(error, SharedMemoryError):
-            made = self._dumped(CallPickler, (_Reduced(imported_like, *holder, kind_of(value)), None, None))[0]
+            made = self._dumped(CallPickler, (DeviceCall(imported_like, *holder, kind_of(value)), None, None))[0]
             made.needs.update(self.module_needs(holder[0]))
             return made
         try:
@@ -329,7 +330,7 @@ class Snapshot:
                 None,
             )
         if isinstance(value, type) and not is_named(value):
-            return _Reduced(rebuild.imported, *key), None, None
+            return DeviceCall(rebuild.imported, *key), None, None
         return value, None, self._data_attributes(value) if is_named(value) else None
 
     def _data_attributes(self, definition: Any) -> dict[str, Any]:
@@ -423,16 +424,6 @@ class _UnnamedModule(ModuleType):
     @property
     def __dict__(self) -> dict[str, Any]:  # type: ignore[override]
         return self._variables
-
-
-class _Reduced:
-    """Pickles as the result of a call on the device."""
-
-    def __init__(self, function: Any, *args: Any) -> None:
-        self._call = function, args
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return self._call
 
 
 def _variables(module: ModuleType) -> list[tuple[str, Any]]:

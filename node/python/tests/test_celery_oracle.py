@@ -6,7 +6,7 @@ import random
 import unittest
 from collections import Counter
 
-from celery_rig import WorkerRig, plain
+from celery_rig import PROJECT, WorkerRig, plain
 from support import NodeCase
 
 # Task, arguments, options of `apply_async`, and the state in which it ends with the prefork pool.
@@ -20,6 +20,7 @@ TABLE = {
     "expected-error": ("fails", ["stock"], {}, "FAILURE"),
     "error-with-own-init": ("fails", ["price"], {}, "FAILURE"),
     "error-of-the-system": ("fails", ["file"], {}, "FAILURE"),
+    "absolute-path": ("reads", [str(PROJECT.absolute() / "store/greeting.txt")], {}, "SUCCESS"),
     "wrong-arguments": ("counter", [], {}, "FAILURE"),
     "tuple": ("returns", ["tuple"], {}, "SUCCESS"),
     "long": ("returns", ["long"], {}, "SUCCESS"),

@@ -278,3 +278,8 @@ def reaches(self, what):
 def granted():
     greeting = Path(__file__).with_name("greeting.txt").read_text()
     return [os.environ["PAYMENT_TOKEN"], greeting, os.environ["RC_TASK_ID"]]
+
+
+@app.task
+def reads(path):
+    return Path(path).read_text()
