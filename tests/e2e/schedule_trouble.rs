@@ -61,10 +61,10 @@ fn a_run_that_waits_for_a_lost_device_holds_back_no_other() {
 #[test]
 fn runs_that_replace_each_other_before_they_start_are_missed() {
     let trio = Trio::alone();
-    let sleep = ["--type", "sleep", "-p", "duration=600"];
+    let sleep = ["sleep", "-p", "duration=600"];
     let busy = trio.nodes[0].say(&[&["submit"], &sleep[..]].concat());
     assert_eq!(busy.code, 0, "{busy:?}");
-    add(&trio, 0, &[&["alone", "every 10s", "--overlap", "replace", "--exclusive"], &sleep[..]].concat());
+    add(&trio, 0, &[&["alone", "every 10s", "--overlap", "replace", "--exclusive", "--type"], &sleep[..]].concat());
     statuses(&trio, 0, "alone", &["missed", ""]);
     trouble(&trio, "alone", Some("missed"));
 }
