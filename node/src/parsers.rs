@@ -157,7 +157,9 @@ fn flow_file(bytes: &[u8]) {
         let Ok(plan) = FlowPlan::new(&definition, &std::collections::BTreeMap::new()) else { continue };
         let _ = rc_node_model::api::flow_tasks(&plan);
         let back = rc_node_model::api::parse_flow(root.to_value().to_string().as_bytes());
-        assert_eq!(back.map(|back| back.tasks.len()).ok(), Some(plan.tasks.len()), "the flow changed");
+        // A request that names local files must bring them along.
+        let expected = plan.clone().with_files(None).is_ok().then_some(plan.tasks.len());
+        assert_eq!(back.map(|back| back.tasks.len()).ok(), expected, "the flow changed");
         for picture in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
             let _ = graph::draw(&plan, picture);
         }
