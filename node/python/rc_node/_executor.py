@@ -145,8 +145,9 @@ class Executor(BaseExecutor):
         buffersize: int | None = None,
         **_: Any,
     ) -> Iterator[T]:
-        """Like ``map(fn, *iterables)``; the calls run on many devices. The executor chooses its own chunks. With
-        ``buffersize``, only that many calls are submitted ahead of the results that were taken."""
+        """Like ``map(fn, *iterables)``; the calls run on many devices. A chunk yields nothing if one of its
+        calls raises, but the executor chooses which calls share a process. With ``buffersize``, only that many chunks
+        are submitted ahead of the results that were taken."""
         if chunksize < 1:
             raise ValueError("chunksize must be >= 1.")
         if buffersize is not None and not isinstance(buffersize, int):
@@ -155,15 +156,19 @@ class Executor(BaseExecutor):
             raise ValueError("buffersize must be None or > 0")
         end = None if timeout is None else time.monotonic() + timeout
         calls: Iterator[Any] = ((args, {}) for args in zip(*iterables))
-        futures = deque(self._enqueue(fn, list(itertools.islice(calls, buffersize)), is_mapped=True))
+        first = itertools.islice(calls, buffersize and buffersize * chunksize)
+        futures = deque(self._enqueue(fn, list(first), is_mapped=True))
 
         def results() -> Iterator[T]:
             try:
                 while futures:
-                    for call in itertools.islice(calls, 1):
-                        futures.extend(self._enqueue(fn, [call], is_mapped=True))
-                    futures[0].exception(None if end is None else end - time.monotonic())
-                    yield futures.popleft().result()
+                    if more := list(itertools.islice(calls, chunksize)):
+                        futures.extend(self._enqueue(fn, more, is_mapped=True))
+                    count = min(chunksize, len(futures))
+                    for index in range(count):
+                        futures[index].result(None if end is None else end - time.monotonic())
+                    for _ in range(count):
+                        yield futures.popleft().result()
             finally:
                 while futures:
                     futures.popleft().cancel()

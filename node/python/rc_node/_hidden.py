@@ -1,18 +1,28 @@
-"""State that functions keep outside of variables: in their caches, default arguments and closures."""
+"""State that functions keep outside of variables: in their caches, default arguments and closures. And the
+state of objects as a fork copies it, whatever their classes tell ``pickle``."""
 
 from __future__ import annotations
 
+import copyreg
 import gc
 from collections import Counter, OrderedDict, defaultdict, deque
 from contextlib import suppress
-from types import FunctionType
-from typing import Any
+from enum import Enum
+from types import BuiltinFunctionType, FunctionType, MemberDescriptorType
+from typing import Any, Callable
 
-from ._worker.rebuild import unwrapped
+from ._worker.rebuild import fill_object, make_object, unwrapped
 from ._worker.reduce import is_cached
 
 CONTAINERS = (dict, list, set, OrderedDict, defaultdict, Counter)
 _DATA = (*CONTAINERS, deque, bool, int, float, str, bytes, type(None))
+_NATIVE = (OrderedDict, defaultdict, dict, list, set, deque, object)
+_PLAIN_MODULES = ("abc", "typing", "collections", "collections.abc")
+# `pickle` calls these methods, or calls them on an object that has no attributes yet.
+_HOOKS = {"__reduce__", "__reduce_ex__", "__getstate__", "__setstate__", "__getnewargs__", "__getnewargs_ex__"}
+_HOOKS |= {"__new__", "__getattr__", "__getattribute__", "__setattr__", "__hash__"}
+_VALUE_MODULES = ("datetime", "decimal", "fractions", "pathlib", "pathlib._local", "uuid")
+_VALUE_DEPTH_MAX = 4
 
 
 def cached_calls(cached: Any) -> list[tuple[tuple[Any, ...], dict[str, Any], Any]]:
@@ -63,3 +73,63 @@ def attributes(function: FunctionType, assigned: set[str]) -> dict[str, Any]:
             if type(cell.cell_contents) in _DATA:
                 found[f"<{name}>"] = cell.cell_contents
     return found
+
+
+def native_base(kind: type, is_own: Callable[[str], bool]) -> type | None:
+    """The built-in base of one of the user's classes whose objects ``pickle`` would not simply copy."""
+    bases = [base for base in kind.__mro__ if base not in _NATIVE]
+    is_python = not any(type(vars(base).get("__new__")) is BuiltinFunctionType for base in bases)
+    others = [base for base in bases if base.__module__ not in _PLAIN_MODULES]
+    if not is_python or not others or not all(is_own(str(base.__module__)) for base in others):
+        return None
+    native = next(base for base in _NATIVE if base in kind.__mro__)
+    has_hooks = kind in copyreg.dispatch_table or any(vars(base).get(name) for base in others for name in _HOOKS)
+    return native if has_hooks or native is not object else None
+
+
+def _fields(thing: Any) -> tuple[dict[str, Any] | None, dict[str, Any]]:
+    """The ``__dict__`` of an object, and its slots."""
+    slots = {}
+    for base in type(thing).__mro__:
+        for name, member in vars(base).items():
+            if type(member) is MemberDescriptorType and name not in ("__dict__", "__weakref__"):
+                with suppress(AttributeError):
+                    slots[name] = member.__get__(thing)
+    return object.__getattribute__(thing, "__dict__") if type(thing).__dictoffset__ else None, slots
+
+
+def _is_value(thing: Any, depth: int = _VALUE_DEPTH_MAX) -> bool:
+    """Whether a hash may depend on a field, and that leads to no cycle."""
+    kind: Any = type(thing)
+    if (
+        kind in (bool, int, float, str, bytes, type(None))
+        or kind.__module__ in _VALUE_MODULES
+        or issubclass(kind, Enum)
+    ):
+        return True
+    if depth == 0 or kind.__hash__ in (None, object.__hash__):
+        return False
+    if issubclass(kind, (tuple, frozenset)):
+        return all(_is_value(part, depth - 1) for part in thing)
+    parts = [part for fields in _fields(thing) for part in dict.values(fields or {})]
+    return type(kind.__hash__) is FunctionType and all(_is_value(part, depth - 1) for part in parts)
+
+
+def copied(thing: Any, base: Any) -> Any:
+    """Reduces an object of a class that has a ``native_base``."""
+    kind: Any = type(thing)
+    attributes, slots = _fields(thing)
+    content: tuple[Any, ...] = ()
+    if issubclass(base, dict):
+        content = tuple(map(list, zip(*base.items(thing))))
+    elif base is not object:
+        content = (list(base.__iter__(thing)), *([thing.maxlen] if base is deque else []))
+    elif not attributes and not slots and kind.__reduce__ is not object.__reduce__:
+        # A sentinel has only its identity, and its hook keeps that.
+        return NotImplemented
+    is_hashed = kind.__hash__ not in (None, object.__hash__)
+    early = [
+        {name: part for name, part in dict.items(fields) if _is_value(part)} if is_hashed and fields is not None else {}
+        for fields in (attributes, slots)
+    ]
+    return make_object, (kind, base, *early), (base, attributes, slots, content), None, None, fill_object

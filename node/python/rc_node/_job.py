@@ -298,7 +298,7 @@ class JobPacker:
             chosen, job.count = self._choose_files(calls, words)
             files, changes = dict(files), dict(changes)
             for path in filter(os.path.isfile, chosen):
-                changes[path] = project.small(path) or (LINK, self._attach(job, files, path))
+                changes[path] = project.small(path) or (LINK, self._attach(job, files, path), *project.attributes(path))
             directories = self._named_directories(changes)
             job.has_large_files |= bool(directories)
         words |= settings.named_in(b"".join(call.args.data[:1024] for call in calls))
@@ -306,7 +306,7 @@ class JobPacker:
             variables = {**settings.variables(words), **self._options.env}
             fields["variables"] = snapshot.dumps(variables).data
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
-        fields.update(has_written=setting.has_written)
+        fields.update(has_written=setting.has_written, umask=settings.umask, filters=settings.filters)
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
         fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
         fields.update({name: True for name in ("takes_files", "passes_files") if getattr(self._options, name)})

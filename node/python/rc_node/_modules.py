@@ -145,6 +145,17 @@ class SourceFile:
         return self._by_place.get((code.co_name, code.co_firstlineno), [])
 
 
+class UnnamedModule(ModuleType):
+    """Presents a dictionary of globals as a module."""
+
+    def __init__(self, variables: dict[str, Any]) -> None:
+        self._variables = variables
+
+    @property
+    def __dict__(self) -> dict[str, Any]:  # type: ignore[override]
+        return self._variables
+
+
 def source_file(file: str) -> SourceFile | None:
     """A file as it is now."""
     try:

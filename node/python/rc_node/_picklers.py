@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import builtins
 import io
+import logging
 import pickle
 import re
 import sys
@@ -15,7 +16,7 @@ from dataclasses import dataclass, field
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from . import _modules
+from . import _hidden, _modules
 from ._client import Client
 from ._worker import rebuild
 from ._worker.reduce import ValuePickler, is_named
@@ -36,6 +37,7 @@ _DYNAMIC = {"globals", "eval", "exec", "modules", "__main__", "__subclasses__", 
 # A larger variable is taken when a call first needs it, not in advance.
 _EARLY_BYTES_MAX = 1 << 20
 _WORDS_BYTES_MAX = 1 << 16
+_LOGGER_FIELDS = {*vars(logging.Logger("")), "manager"}
 _WORD = re.compile(rb"[\w.-]+")
 
 
@@ -158,6 +160,9 @@ class CallPickler(ValuePickler):
         if holder is not None:
             self.made.needs.update(self.snapshot.module_needs(holder[0]))
             reduced = rebuild.imported, holder
+        elif issubclass(kind, logging.Logger) and self.snapshot.is_own(kind.__module__):
+            added = {name: part for name, part in vars(thing).items() if name not in _LOGGER_FIELDS}
+            return rebuild.make_logger, (thing.name, kind), added
         return _context_variable(thing, reduced) if kind is ContextVar else reduced
 
 
@@ -199,6 +204,22 @@ class SegmentPickler(PathPickler):
             self.made.needs.update(self.snapshot.module_needs(key[0]))
             return "held", *key, type(thing)
         return super().persistent_id(thing) if type(thing) is str else None
+
+
+class ForkPickler(SegmentPickler):
+    """Pickles a variable, and copies the objects of the user's classes as a fork does: without their hooks."""
+
+    def __init__(self, file: io.BytesIO, snapshot: Snapshot) -> None:
+        super().__init__(file, snapshot)
+        self.bases: dict[type, type | None] = {}
+
+    def instance(self, thing: Any) -> Any:
+        reduced, kind = super().instance(thing), type(thing)
+        if reduced is not NotImplemented:
+            return reduced
+        if kind not in self.bases:
+            self.bases[kind] = _hidden.native_base(kind, self.snapshot.is_own)
+        return reduced if self.bases[kind] is None else _hidden.copied(thing, self.bases[kind])
 
 
 def _is_added(name: str) -> bool:

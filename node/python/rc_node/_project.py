@@ -169,7 +169,7 @@ class ProjectFiles:
         for path in loose:
             self._add(path, True)
         for directory in [] if self._is_minimal else self.path:
-            if self.entries.get(directory) != (DIRECTORY,):
+            if self.entries.get(directory, (GONE,))[0] != DIRECTORY:
                 for name in self._names(directory):
                     if name.removesuffix(".py").isidentifier() and (name.endswith(".py") or "." not in name):
                         self._add(os.path.join(directory, name), False)
@@ -202,7 +202,7 @@ class ProjectFiles:
             return []
         self._room[0] -= len(names)
         self.entries.update({path: (CLOSED,) for path in _parents(directory) if path not in self.entries})
-        self.entries[directory] = (DIRECTORY,)
+        self.entries[directory] = (DIRECTORY, None, self.attributes(directory)[0])
         return [path for name in names if self._add(path := os.path.join(directory, name), is_filled)]
 
     def _is_hidden(self, path: str, is_directory: bool) -> bool:
@@ -240,12 +240,18 @@ class ProjectFiles:
                 self.stubs.setdefault(os.path.basename(path), {})[path] = about.st_size + content.log_stamp(path)[0]
         return False
 
+    def attributes(self, path: str) -> tuple[int, int]:
+        """The mode and the date for an entry."""
+        with suppress(OSError):
+            about = os.stat(path)
+            return about.st_mode & 0o777, 0 if self._is_minimal else about.st_mtime_ns
+        return 0, 0
+
     def small(self, path: str) -> Entry | None:
         """The entry of a small file."""
         with suppress(OSError):
-            about = os.stat(path)
-            if stat.S_ISREG(about.st_mode) and _length(path) <= SMALL_BYTES_MAX:
-                return FILE, content.read(path), about.st_mode & 0o777, 0 if self._is_minimal else about.st_mtime_ns
+            if os.path.isfile(path) and _length(path) <= SMALL_BYTES_MAX:
+                return FILE, content.read(path), *self.attributes(path)
         return None
 
     def grant(self, path: str, is_for_all: bool) -> bool:
@@ -290,10 +296,23 @@ def write(changes: Sequence[Entry]) -> None:
                 raise error
         writes += 1
         for path, kind, _, *details in changes:
-            _write(path, kind, *details)
+            _write(path, kind, *details[:2])
+        # A directory may become read-only, so its files come first. Some file systems have no modes.
+        for path, _, _, _, mode, date in reversed([change for change in changes if change[1] != GONE]):
+            with suppress(PermissionError):
+                if date is not None:
+                    os.utime(path, ns=(date, date))
+                if mode is not None:
+                    os.chmod(path, mode)
 
 
-def _write(path: str, kind: int, data: Any = None, mode: int = 0) -> None:
+def _write(path: str, kind: int, data: Any = None, mode: int | None = None) -> None:
+    if mode is not None:
+        # Others must not see private content for a moment.
+        with suppress(FileExistsError):
+            os.mkdir(path, 0o700) if kind == DIRECTORY else os.close(os.open(path, os.O_CREAT | os.O_EXCL, 0o600))
+        with suppress(PermissionError):
+            os.chmod(path, mode | (0o700 if kind == DIRECTORY else 0o600))
     if kind == DIRECTORY:
         os.makedirs(path, exist_ok=True)
     elif kind == GONE and os.path.isdir(path) and not os.path.islink(path):
@@ -310,8 +329,6 @@ def _write(path: str, kind: int, data: Any = None, mode: int = 0) -> None:
             file.write(data)
     else:
         content.write(path, data, kind == DATABASE)
-    if mode:
-        os.chmod(path, os.stat(path).st_mode | mode)
 
 
 if hasattr(os, "register_at_fork"):

@@ -195,7 +195,7 @@ class ReportReader:
                 record, self._record = self._record, b""
                 # Its beginning may be among lost output.
                 with suppress(pickle.UnpicklingError):
-                    _log(*pickle.loads(record))
+                    _log(self.device, *pickle.loads(record))
 
     def _show(self, name: str, data: bytes) -> None:
         stream, text = getattr(sys, name), self._decoders[name].decode(data)
@@ -213,13 +213,21 @@ class ReportReader:
             stream.flush()
 
 
-def _log(logger: str, fields: dict[str, Any]) -> None:
+def _log(device: str | None, logger: str, fields: dict[str, Any], parts: bytes = b"", described: Any = None) -> None:
     """Gives a record to the handlers of one logger; the device has done the propagation."""
     for name, value in fields.items():
         if isinstance(value, tuple):
             fields[name] = value[0]
             with suppress(Exception):
                 fields[name] = loads(value[1])
+    with suppress(Exception):
+        original = dict(zip(("msg", "args"), loads(parts)))
+        # A copy of an argument may print otherwise.
+        if logging.makeLogRecord(original).getMessage() == fields["msg"]:
+            fields.update(original)
+    if described:
+        error = raised(described, device)
+        fields["exc_info"] = type(error), error, None
     record = logging.makeLogRecord(fields)
     if logging.root.manager.disable < record.levelno and logging.getLogger(record.name).filter(record):
         for handler in list(logging.getLogger(logger).handlers):

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import copyreg
 import locale
 import logging
 import os
 import re
+import signal
 import sys
 import warnings
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
-from typing import Any
+from typing import Any, Callable
 
 from . import _notes
 from ._worker.rebuild import PACKAGES
@@ -20,6 +22,43 @@ _SECRET = re.compile("KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|URL|URI|DSN", re.IGN
 _AT_IMPORT = dict(os.environ)
 # No other process can get the random seed that this one has.
 _HASH_SEED = str(int.from_bytes(os.urandom(4), "big"))
+_LEVELS = [(0, "NOTSET"), (10, "DEBUG"), (20, "INFO"), (30, "WARNING"), (40, "ERROR"), (50, "CRITICAL")]
+_FILTERS = [("default", "", ("builtins", "DeprecationWarning"), "__main__", 0)] + [
+    ("ignore", "", ("builtins", f"{name}Warning"), "", 0)
+    for name in ("Deprecation", "PendingDeprecation", "Import", "Resource")
+]
+# A call sends these to itself. The handlers of the others belong to the main program.
+_SIGNALS = ("SIGALRM", "SIGVTALRM", "SIGPROF", "SIGUSR1", "SIGUSR2")
+_SIGNALLING = {"signal", "alarm", "setitimer", "raise_signal", *_SIGNALS}
+
+
+def _pattern(part: Any) -> str:
+    return getattr(part, "pattern", part) or ""
+
+
+def _umask() -> int:
+    # The other way to read it changes it for a moment, also for other threads.
+    with suppress(OSError, IndexError), open("/proc/self/status", "rb") as file:
+        return int(file.read().split(b"Umask:")[1].split()[0], 8)
+    mask = os.umask(0o077)
+    os.umask(mask)
+    return mask
+
+
+def hooks(is_own: Callable[[str], bool]) -> list[tuple[set[str], tuple[Any, ...]]]:
+    """The calls with which the program has given its own functions and classes to the standard library. Each has the
+    words of the code that needs it, or none if all code may."""
+    calls: list[tuple[Any, ...]] = [("copyreg", "pickle", entry) for entry in list(copyreg.dispatch_table.items())]
+    calls.append(("logging", "setLoggerClass", (logging.getLoggerClass(),)))
+    calls.append(("logging", "setLogRecordFactory", (logging.getLogRecordFactory(),)))
+    found = [(set[str](), call) for call in calls if is_own(str(getattr(call[2][-1], "__module__", "")))]
+    for number in (getattr(signal, name) for name in _SIGNALS if hasattr(signal, name)):
+        # Systems number signals differently.
+        if signal.getsignal(number) not in (None, signal.SIG_DFL):
+            found.append(
+                (_SIGNALLING, (f"{PACKAGES[1]}.rebuild", "set_handler", (number.name, signal.getsignal(number))))
+            )
+    return found
 
 
 @cache
@@ -57,15 +96,18 @@ class InterpreterSettings:
                 self.calls.append(("decimal", "setcontext", (context.copy(),)))
         if "csv" in sys.modules and sys.modules["csv"].field_size_limit() != 128 * 1024:
             self.calls.append(("_csv", "field_size_limit", (sys.modules["csv"].field_size_limit(),)))
-        filters: list[Any] = [
-            each for each in reversed(warnings.filters) if getattr(each[2], "__module__", "") == "builtins"
+        if vars(logging).get("_warnings_showwarning"):
+            self.calls.append(("logging", "captureWarnings", (True,)))
+        levels = dict(vars(logging)["_levelToName"]).items()
+        self.calls += [("logging", "addLevelName", level) for level in levels if level not in _LEVELS]
+        self.umask = _umask()
+        #: The filters of `warnings`, with the names of their categories; ``None`` for those that Python begins with.
+        self.filters: list[tuple[Any, ...]] | None = [
+            (action, _pattern(message), (kind.__module__, kind.__qualname__), _pattern(module), line)
+            for action, message, kinds, module, line in list(warnings.filters)
+            for kind in (kinds if isinstance(kinds, tuple) else [kinds])
         ]
-        # Python begins with filters for these categories only.
-        quiet = (DeprecationWarning, PendingDeprecationWarning, ImportWarning, ResourceWarning)
-        for action, message, category, module, line in filters:
-            if category not in quiet or action not in ("ignore", "default"):
-                texts = [getattr(part, "pattern", part) or "" for part in (message, module)]
-                self.calls.append(("warnings", "filterwarnings", (action, texts[0], category, texts[1], line)))
+        self.filters = None if self.filters == _FILTERS else self.filters
 
         self._numpy: list[tuple[str, str, tuple[Any, ...], dict[str, Any]]] = []
         self._random: Any = None

@@ -21,11 +21,12 @@ from contextvars import ContextVar
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
-from . import _hidden, _modules
+from . import _hidden, _modules, _settings
 from ._hidden import CONTAINERS
 from ._picklers import (
     CallPickler,
     DeviceCall,
+    ForkPickler,
     Key,
     LimitedBuffer,
     PathPickler,
@@ -80,6 +81,7 @@ class Snapshot:
         self._libraries: dict[str, dict[int, str]] = {}
         self._plans: dict[frozenset[tuple[Key, bool]], Plan] = {}
         self._loaded = 0
+        self._hooks: dict[Key, tuple[set[str], tuple[Any, ...]]] = {}
         self._patched = _modules.patched(sys.modules["__main__"])
         self._assigned = {path[-1] for path in _modules.assigned(sys.modules["__main__"])}
 
@@ -108,6 +110,8 @@ class Snapshot:
                 self._bound.setdefault(id(value), (name, variable))
                 if _is_filled_in_place(value) and id(value) not in self.shared:
                     self.held.setdefault(id(value), ((name, variable), value))
+        hooks = enumerate(_settings.hooks(self.is_own))
+        self._hooks = self._hooks or {("builtins", f"{number}{CACHE}"): hook for number, hook in hooks}
 
     def is_own(self, name: str) -> bool:
         return name in self._own or self.is_by_value(name)
@@ -129,7 +133,7 @@ class Snapshot:
             return name, sys.modules[name]
         if id(variables) not in self._unnamed:
             name = f"{name}#{len(self._unnamed)}"
-            self._unnamed[id(variables)] = (name, module or _UnnamedModule(variables))
+            self._unnamed[id(variables)] = (name, module or _modules.UnnamedModule(variables))
             self._by_value[name] = True
         return self._unnamed[id(variables)]
 
@@ -171,7 +175,13 @@ class Snapshot:
     def _dumped(self, kind: type[CallPickler], value: Any, is_early: bool = False) -> tuple[PickledValue, Any]:
         file = LimitedBuffer() if is_early else io.BytesIO()
         pickler = kind(file, self)
-        pickler.dump(value)
+        try:
+            pickler.dump(value)
+        except Exception as error:
+            if isinstance(error, SegmentTooLong) or not any(getattr(pickler, "bases", {}).values()):
+                raise
+            # The hooks may leave out what cannot travel.
+            return self._dumped(SegmentPickler, value, is_early)
         made = pickler.made
         made.data = file.getvalue()
         if made.words:
@@ -189,6 +199,7 @@ class Snapshot:
         for module, variable in _modules.named_variables(words):
             if not self.is_own(module) and self._is_patch(vars(sys.modules[module])[variable]):
                 needs.update({(IMPORT, module): False, (module, variable): True})
+        needs.update({key: False for key, (named, _) in self._hooks.items() if not named or named & words})
         if all(words & each for each in _UNPICKLING):
             script = _variables(sys.modules["__main__"])
             names = [name for name, value in script if is_definition(value) and value.__module__ == "__main__"]
@@ -245,7 +256,7 @@ class Snapshot:
         return made
 
     def _segment(self, key: Key, parts: tuple[Any, Any, Any], is_limited: bool = False) -> PickledValue:
-        made, pickler = self._dumped(SegmentPickler, parts, is_limited)
+        made, pickler = self._dumped(ForkPickler, parts, is_limited)
         for number, (index, thing) in pickler.memo.copy().items():
             if not issubclass(type(thing), _UNSHARED) and not self._is_imported(thing):
                 self.shared[number] = (key, index)
@@ -260,9 +271,11 @@ class Snapshot:
 
     def _take_hidden(self, key: Key, variables: dict[str, Any]) -> PickledValue:
         """The defaults of a method, or a small cache. The program may have changed the objects in it; those that do not
-        travel are computed again."""
+        travel are computed again. Or a hook of the standard library."""
         name, _, member = key[1].removesuffix(CACHE).partition(".")
         with suppress(Exception):
+            if key in self._hooks:
+                return self._segment(key, (DeviceCall(rebuild.call, *self._hooks[key][1], {}), None, None))
             function = rebuild.method(variables[name], member) if member else variables[name]
             target = DeviceCall(rebuild.method, variables[name], member) if member else function
             if not is_cached(function):
@@ -276,7 +289,7 @@ class Snapshot:
 
     def _failure(self, value: Any, is_limited: bool = False) -> Exception | None:
         try:
-            self._dumped(SegmentPickler, value, is_limited)
+            self._dumped(ForkPickler, value, is_limited)
         except Exception as error:
             return error
         return None
@@ -413,17 +426,6 @@ class Snapshot:
         other._own, other._by_value, other._unnamed = self._own, self._by_value, self._unnamed
         other._bound, other.held, other._libraries = self._bound, self.held, self._libraries
         return all(other._take(key).data == self.segments[key].data for key, _ in plan if key in self._values)
-
-
-class _UnnamedModule(ModuleType):
-    """Presents a dictionary of globals as a module."""
-
-    def __init__(self, variables: dict[str, Any]) -> None:
-        self._variables = variables
-
-    @property
-    def __dict__(self) -> dict[str, Any]:  # type: ignore[override]
-        return self._variables
 
 
 def _variables(module: ModuleType) -> list[tuple[str, Any]]:

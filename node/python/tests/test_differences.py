@@ -115,12 +115,22 @@ class Differences(PoolCase):
         expected += ["lib.service as the import", "assigns N"]
         self.assertRegex(self.errors, "^" + "".join(f".*{text}.*\n" for text in expected) + "$")
 
+    def test_a_copy_of_read_only_data_can_be_written(self):
+        code = """
+        import shutil
+        rc_node.Executor(data=["given"]).submit(shutil.copytree, "given", "copy").result()
+        print([os.stat(path).st_mode & 0o600 == 0o600 for path in ("copy", "copy/a")])
+        """
+        self.assertEqual(self.output(code, {"given/a": "a"}), ["[True, True]"])
+
     def test_errors(self):
         code = """
         import json, lib, multiprocessing
         from lib import DB
         class Newer:
             def __reduce__(self): return getattr, (json, "only_in_a_newer_version")
+        class Faulty:
+            def __reduce__(self): return getattr, (Faulty, "nothing")
         def shared(): return COUNTER.value
         def alias(): return DB.execute("select * from t").fetchall()
         def nested(): return rc_node.Executor().submit(abs, 1).result()
@@ -128,6 +138,7 @@ class Differences(PoolCase):
         DB.execute("insert into t values(1)")
         for call in ([shared], [id, multiprocessing.Pipe()], [lib.count], [lib.rows], [alias], [id, Newer()], [nested]):
             print(str(pool.submit(*call).exception()).replace("\\n", " "))
+        print(pool.submit(id, Faulty()).exception())
         """
         lib = """
         import multiprocessing, sqlite3
@@ -141,7 +152,11 @@ class Differences(PoolCase):
             "lib.DB is not on this device",
             "lib.DB cannot be",
         ]
-        expected += [r"another version.*software=", "a task cannot reach the cluster"]
+        expected += [
+            r"another version.*software=",
+            "a task cannot reach the cluster",
+            "cannot be unpickled.*'nothing'$",
+        ]
         lines = self.output(code, {"lib.py": textwrap.dedent(lib)})
         self.assertRegex("\n".join(lines), "^" + "\n".join(f".*{text}.*" for text in expected) + "$")
 

@@ -145,7 +145,7 @@ class WorkerBundle:
             # A task that may use files of the device means those.
             changes, roots = dict(changes), () if fields.get("sandbox") else project.redirected()
             for path in dict.fromkeys([*project.named, *project.large]):
-                changes[path] = project.small(path) or (LINK, self._store(path, entries))
+                changes[path] = project.small(path) or (LINK, self._store(path, entries), *project.attributes(path))
             worker = pickle.dumps({**self._worker, "files": files, "cwd": project.cwd, "path": project.path}, 4)
             names = [self._store(part, entries) for part in (worker, *archives)]
         fields.pop("data", None)

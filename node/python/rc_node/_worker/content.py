@@ -45,6 +45,15 @@ def needs_log(path: str) -> bool:
     return _start(path)[18:19] == b"\2"
 
 
+def database_name(given: "Any") -> "tuple[str, str]":
+    """The path and the options in an argument of ``sqlite3.connect``."""
+    name, options = os.fsdecode(given), ""
+    if name.startswith("file:"):
+        parts = __import__("urllib.parse").parse
+        name, options = parts.unquote(parts.urlsplit(name).path), parts.urlsplit(name).query
+    return name, options
+
+
 def is_log(path: str) -> bool:
     """Whether SQLite keeps a file beside a database."""
     return path.endswith(("-wal", "-shm", "-journal")) and _is_database(path.rpartition("-")[0])
@@ -90,3 +99,23 @@ def write(path: str, data: bytes, may_be_open: bool = False) -> None:
 
 def hashed(data: bytes) -> "Any":
     return __import__("hashlib").sha256(memoryview(data)[_HEADER_BYTES if data.startswith(_SQLITE) else 0 :])
+
+
+def without_prefix(data: bytes, prefix: str) -> bytes:
+    """Text with the caller's paths. Binary formats store the lengths of strings, so they stay as they are."""
+    if os.fsencode(prefix) not in data or b"\0" in data:
+        return data
+    try:
+        return data.decode().replace(prefix, "").encode()
+    except UnicodeError:
+        return data
+
+
+def is_open(path: str) -> bool:
+    for descriptor in range(3, 256):
+        try:
+            if os.path.samestat(os.fstat(descriptor), os.stat(path)):
+                return True
+        except OSError:
+            continue
+    return False

@@ -4,12 +4,14 @@ An entry is a tuple that begins with its kind. Files that were not sent are stub
 not all sent are closed. A call that touches one of them is stopped, so that it never computes with missing data.
 
 A change is a path, a kind, its base and details. The base is the hash of the content that the call has built on, empty
-for no file, or ``None`` if it does not matter. The caller refuses changes whose base is not what it has.
+for no file, or ``None`` if it does not matter. The caller refuses changes whose base is not what it has. The
+details are the content, the mode and the date; the last two are ``None`` where writing the content gives the right one.
 """
 
 import os
 import stat
 import sys
+from time import time
 
 from . import content
 from .guards import PathGuard, absolute
@@ -21,9 +23,12 @@ if TYPE_CHECKING:
 #: The directory of the copy, and the beginning of the names of blobs in the work directory.
 PREFIX, DATA = "rc-files", "rc-data"
 FILE, LINK, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND, DATABASE = range(9)
-_CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.truncate", "os.chmod", "os.symlink", "os.system", "os.fork"}
+# These need the file itself, with its mode and its date, instead of a link to its content.
+_OWNING = {"os.truncate", "os.chmod", "os.utime", "shutil.copymode", "shutil.copystat"}
+_CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.system", "os.fork", *_OWNING}
 _READING = {"os.rename", "os.link", "ctypes.dlopen"}
 _EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", "subprocess.Popen", "sqlite3.connect", *_CHANGING, *_READING}
+_DATE_ROUNDING_SECONDS = 2
 
 
 class ProjectCopy:
@@ -45,6 +50,11 @@ class ProjectCopy:
         self._replaced: set[str] = set()
         self._databases: set[str] = set()
         self._opened: set[str] = set()
+        #: The time of the last look, and the paths that were given a mode since, each with bits that it lacks.
+        self._looked = time()
+        self._chmodded: dict[str, int] = {}
+        self.umask = os.umask(0o077)
+        os.umask(self.umask)
         #: The files that each process empties and keeps open, so that it would drop what others have written.
         self.stale: set[str] = set()
         #: The last look has found a change that Python did not make.
@@ -75,10 +85,10 @@ class ProjectCopy:
 
     def emptied(self) -> "list[str]":
         """The files of the caller that were emptied since the last look, and are still open."""
-        return [path for path in self._replaced if path in self._entries and _is_open(self.prefix + path)]
+        return [path for path in self._replaced if path in self._entries and content.is_open(self.prefix + path)]
 
     def _is_held(self, path: str) -> bool:
-        return path in self._databases or (path in self._opened and _is_open(self.prefix + path))
+        return path in self._databases or (path in self._opened and content.is_open(self.prefix + path))
 
     def _write(self, path: str, kind: int, data: "Any" = None, mode: int = 0, date_ns: int = 0) -> None:
         here = self.prefix + path
@@ -95,10 +105,14 @@ class ProjectCopy:
         elif was and not stat.S_ISDIR(was) and not (kind in (FILE, STUB) and stat.S_ISREG(was)):
             # Other files are changed in place, because they may be open.
             os.remove(here)
+        elif was and not was & 0o200:
+            os.chmod(here, 0o700)
         if kind in (GONE, HIDDEN):
             return
         if kind in (DIRECTORY, CLOSED):
             os.makedirs(here, exist_ok=True)
+            if mode:
+                os.chmod(here, mode | 0o700)
         elif kind == LINK:
             os.symlink(os.path.join(self.home, data), here)
         else:
@@ -117,7 +131,7 @@ class ProjectCopy:
     def _about(self, here: str) -> "tuple[int, int, int]":
         about = self._lstat(here)
         if stat.S_ISDIR(about.st_mode):
-            return stat.S_IFDIR, 0, 0
+            return about.st_mode, 0, 0
         length, date = content.log_stamp(here) if here[len(self.prefix) :] in self._databases else (0, 0)
         return about.st_mode, about.st_size + length, about.st_mtime_ns + date
 
@@ -174,15 +188,22 @@ class ProjectCopy:
                 self._runs(*(args[1:3] if event == "subprocess.Popen" else (["-c", args[0]], None)))
             elif event == "sqlite3.connect":
                 self._connects(args[0])
-            elif event == "os.truncate":
+            elif event in _OWNING:
                 self._reads(args[0])
                 self._make_writable(self._inside(args[0]))
+                if event == "os.chmod":
+                    self._chmodded.setdefault(self._inside(args[0]), 0)
+                elif "shutil" in event and self._inside(args[0]) and not self._inside(os.path.realpath(args[0])):
+                    # A directory that was named as data is read-only only here.
+                    self._chmodded[self._inside(args[1])] = 0o200
             elif event in _READING:
                 self._reads(args[0])
                 moved = self._inside(args[0])
-                for path in self._absent if moved else ():
-                    if (path + "/").startswith(moved + "/"):
+                for path in [each for each in self._entries if moved and (each + "/").startswith(moved + "/")]:
+                    if path in self._absent:
                         self._want(path)
+                    if event == "os.rename":
+                        self._make_writable(path)
                 if event == "os.rename" and self._absent.get(self._inside(args[1])) == STUB:
                     del self._absent[self._inside(args[1])]
             elif event in ("os.remove", "os.rmdir", "os.mkdir") and args[-1] in (None, -1):
@@ -207,10 +228,7 @@ class ProjectCopy:
                     self._want(each)
 
     def _connects(self, given: "Any") -> None:
-        name, options = os.fsdecode(given), ""
-        if name.startswith("file:"):
-            parts = __import__("urllib.parse").parse
-            name, options = parts.unquote(parts.urlsplit(name).path), parts.urlsplit(name).query
+        name, options = content.database_name(given)
         path = "" if name in ("", ":memory:") or "mode=memory" in options else self._inside(name)
         if not path:
             return
@@ -224,9 +242,11 @@ class ProjectCopy:
         """Copies a file that is a link to read-only data."""
         here, entry = self.prefix + path, self._entries.get(path, (GONE,))
         self.guard.is_on = False
-        if entry[0] == LINK and os.path.islink(here):
+        if entry[0] == LINK and os.path.islink(here) and os.path.isfile(here):
             os.remove(here)
             __import__("shutil").copyfile(os.path.join(self.home, entry[1]), here)
+            os.chmod(here, entry[2] | 0o600)
+            os.utime(here, ns=(entry[3], entry[3]))
             self._known[path] = self._about(here)
         self.guard.is_on = True
 
@@ -252,9 +272,16 @@ class ProjectCopy:
         if is_replaced and path not in self._seen:
             self._replaced.add(path)
         if is_replaced and self._absent.pop(path, None) == STUB:
-            os.chmod(self.prefix + path, self._entries[path][2] | 0o600)
+            self._unlock(path)
         else:
             self._make_writable(path)
+
+    def _unlock(self, path: str) -> None:
+        """Gives a stub the mode of the caller's file."""
+        mode = stat.S_IFREG | self._entries[path][2] | 0o600
+        was_on, self.guard.is_on = self.guard.is_on, False
+        os.chmod(self.prefix + path, stat.S_IMODE(mode))
+        self._known[path], self.guard.is_on = (mode, *self._known.get(path, (0, 0, 0))[1:]), was_on
 
     def regard_as_complete(self, directory: str) -> None:
         """Lets a call find nothing in a closed directory, instead of stopping it."""
@@ -324,17 +351,21 @@ class ProjectCopy:
         gone = sorted(set(self._known) - set(found), reverse=True)
         changes: list[tuple[Any, ...]] = [(path, GONE, self._base(path)) for path in gone]
         self._hashes.update(dict.fromkeys(gone))
+        dates = {date for _, _, date in self._known.values()}
         try:
             for path, about in sorted(found.items()):
                 before = self._known.get(path)
                 is_rewritten = self._written.get(path) is False and before is not None and before[1] == about[1]
-                if (about != before or is_rewritten) and "/__pycache__" not in path:
-                    changes += self._change(path, about[0], before)
+                if (about != before or is_rewritten or path in self._chmodded) and "/__pycache__" not in path:
+                    attributes = self._attributes(path, about, before, dates)
+                    changes += [(*change, *attributes) for change in self._change(path, about[0], before)]
+                    if self._known.get(path) != before:
+                        found[path] = (self._known[path][0], *about[1:])
             files = {path for path, kind, *_ in changes if kind == FILE}
             self.has_unexplained = bool(files - self._written.keys())
             self.was_changed |= bool(changes)
         finally:
-            self._known, self.guard.is_on = found, True
+            self._known, self.guard.is_on, self._looked, self._chmodded = found, True, time(), {}
             self._seen, self._replaced = self._seen - self._replaced, set()
             # A file may stay open from call to call.
             self._written = {path: True for path, is_appended in self._written.items() if is_appended}
@@ -359,10 +390,21 @@ class ProjectCopy:
         is_missing = self._entries.get(nearest, (CLOSED,))[0] in ((GONE,) if nearest == path else (GONE, DIRECTORY))
         return b"" if is_missing and path not in self._known else None
 
+    def _attributes(self, path: str, about: "Any", before: "Any", dates: "set[int]") -> "tuple[Any, Any]":
+        """The mode and the date of a change. A file that is new here may be private in the caller, and the clock of
+        this device may be wrong, so only those count that the call has chosen or taken from another file."""
+        mode, date = about[0] | self._chmodded.get(path, 0), about[2]
+        if stat.S_ISLNK(mode):
+            return None, None
+        usual = before[0] if before else (0o777 if stat.S_ISDIR(mode) else 0o666) & ~self.umask
+        is_now = date not in dates and self._looked - _DATE_ROUNDING_SECONDS < date / 1e9 <= time()
+        is_chosen = (mode ^ usual) & 0o777 or path in self._chmodded
+        return mode & 0o777 if is_chosen else None, None if is_now or path in self._databases else date or None
+
     def _change(self, path: str, mode: int, before: "tuple[int, int, int] | None") -> "list[tuple[Any, ...]]":
         here = self.prefix + path
         if stat.S_ISDIR(mode):
-            return [(path, DIRECTORY, None)]
+            return [(path, DIRECTORY, None, None)]
         target = os.readlink(here) if stat.S_ISLNK(mode) else ""
         if target and not target.startswith(os.path.join(self.home, DATA)):
             return [(path, LINK, None, target.replace(self.prefix, ""))]
@@ -386,12 +428,12 @@ class ProjectCopy:
             raise OSError(f"another program has changed {path}, which was not sent; name it in `data=`")
         elif is_stub:
             del self._absent[path]
-        data = without_prefix(data, self.prefix)
+            self._unlock(path)
+        data = content.without_prefix(data, self.prefix)
         if str(os.getpid()) in "".join(c if c.isdigit() else " " for c in os.path.basename(path)).split():
             self._note("pid", path)
         if PREFIX.encode() in data or PREFIX in path:
             self._note("prefix", path)
-        bits = mode & 0o111 if not target else 0
         if is_appended:
             # Lines of several calls add up. But a call that has found no file may have written a heading.
             base = self._base(path) if before is None and path in self._seen else None
@@ -399,29 +441,10 @@ class ProjectCopy:
             if hashed:
                 hashed.update(data)
                 self._hashes[path] = hashed
-            return [(path, APPEND, base, data, bits)]
+            return [(path, APPEND, base, data)]
         base, self._hashes[path] = self._base(path), content.hashed(data)
         if path not in self._databases:
-            return [(path, FILE, base, data, bits)]
+            return [(path, FILE, base, data)]
         # Reading a database may move its log into it.
-        return [] if base == self._hashes[path].digest() else [(path, DATABASE, base, data, bits)]
-
-
-def without_prefix(data: bytes, prefix: str) -> bytes:
-    """Text with the caller's paths. Binary formats store the lengths of strings, so they stay as they are."""
-    if os.fsencode(prefix) not in data or b"\0" in data:
-        return data
-    try:
-        return data.decode().replace(prefix, "").encode()
-    except UnicodeError:
-        return data
-
-
-def _is_open(path: str) -> bool:
-    for descriptor in range(3, 256):
-        try:
-            if os.path.samestat(os.fstat(descriptor), os.stat(path)):
-                return True
-        except OSError:
-            continue
-    return False
+        is_same = base == self._hashes[path].digest() and path not in self._chmodded
+        return [] if is_same else [(path, DATABASE, base, data)]

@@ -19,7 +19,8 @@ import time
 import types
 
 from . import pickle, rebuild
-from .files import PREFIX, ProjectCopy, without_prefix
+from .content import without_prefix
+from .files import PREFIX, ProjectCopy
 from .guards import watch_hashes, watch_variables
 from .output import RESULTS, CallerChannel
 from .state import ModuleState
@@ -33,6 +34,7 @@ RAW = b"raw\n"
 # After a call of this length, a look for files that compiled code has written costs next to nothing. Shorter calls get
 # one if they are the first or the last of a job, or if the process has written before.
 _LOOK_SECONDS = 0.25
+_LOG_ARGS_BYTES_MAX = 16 * 1024
 _NEVER = float("inf")
 _CAN_REDUCE = sys.version_info >= (3, 8)
 
@@ -142,7 +144,10 @@ class CallRunner:
             self.files.take_over(job["cwd"])
         os.chdir(self.files.prefix + job["cwd"])
         watch_variables(self.files.prefix, self._note)
-        self._late = job["late settings"]
+        self._late, self.files.umask = job["late settings"], job["umask"] & 0o077
+        os.umask(self.files.umask)
+        if job["filters"] is not None:
+            rebuild.set_filters(job["filters"])
         sys.argv, settings = self.state.loads(job["settings"])
         for module, name, args in settings:
             try:
@@ -178,6 +183,7 @@ class CallRunner:
         segments = self.job["segments"]
         # The caller has imported its modules before, so their output and their files must not reach it again.
         self.channel.is_muted, was_changed = True, self.files.is_changed
+        filters = None if self.job["filters"] is None else list(sys.modules["warnings"].filters)
         try:
             self.state.restore(
                 self.job["plans"][plan], lambda key: (self.part(segments[key][0]), segments[key][1], segments[key][2])
@@ -189,6 +195,9 @@ class CallRunner:
         finally:
             self.channel.flush()
             self.channel.is_muted = False
+            if filters is not None:
+                # The caller's filters include those of its imports, and may override them.
+                sys.modules["warnings"].filters[:] = filters
             if self.files.is_changed and not was_changed:
                 self.files.undo()
 
@@ -227,8 +236,10 @@ class CallRunner:
         if stage == "load" and missing:
             return "unfit", "module", missing, self._is_shared, 0, described
         if stage == "load" and isinstance(error, (AttributeError, ImportError)):
-            advice = "if the device has another version of a package, name that in Executor(software=[…])"
-            described = None, f"the call cannot be unpickled: {described[1]}; {advice}", described[2]
+            advice = "; if the device has another version of a package, name that in Executor(software=[…])"
+            is_own = any(mark in str(error) for mark in ("'__main__'", self.files.prefix))
+            is_package = not is_own and (isinstance(error, ImportError) or "module '" in str(error))
+            described = None, f"the call cannot be unpickled: {described[1]}{advice * is_package}", described[2]
         if missing:
             return "unfit", "import", missing, self._is_shared, self.channel.printed, described
         return ("broken", described) if stage == "initializer" else ("error", seconds, described)
@@ -302,7 +313,8 @@ class CallRunner:
 
             def emit(self, record: logging.LogRecord) -> None:
                 try:
-                    runner.channel.log(pickle.dumps((self.logger, runner.plain_record(record)), 4))
+                    originals = runner._originals(record)
+                    runner.channel.log(pickle.dumps((self.logger, runner.plain_record(record), *originals), 4))
                 except Exception:
                     self.handleError(record)
 
@@ -330,6 +342,15 @@ class CallRunner:
                 except Exception:
                     fields[name] = str(value)
         return fields
+
+    def _originals(self, record: "Any") -> "tuple[bytes, Any]":
+        """The pickle of a log record's message and arguments, unless it is long; and its exception."""
+        try:
+            parts = dumps((record.msg, record.args), self.files.prefix)
+        except Exception:
+            parts = b""
+        error = record.exc_info[1] if isinstance(record.exc_info, tuple) else None
+        return parts if len(parts) <= _LOG_ARGS_BYTES_MAX else b"", None if error is None else self._described(error)
 
 
 def _has_text(error: BaseException) -> bool:

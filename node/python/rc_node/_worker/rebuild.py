@@ -188,6 +188,53 @@ def become_child() -> None:
         )
 
 
+def set_handler(name: str, handler: "Any") -> None:
+    imported("signal").signal(imported("signal", name), handler)
+
+
+def make_logger(name: str, kind: type) -> "Any":
+    """An import may have made the logger before its class was there."""
+    logger = imported("logging").getLogger(name)
+    logger.__class__ = kind
+    return logger
+
+
+class CategoryByName(type):
+    """Stands in a filter for a class of warnings, so that its module need not be imported."""
+
+    def __subclasscheck__(cls, kind: type) -> bool:
+        return any((base.__module__, base.__qualname__) == (cls.__module__, cls.__name__) for base in kind.__mro__)
+
+
+def set_filters(filters: "list[tuple[Any, ...]]") -> None:
+    warnings = imported("warnings")
+    warnings.resetwarnings()
+    for action, message, (home, name), module, line in filters:
+        kind = vars(imported("builtins")).get(name) if home == "builtins" else None
+        kind = kind or CategoryByName(name, (Warning,), {"__module__": home})
+        warnings.filterwarnings(action, message, kind, module, line, append=True)
+
+
+def make_object(kind: type, base: "Any", attributes: "dict[str, Any]", slots: "dict[str, Any]") -> "Any":
+    """An object that no code of its class has touched. It has the fields that its hash may need while it is filled."""
+    thing = base.__new__(kind)
+    fill_object(thing, (object, attributes or None, slots, ()))
+    return thing
+
+
+def fill_object(thing: "Any", state: "tuple[Any, ...]") -> None:
+    base, attributes, slots, content = state
+    if attributes is not None:
+        object.__setattr__(thing, "__dict__", attributes)
+    for name, value in slots.items():
+        object.__setattr__(thing, name, value)
+    if issubclass(base, dict):
+        for key, value in zip(*content):
+            base.__setitem__(thing, key, value)
+    elif content:
+        base.__init__(thing, *content)
+
+
 def known_class(token: str) -> "Any":
     found = classes[token]() if token in classes else None
     if found is None:
@@ -259,6 +306,12 @@ def fill_class(kind: "Any", state: "dict[str, Any]") -> None:
         _generate_methods(kind, *state["dataclass"])
     for name, value in state["attributes"].items():
         type.__setattr__(kind, name, value)
+    for value in state["attributes"].values():
+        # Its own objects have entered these before the class had its `__hash__`.
+        if type(value) in (dict, set) and any(type(each) is kind for each in value):
+            items = list(value.items() if type(value) is dict else value)
+            value.clear()
+            value.update(items)
     for name, attributes in state.get("members", {}).items():
         vars(kind[name]).update(attributes)
     if "protocol" in state:
@@ -296,3 +349,5 @@ def _generate_methods(kind: "Any", options: "Any", fields: "Any", has_post_init:
             type.__delattr__(kind, name)
     for name, _, annotation, _ in fields:
         kind.__dataclass_fields__[name].type = annotation
+        if options["init"] and name in kind.__init__.__annotations__:
+            kind.__init__.__annotations__[name] = annotation

@@ -174,9 +174,9 @@ class ValuePickler(pickle.Pickler):
                     attributes.pop(name, None)
             made = (rebuild.tuple_class, *head, kind._fields, kind.__new__.__defaults__)
         else:
-            body = {
-                name: attributes[name] for name in ("__module__", "__slots__", "__orig_bases__") if name in attributes
-            }
+            # A subclass among the attributes may need `Base[int]` before this class has them.
+            early = ("__module__", "__slots__", "__orig_bases__", "__parameters__")
+            body = {name: attributes[name] for name in early if name in attributes}
             made = (rebuild.plain_class, *head, body)
         if "__dataclass_fields__" in attributes:
             state["dataclass"] = _dataclass(kind, attributes)
