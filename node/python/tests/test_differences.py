@@ -115,6 +115,21 @@ class Differences(PoolCase):
         expected += ["lib.service as the import", "assigns N"]
         self.assertRegex(self.errors, "^" + "".join(f".*{text}.*\n" for text in expected) + "$")
 
+    def test_compiled_code_gets_the_file_that_its_error_names(self):
+        code = """
+        import ctypes, tempfile
+        def load(directory):
+            path, libc = f"{directory}/deep/model.bin", ctypes.CDLL(None, use_errno=True)
+            if (file := libc.open(path.encode(), 0)) < 0:
+                raise RuntimeError(f"cannot load {path}: {os.strerror(ctypes.get_errno())}")
+            return len(os.read(file, 1 << 20))
+        with tempfile.TemporaryDirectory() as directory:
+            os.mkdir(f"{directory}/deep")
+            with open(f"{directory}/deep/model.bin", "wb") as file: file.write(bytes(500_000))
+            print(pool.submit(load, directory).result())
+        """
+        self.assertEqual(self.output(code), ["500000"])
+
     def test_a_copy_of_read_only_data_can_be_written(self):
         code = """
         import shutil

@@ -28,6 +28,7 @@ _OWNING = {"os.truncate", "os.chmod", "os.utime", "shutil.copymode", "shutil.cop
 _CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.system", "os.fork", *_OWNING}
 _READING = {"os.rename", "os.link", "ctypes.dlopen"}
 _EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", "subprocess.Popen", "sqlite3.connect", *_CHANGING, *_READING}
+_NOT_FOUND = ("no such file", "not exist", "n't exist", "not found", "not find", "not open", "to open")
 _DATE_ROUNDING_SECONDS = 2
 
 
@@ -330,11 +331,16 @@ class ProjectCopy:
         for name in own:
             os.remove(name)
 
-    def unsent(self, text: str) -> str:
-        """A stub that an error names: compiled code opens files without an audit event."""
-        stubs = (path for path, kind in self._absent.items() if kind == STUB)
-        is_refusal = "denied" in text or "error number 13" in text
-        return next((path for path in stubs if os.path.basename(path) in text), "") if is_refusal else ""
+    def ask_for_named(self, text: str) -> None:
+        """Stops the call if its error names an unsent file: compiled code opens files without an audit event."""
+        if "denied" in text or "error number 13" in text:
+            for path, kind in self._absent.items():
+                if kind == STUB and os.path.basename(path) in text:
+                    self._want(path)
+        if any(words in text.lower() for words in _NOT_FOUND):
+            for word in text.replace("'", " ").replace('"', " ").split():
+                if ("/" in word or "." in word.strip(".")) and "\0" not in word:
+                    self._missed(word.rstrip(".,:;)"))
 
     def changes(self) -> "list[tuple[Any, ...]]":
         """The changes since the last look."""

@@ -225,9 +225,8 @@ class CallRunner:
             return self._failure(error, stage, time.monotonic() - start)
 
     def _failure(self, error: BaseException, stage: str, seconds: float) -> "tuple[Any, ...]":
-        unsent = self.files.unsent(str(error)) if isinstance(error, Exception) and _has_text(error) else ""
-        if unsent:
-            self.stop_for(unsent)
+        if isinstance(error, Exception) and _has_text(error):
+            self.files.ask_for_named(str(error))
         self.has_failed = True
         described = self._described(error)
         missing = error.name if isinstance(error, ModuleNotFoundError) else None
