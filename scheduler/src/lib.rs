@@ -28,6 +28,8 @@ mod record;
 mod replication;
 mod rng;
 pub mod schedule;
+#[doc(hidden)]
+pub mod service;
 mod session;
 mod store;
 mod task;

@@ -11,6 +11,7 @@ use crate::record::{
     AttemptOutcome, ClosedFact, CommittedFact, DepDone, Fact, LeaseEnd, LeasedFact, ResolvedState, TaskVerdict,
 };
 use crate::replication::{push_targets, rendezvous};
+use crate::service::{DEFINITION_TYPE, is_replica};
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::RecordEntry;
 use crate::task::ErrorClass;
@@ -193,6 +194,8 @@ impl DecisionInputs<'_> {
             return duty;
         }
         let duty = match (end, state.lease) {
+            // No device runs it, and in the queue it would wake this one twice a second.
+            (AttemptState::NoLease, _) if entry.spec().task_type == DEFINITION_TYPE => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
             (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
@@ -208,7 +211,7 @@ impl DecisionInputs<'_> {
         {
             return duty;
         }
-        match self.peers.is_cut_off_until(self.env) {
+        match self.peers.is_cut_off_until(self.env).filter(|_| !is_replica(entry.spec())) {
             // The others go on with the task, unless it has only been here.
             Some(until)
                 if duty == NextAction::Lease && !(entry.acceptors().eq([self.env.me()]) && state.lease.is_none()) =>
@@ -291,10 +294,12 @@ impl DecisionInputs<'_> {
             let limit = self.entry.spec().retry.crash_limit;
             return lost(format!("its device crashed {crashes} times while running it (crash_limit {limit})"));
         }
-        if lease.losses >= self.env.config().releases_max {
+        // A replica is lost again and again in the course of months.
+        let losses = if is_replica(self.entry.spec()) { lease.losses.min(LOSSES_FREE + 2) } else { lease.losses };
+        if losses >= self.env.config().releases_max {
             return lost("its devices were lost or gave it back too often".to_string());
         }
-        let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
+        let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(losses.saturating_sub(LOSSES_FREE)));
         since.map_or(NextAction::Lease, |since| self.lease_from(since + pause))
     }
 
@@ -323,6 +328,9 @@ impl DecisionInputs<'_> {
         let is_retried = |class| retry.retries(class) && !outcome.is_over_own_limit();
         if outcome.error.as_ref().is_none_or(|(class, _)| !is_retried(*class)) || lease.attempt > retry.max_retries {
             return NextAction::fail(closed.epoch, outcome);
+        }
+        if is_replica(self.entry.spec()) && outcome.run > retry.max_delay {
+            return self.lease_from(self.entry.seen().end() + retry.base_delay);
         }
         self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))
     }
@@ -369,6 +377,7 @@ impl DecisionInputs<'_> {
                     PeerLiveness::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
                     PeerLiveness::Lost { confirmed: true, .. } => {
                         let patience = TimeSpan(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
+                        let patience = if is_replica(self.entry.spec()) { TimeSpan(0) } else { patience };
                         // A lease that arrives only now shows that somebody has heard its holder or granter.
                         let arrived = seen + self.env.config().beat;
                         overrun.min((peer.heard() + patience.max(self.env.config().dead)).max(arrived))
@@ -387,54 +396,4 @@ impl DecisionInputs<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::bytes::Bytes;
-    use crate::member::ClusterMember;
-    use crate::record::{MergeOutcome, SubmittedFact};
-    use crate::replication::ReplicationState;
-    use crate::store::RecordStore;
-    use crate::task::TaskSpec;
-    use alloc::sync::Arc;
-
-    #[test]
-    fn the_acceptor_coordinates_a_task_while_it_may_live() {
-        let (me, acceptor, task) = (DeviceId([1; 16]), DeviceId([2; 16]), TaskId([7; 16]));
-        let env = LocalContext::of_test(me, MonoTime(1));
-        let peers_if = |revoked| {
-            let mut peers = PeerSessions::new(me);
-            for (device, revoked) in [(me, false), (acceptor, revoked)] {
-                peers.restore_member(ClusterMember {
-                    device,
-                    version: 0,
-                    hosts_replicas: true,
-                    retired: false,
-                    revoked,
-                });
-            }
-            peers.restore_peers(&env, &mut ReplicationState::default());
-            peers
-        };
-        let mut store = RecordStore::new(me);
-        store.add(task, Arc::new(TaskSpec::default()), env.now());
-        let entry = store.get_mut(task).unwrap();
-        let submitted = Fact::Submitted(SubmittedFact {
-            by: acceptor,
-            by_inc: env.inc(),
-            number: 1,
-            nonce: 0,
-            wall_ms: 0,
-            spec: Bytes::default(),
-            payload: Bytes::default(),
-        });
-        let MergeOutcome::New(slot) = entry.merge(&submitted, env.now()) else { panic!("the record was empty") };
-        entry.persisted(slot as u8, submitted.key().hash());
-
-        let state = entry.record().resolve();
-        let coordinator =
-            |revoked, is_disk_healthy| peers_if(revoked).coordinator_of(task, entry, &state, is_disk_healthy);
-        assert_eq!(coordinator(false, true), Some(acceptor));
-        assert_eq!(coordinator(true, true), Some(me), "the record is on this device's disk");
-        assert_eq!(coordinator(true, false), None, "which no longer works");
-    }
-}
+mod tests;

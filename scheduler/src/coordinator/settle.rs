@@ -11,6 +11,7 @@ use crate::effect::SchedulerEvent;
 use crate::id::{DeviceId, TaskId};
 use crate::queue::{SubmitterShare, TaskClass};
 use crate::record::{Fact, FactRecord, LeasedFact, SettledFact, TaskVerdict};
+use crate::service::is_replica;
 use crate::session::PeerSessions;
 use crate::store::{RecordEntry, RecordStore};
 use crate::task::ErrorClass;
@@ -69,7 +70,9 @@ impl Coordinator {
             self.changed_devices.insert(device);
         }
         for (device, hash) in now.into_iter().flatten() {
-            self.runs.begins(task_type, device, env.now());
+            if !is_replica(entry.spec()) {
+                self.runs.begins(task_type, device, env.now());
+            }
             let takes = self.runs.takes(task_type, device);
             self.leased.insert((device, task), takes);
             self.account_mut(device).open(hash, takes);

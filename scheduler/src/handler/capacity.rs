@@ -5,6 +5,7 @@ use crate::core::Scheduler;
 use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX, GOSSIP_MIN};
 use crate::effect::{Effect, SchedulerEvent};
 use crate::id::DeviceId;
+use crate::service::listed_replicas;
 use crate::session::{PeerSession, PeerSessions};
 use crate::timers::TimerKind;
 use alloc::boxed::Box;
@@ -44,7 +45,12 @@ impl Scheduler {
             let was = self.devices.set_capacity(capacity);
             let is = &self.devices.own().capacity;
             let (blocked, unplugged) = (was.blocked != is.blocked, was.mains && !is.mains);
+            let has_other_replicas = !listed_replicas(&was).eq(listed_replicas(is));
             self.coordinator.record_changed(self.devices.own());
+            if has_other_replicas {
+                // Connections wait for this news, and gossip may take a second.
+                Vec::from_iter(self.peers.in_session()).into_iter().for_each(|peer| self.send_record(peer));
+            }
             if blocked {
                 self.dirty_open();
             }

@@ -13,6 +13,7 @@ use crate::message::PeerMessage;
 use crate::placement::{UnmetRequirement, refusal};
 use crate::queue::{QueueHead, SubmitterShare, TaskClass};
 use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
+use crate::service::{ReplicaId, is_replica};
 use crate::store::{RecordEntry, RecordStore};
 use crate::task::TaskSpec;
 use crate::time::TimeSpan;
@@ -190,7 +191,9 @@ impl Scheduler {
     fn grounds(&self, task: TaskId, is_copy: bool) -> Option<RefusalGrounds> {
         let spec = self.store.entries()[&task].spec();
         let capacity = &self.devices.own().capacity;
-        if is_copy && !capacity.mains {
+        let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
+        let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
+        if has_rival || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
         }
         match refusal(spec, capacity) {
@@ -350,7 +353,7 @@ impl Scheduler {
         if let Some(entry) = self.store.get(task) {
             let task_type = &entry.spec().task_type;
             // A device that fails at once is not a fast one.
-            if stopped.is_none() && outcome.is_measurement() {
+            if stopped.is_none() && outcome.is_measurement() && !is_replica(entry.spec()) {
                 self.coordinator.learn_run(task_type, me, outcome.run, ok);
                 self.holder.credits.completed(self.env.now());
             }

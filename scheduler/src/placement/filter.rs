@@ -9,6 +9,7 @@ use super::score::{PPM, share_ppm};
 use super::unmet::UnmetRequirement;
 use crate::device::Capacity;
 use crate::id::DeviceId;
+use crate::service::has_rival;
 use crate::task::{Role, TaskSpec};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -126,6 +127,9 @@ impl UnmetSink for Vec<UnmetRequirement> {
 
 fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     state(candidate, sink)?;
+    if !candidate.refused && has_rival(spec, &candidate.record.capacity) {
+        sink.add(|| UnmetRequirement::Refused)?;
+    }
     owner(spec, &candidate.record.capacity, sink)?;
     sandbox(spec, &candidate.record.capacity, sink)?;
     choice(spec, candidate, sink)?;

@@ -15,7 +15,7 @@ pub const GB_BYTES: u64 = 1 << 30;
 pub enum UnmetRequirement {
     /// The placing device does not hear it.
     Unreachable,
-    /// It refused this task and has published no new record since.
+    /// It refused this task and has published no new record since, or it has another replica of the task's service.
     Refused,
     /// Its role in the cluster is to submit tasks only.
     MayNotRun,

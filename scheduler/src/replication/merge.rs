@@ -5,6 +5,7 @@ use crate::disk::InFlightFact;
 use crate::effect::{DiskEntry, SchedulerEvent};
 use crate::id::{DeviceId, Incarnation, TaskId, Term};
 use crate::record::{self, Fact, LeaseEnd, LeasedFact, MergeOutcome};
+use crate::service::is_replica;
 use crate::session::PeerSessions;
 use alloc::sync::Arc;
 
@@ -130,7 +131,7 @@ impl Scheduler {
                     coordinator.learn_fault(env, store, agenda, task, closed.by, outcome);
                     if closed.by != self.env.me()
                         && outcome.is_measurement()
-                        && let Some(entry) = self.store.get(task)
+                        && let Some(entry) = self.store.get(task).filter(|entry| !is_replica(entry.spec()))
                     {
                         self.coordinator.learn_run(&entry.spec().task_type, closed.by, outcome.run, outcome.is_ok());
                         // An attempt may end before its holder reports progress.

@@ -15,7 +15,7 @@ mutations! {
 
     "a copy goes to a device on battery" breaks "28c" in Scene("stragglers") => {
         "coordinator/straggler.rs": "            record.capacity.mains" => "            (MUTANT || record.capacity.mains)";
-        "holder/run.rs": "if is_copy && !capacity.mains {" => "if is_copy && !MUTANT && !capacity.mains {";
+        "holder/run.rs": "is_copy && !capacity.mains {" => "is_copy && !MUTANT && !capacity.mains {";
     }
 
     "a copy keeps running when its device switches to battery" breaks "28c" in Scene("stragglers-of-all-kinds") => {

@@ -1,0 +1,92 @@
+//! Services: commands that the cluster keeps running (rule 33). A replica is a task with the permission
+//! [`SERVE_PERMISSION`] whose idempotency key is a [`ReplicaId`]. Knows nothing of ports and connections.
+
+mod keeper;
+
+pub use keeper::{KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices};
+
+use crate::device::Capacity;
+use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
+use crate::task::TaskSpec;
+use crate::{Blocked, DeviceRecord};
+use alloc::string::String;
+use core::fmt;
+use core::ops::Bound;
+
+/// The permission by which an owner lets replicas run on a device.
+pub const SERVE_PERMISSION: &str = "serve";
+/// The permission that every device lists whose version knows services.
+pub const SERVICES_CAPABILITY: &str = "services";
+/// The task type that stores definitions.
+pub const DEFINITION_TYPE: &str = "service_definition";
+/// The beginning of the keys of replicas. Its holder lists each one under that key in its `notes`.
+pub const REPLICA_PREFIX: &str = "service/";
+/// The first words of the notes of replicas that take connections.
+pub const READY_WORDS: [&str; 2] = ["ready", "idle"];
+
+/// The name of a replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplicaId<'a> {
+    /// The name of its service.
+    pub service: &'a str,
+    /// Grows with each change of the command.
+    pub revision: u64,
+    /// Tells the replicas of a revision apart.
+    pub number: u32,
+}
+
+impl<'a> ReplicaId<'a> {
+    /// Reads a key.
+    #[must_use]
+    pub fn parse(key: &'a str) -> Option<Self> {
+        let (service, rest) = key.strip_prefix(REPLICA_PREFIX)?.split_once('/')?;
+        let (revision, number) = rest.split_once('/')?;
+        Some(Self { service, revision: revision.parse().ok()?, number: number.parse().ok()? })
+    }
+
+    /// The name of a task, if it is a replica.
+    #[must_use]
+    pub fn of(spec: &'a TaskSpec) -> Option<Self> {
+        Self::parse(spec.idempotency_key.as_deref()?).filter(|_| spec.required_permissions.contains(SERVE_PERMISSION))
+    }
+
+    /// Whether this replica, which has the specification `spec`, must not join `other` on a device (rule 33b).
+    pub(crate) fn excludes(self, spec: &TaskSpec, other: ReplicaId<'_>) -> bool {
+        let shares_files = spec.required_permissions.contains("write_files");
+        self != other && self.service == other.service && (self.revision == other.revision || shares_files)
+    }
+}
+
+impl fmt::Display for ReplicaId<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{REPLICA_PREFIX}{}/{}/{}", self.service, self.revision, self.number)
+    }
+}
+
+/// Whether a task is a replica.
+#[must_use]
+pub fn is_replica(spec: &TaskSpec) -> bool {
+    ReplicaId::of(spec).is_some()
+}
+
+/// The replicas that a device lists, each with its note.
+pub fn listed_replicas(has: &Capacity) -> impl Iterator<Item = (ReplicaId<'_>, &String)> {
+    let notes = has.notes.range::<str, _>((Bound::Included(REPLICA_PREFIX), Bound::Unbounded));
+    notes.map_while(|(key, note)| Some((ReplicaId::parse(key)?, note)))
+}
+
+/// Whether a device lists a replica that keeps this task away.
+pub(crate) fn has_rival(spec: &TaskSpec, has: &Capacity) -> bool {
+    ReplicaId::of(spec).is_some_and(|id| listed_replicas(has).any(|(other, _)| id.excludes(spec, other)))
+}
+
+/// Whether a device could run a task once its state and its readings allow that.
+#[must_use]
+pub fn could_run(spec: &TaskSpec, record: &DeviceRecord) -> bool {
+    !unmet(spec, &PlacementCandidate::new(record)).iter().any(UnmetRequirement::is_lasting)
+}
+
+/// Whether a device takes work, or will when its own tasks use less of its CPU.
+fn is_available(has: &Capacity) -> bool {
+    has.blocked.iter().all(|by| *by == Blocked::Busy)
+}

@@ -1,0 +1,172 @@
+//! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
+//! Reads only the records on this device, and changes nothing.
+
+use super::{READY_WORDS, ReplicaId, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
+use crate::id::{DeviceId, TaskId};
+use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
+use crate::schedule::{TURN_MAX, TURN_MS};
+use crate::task::TaskSpec;
+use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, SchedulerView};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+/// A version of a service's definition.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredService {
+    /// The open task that stores it.
+    pub task: TaskId,
+    /// The revision of its replicas.
+    pub revision: u64,
+    /// How many of them run.
+    pub replicas: usize,
+}
+
+/// A change to the tasks of a service.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum KeeperStep {
+    /// Submit the replica with this number of the definition that this task stores; retry it if it has ended.
+    Start(TaskId, u32),
+    /// Cancel a replica, or remove a definition.
+    Cancel(TaskId),
+    /// Cancel a replica without a definition, unless that arrives soon.
+    CancelOrphan(TaskId),
+}
+
+impl KeeperStep {
+    /// How long a step must have been wanted before the device with this turn carries it out, in milliseconds.
+    #[must_use]
+    pub fn wait_ms(self, turn: usize) -> u64 {
+        (turn.min(TURN_MAX) as u64 + if matches!(self, Self::CancelOrphan(_)) { 2 } else { 0 }) * TURN_MS
+    }
+}
+
+/// A replica that has not ended.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ReplicaState<'a> {
+    /// Its task.
+    pub task: TaskId,
+    /// Its name.
+    pub id: ReplicaId<'a>,
+    /// The online device that holds it.
+    pub holder: Option<&'a DeviceRecord>,
+    /// It takes connections.
+    pub is_ready: bool,
+    /// It was cancelled, and may still serve its open connections.
+    pub is_ending: bool,
+    /// The error of its last attempt, until the next one begins.
+    pub failure: Option<&'a str>,
+    spec: &'a TaskSpec,
+}
+
+impl<'a> ReplicaState<'a> {
+    /// The state of a task, if it is an open replica.
+    #[must_use]
+    pub fn of(view: SchedulerView<'a>, task: TaskId) -> Option<Self> {
+        let (spec, state) = (view.spec(task)?, view.record(task)?.resolve());
+        let id = ReplicaId::of(spec).filter(|_| !state.is_reportable())?;
+        let lease = state.lease.filter(|_| state.closed.is_none());
+        let holder = lease.and_then(|lease| online(view).find(|record| record.device == lease.to));
+        let note = holder.and_then(|record| listed_replicas(&record.capacity).find(|(other, _)| *other == id));
+        let is_ready = note.is_some_and(|(_, note)| READY_WORDS.iter().any(|word| note.starts_with(word)));
+        // In the first attempt, a device that lacks the program only hands the task on.
+        let is_first = state.lease.is_none_or(|lease| lease.attempt == 1);
+        let failure = state.failure().filter(|(_, end)| !is_first || end.device_fault() != Some(DeviceFault::Unable));
+        let failure = failure.and_then(|(_, end)| Some(end.error.as_ref()?.1.as_str()));
+        let is_ending = state.cancel_asked || state.settled.is_some();
+        Some(Self { task, id, holder, is_ready, is_ending, failure, spec })
+    }
+
+    fn is_draining(&self) -> bool {
+        self.holder.is_some_and(|record| record.capacity.blocked.contains(&Blocked::Draining))
+    }
+
+    /// Whether this replica cannot start on a device until one of the replicas there has ended.
+    fn is_kept_from(&self, record: &DeviceRecord) -> bool {
+        let (has, needs) = (&record.capacity, &self.spec.requirements);
+        let is_taken = |unmet: &_| matches!(unmet, UnmetRequirement::Refused | UnmetRequirement::MinMemory { .. });
+        let held = listed_replicas(has).filter(|(other, _)| *other != self.id).count();
+        let is_full = held >= has.max_concurrent_tasks as usize || needs.exclusive || needs.requires_gpu;
+        let has_own = listed_replicas(has).any(|(other, _)| other != self.id && other.service == self.id.service);
+        let has_started = held < listed_replicas(has).count();
+        has_own && !has_started && (is_full || unmet(self.spec, &PlacementCandidate::new(record)).iter().any(is_taken))
+    }
+}
+
+fn online(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+    let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
+    peers.filter_map(|peer| peer.record).chain([view.own()])
+}
+
+/// The online devices that keep services.
+fn keepers(view: SchedulerView<'_>) -> impl Iterator<Item = DeviceId> {
+    let knows = |record: &&DeviceRecord| record.capacity.permissions.contains(SERVICES_CAPABILITY);
+    let stores = move |device: &DeviceId| view.members().replica_hosts().any(|host| host == *device);
+    online(view).filter(knows).map(|record| record.device).filter(stores)
+}
+
+/// The number of devices that act on services before this one.
+#[must_use]
+pub fn keeper_turn(view: SchedulerView<'_>) -> usize {
+    crate::schedule::turn(view.me(), keepers(view), TaskId::default())
+}
+
+/// The devices to which this one sends the record of a definition or a replica (rule 33c).
+pub fn lacking_devices(view: SchedulerView<'_>, task: TaskId) -> impl Iterator<Item = DeviceId> {
+    let first = keepers(view).max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
+    let is_concerned = move |device: DeviceId| first == Some(view.me()) || first == Some(device);
+    keepers(view).filter(move |to| *to != view.me() && is_concerned(*to) && !view.is_stored_by(task, *to))
+}
+
+/// The next steps for one service. `versions` are its definitions, the newest last.
+#[must_use]
+pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[ReplicaState<'_>]) -> Vec<KeeperStep> {
+    let is_known = |it: &&ReplicaState<'_>| versions.last().is_some_and(|newest| it.id.revision <= newest.revision);
+    let (known, orphans): (Vec<&ReplicaState<'_>>, Vec<_>) = all.iter().filter(|it| !it.is_ending).partition(is_known);
+    let mut steps: Vec<_> = orphans.iter().map(|it| KeeperStep::CancelOrphan(it.task)).collect();
+    let Some((newest, older)) = versions.split_last() else { return steps };
+    let is_new = |it: &ReplicaState<'_>| it.id.revision == newest.revision;
+    let (mut staying, mut leaving): (Vec<&ReplicaState<'_>>, Vec<_>) =
+        known.into_iter().partition(|it| is_new(it) && !it.is_draining());
+    for replicas in [&mut staying, &mut leaving] {
+        replicas.sort_by_key(|it| (Reverse((it.is_ready, !it.is_draining())), it.holder.is_none(), it.id.number));
+    }
+    let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready).count());
+
+    let before = older.iter().rfind(|version| version.revision != newest.revision);
+    let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
+    if is_short && ready == 0 && staying.iter().any(|it| it.failure.is_some()) {
+        // A replica has made room for a revision that fails, so the one before counts again.
+        let withdrawn = versions.iter().filter(|version| version.revision == newest.revision);
+        return withdrawn.map(|it| it.task).chain(staying.iter().map(|it| it.task)).map(KeeperStep::Cancel).collect();
+    }
+    if ready > 0 && leaving.iter().all(|it| is_new(it)) {
+        steps.extend(older.iter().map(|version| KeeperStep::Cancel(version.task)));
+    }
+
+    let wanted = count.min((ready + 1).max(count.saturating_sub(leaving.len())));
+    let free = (0..).filter(|number| !all.iter().any(|it| is_new(it) && it.id.number == *number));
+    steps.extend(free.take(wanted.saturating_sub(staying.len())).map(|number| KeeperStep::Start(newest.task, number)));
+    let surplus = staying.iter().skip(count).chain(leaving.iter().skip(count.saturating_sub(ready)));
+    steps.extend(surplus.map(|it| KeeperStep::Cancel(it.task)));
+
+    // A device lists a replica for a moment after its end, and then only seems to lack room.
+    let has_ended = |id: ReplicaId<'_>| {
+        all.first().is_some_and(|it| it.id.service == id.service) && all.iter().all(|it| it.id != id)
+    };
+    let is_outdated = online(view).any(|record| listed_replicas(&record.capacity).any(|(id, _)| has_ended(id)));
+    let is_calm = steps.is_empty() && !is_outdated && !all.iter().any(|it| it.is_ending);
+    let (waiting, others): (Vec<&ReplicaState<'_>>, Vec<_>) = staying.iter().partition(|it| !it.is_ready);
+    let is_blocked = |it: &&ReplicaState<'_>| it.failure.is_none() && it.holder.is_none_or(|at| it.is_kept_from(at));
+    if let Some(next) = waiting.first().filter(|_| is_calm && waiting.iter().all(is_blocked)) {
+        let may_run = |record: &&DeviceRecord| view.members().may_run(record.device) && is_available(&record.capacity);
+        let fitting: Vec<_> = online(view).filter(may_run).filter(|record| could_run(next.spec, record)).collect();
+        if fitting.iter().all(|record| next.is_kept_from(record)) {
+            let is_in_the_way = |it: &&&ReplicaState<'_>| it.holder.is_some_and(|at| fitting.contains(&at));
+            // If none is in the way, there are fewer devices than replicas.
+            let retired = leaving.iter().rfind(is_in_the_way).or(leaving.last().filter(|_| !others.is_empty()));
+            steps.extend(retired.map(|it| KeeperStep::Cancel(it.task)));
+        }
+    }
+    steps
+}
