@@ -6,6 +6,7 @@ pub mod a_copy_never_runs_on_battery;
 pub mod a_copy_that_nobody_asked_for_is_harmless;
 pub mod a_device_is_not_leased_more_than_it_takes;
 pub mod a_device_never_exceeds_its_slots;
+pub mod a_device_runs_one_replica_of_a_revision;
 pub mod a_device_that_failed_a_task_gets_it_last;
 pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_lease_is_started_once;
@@ -17,6 +18,7 @@ pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
+pub mod a_service_is_never_short_of_replicas_for_long;
 pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_task_fails_when_its_devices_have_left;
@@ -36,6 +38,7 @@ pub mod batch_reports_are_true;
 pub mod budgets_facts_and_bytes_per_task;
 pub mod devices_do_not_answer_each_other_for_ever;
 pub mod devices_in_contact_agree_who_belongs;
+pub mod each_side_runs_the_count_of_the_newest_revision;
 pub mod ended_tasks_are_purged_everywhere;
 pub mod equal_facts_give_equal_bytes_and_answers;
 pub mod every_task_has_ended_when_the_scene_says;
@@ -96,6 +99,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, a_free_slot_goes_to_the_urgent_task, start, started);
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
+    require!(world, a_device_runs_one_replica_of_a_revision, start, started);
     require!(world, a_task_goes_to_its_data, start, started);
     require!(world, a_task_goes_to_the_fastest_idle_device, start, started);
     require!(world, a_copy_that_nobody_asked_for_is_harmless, start, started);
@@ -177,6 +181,12 @@ pub(crate) fn a_due_time_comes(world: &mut SimWorld, device: usize, script: usiz
 /// Checks before a device submits a run, also one that a user starts.
 pub(crate) fn a_run_begins(world: &mut SimWorld, device: usize, script: usize) {
     require!(world, runs_of_a_schedule_do_not_overlap, device, script);
+}
+
+/// Checks after a device has looked at the service.
+pub(crate) fn service_kept(world: &mut SimWorld) {
+    require!(world, each_side_runs_the_count_of_the_newest_revision);
+    require!(world, a_service_is_never_short_of_replicas_for_long);
 }
 
 /// Checks the answer to a submit.

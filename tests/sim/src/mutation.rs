@@ -37,6 +37,7 @@ mod order;
 mod owners;
 mod rights;
 mod schedules;
+mod services;
 mod speed;
 mod stragglers;
 mod switch;
@@ -108,6 +109,7 @@ pub fn all() -> Vec<SourceMutation> {
         neighbours::ALL,
         data::ALL,
         speed::ALL,
+        services::ALL,
     ]
     .concat()
 }

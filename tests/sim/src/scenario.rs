@@ -136,6 +136,8 @@ pub(crate) mod wish {
         key: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         submitter: Option<String>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        permissions: Vec<String>,
         retries: u32,
         backoff: String,
         delay: u64,
@@ -160,6 +162,7 @@ pub(crate) mod wish {
             never: names(&spec.requirements.exclude_devices),
             key: spec.idempotency_key.clone(),
             submitter: spec.submitter.clone(),
+            permissions: spec.required_permissions.iter().cloned().collect(),
             retries: spec.retry.max_retries,
             backoff: spec.retry.backoff.to_string(),
             delay: spec.retry.base_delay.0,
@@ -196,6 +199,7 @@ pub(crate) mod wish {
             speculative: wish.speculative,
             idempotency_key: wish.key,
             submitter: wish.submitter,
+            required_permissions: wish.permissions.into_iter().collect(),
             ..TaskSpec::default()
         })
     }

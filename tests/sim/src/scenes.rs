@@ -11,6 +11,7 @@ mod order;
 mod owners;
 mod room;
 mod schedules;
+mod services;
 mod slow;
 mod speed;
 mod stragglers;
@@ -388,6 +389,11 @@ pub const ALL: &[Scene] = &[
     Scene { name: "runs-by-hand", about: "a user starts runs beside long ones", draw: schedules::runs_by_hand },
     Scene { name: "a-paused-schedule", about: "a paused schedule is added again", draw: schedules::a_paused_schedule },
     Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
+    Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
+    Scene { name: "service-scaling", about: "a service grows, shrinks and is removed", draw: services::scaling },
+    Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },
+    Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },
+    Scene { name: "service-in-a-split", about: "a service is changed on both sides", draw: services::a_split },
 ];
 
 /// The run that a scene draws from a seed.

@@ -94,6 +94,25 @@ pub struct TaskScript {
     /// Another part that it plays in the schedule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_schedule: Option<ScheduleRole>,
+    /// Its part in a service. If any script has one, the first does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_service: Option<ServiceRole>,
+}
+
+/// The part of a script in a service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ServiceRole {
+    /// A definition; later scripts are newer.
+    Definition {
+        /// The revision of its replicas.
+        revision: u64,
+        /// Their number.
+        replicas: usize,
+    },
+    /// A replica, which the devices submit.
+    Replica,
+    /// No task: a user drains the script's device at this time.
+    Drain(TrueMicros),
 }
 
 /// The part of a script in a schedule, other than a due time or its log.

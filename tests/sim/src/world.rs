@@ -15,6 +15,7 @@ mod life;
 mod network;
 mod schedule;
 mod schedule_runs;
+mod service;
 mod statements;
 mod transport;
 
@@ -26,6 +27,8 @@ pub use heat::CpuSamples;
 pub use network::SimNetwork;
 pub(crate) use schedule::LOG;
 pub use schedule::SimScheduleRunner;
+pub(crate) use service::PROGRAM_START;
+pub use service::SimService;
 pub use statements::CertifiedCluster;
 pub(crate) use statements::MEMBERS;
 
@@ -163,6 +166,8 @@ pub struct SimWorld {
     pub batch_reads: BTreeMap<(usize, usize), Vec<Option<rc_scheduler::Status>>>,
     /// Each device's memory of the schedule.
     pub clerks: Vec<SimScheduleRunner>,
+    /// The memory of the service.
+    pub service: SimService,
     /// For each device, whether it runs a version that stores schedules and submits nothing.
     pub older: Vec<bool>,
     /// For each device, its [`crate::scenario::MachineSetup::zone_ahead_s`].
@@ -270,6 +275,7 @@ impl SimWorld {
             batch_asks: BTreeMap::new(),
             batch_reads: BTreeMap::new(),
             clerks: vec![SimScheduleRunner::default(); n],
+            service: SimService::default(),
             older: vec![false; n],
             zones_ahead_s: vec![None; n],
             certified: CertifiedCluster::default(),

@@ -58,12 +58,15 @@ fn is_to_blame(record: &FactRecord, device: DeviceId, life: Incarnation) -> bool
     })
 }
 
-/// The devices that accept work according to one of them, with their incarnations.
+/// The devices that accept work according to one of them, with their incarnations. One with a replica takes no other.
 fn takers(view: SchedulerView<'_>) -> Vec<(DeviceId, Incarnation)> {
     let peers = view.peers().filter(|peer| peer.liveness == Liveness::Online);
     let peers = peers.filter_map(|peer| Some((peer.device, peer.incarnation?, peer.record?)));
     let all = peers.chain([(view.me(), view.incarnation(), view.own())]);
-    let takes = |device, told: &DeviceRecord| told.capacity.blocked.is_empty() && view.members().may_run(device);
+    let takes = |device, told: &DeviceRecord| {
+        let has_replica = rc_scheduler::service::listed_replicas(&told.capacity).next().is_some();
+        told.capacity.blocked.is_empty() && view.members().may_run(device) && !has_replica
+    };
     all.filter(|(device, _, told)| takes(*device, told)).map(|(device, life, _)| (device, life)).collect()
 }
 

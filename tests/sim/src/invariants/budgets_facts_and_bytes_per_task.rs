@@ -20,6 +20,10 @@ pub fn check(world: &SimWorld) -> CheckResult {
             }
         }
     }
+    // Replicas are started again without end.
+    if world.has_service() {
+        return Ok(());
+    }
     for (task, accepted) in &world.oracle.accepted {
         let leases = world.oracle.leases.range((*task, Epoch(0))..=(*task, Epoch(u64::MAX))).count() as u32;
         let spec = &world.scripts[accepted.script].spec;

@@ -8,7 +8,7 @@ use rc_scheduler::{Status, TaskId};
 
 /// Checks a run without faults after everything has settled.
 pub fn check(world: &SimWorld) -> CheckResult {
-    if !world.plan.class.is_calm() {
+    if !world.plan.class.is_calm() || world.has_service() {
         return Ok(());
     }
     for (task, accepted) in &world.oracle.accepted {

@@ -42,7 +42,7 @@ pub enum SimEvent {
     Progress { device: usize, task: TaskId, epoch: Epoch, stamp: u64 },
     /// The device measures its load.
     Measure { device: usize, life: u32 },
-    /// The device looks at the schedule.
+    /// The device looks at the schedule, or at the service.
     Clerk { device: usize, life: u32 },
     /// A client sends a request.
     Client(ClientOp),

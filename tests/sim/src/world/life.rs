@@ -45,6 +45,7 @@ impl SimWorld {
         if self.devices[device].disk.full {
             self.feed(device, SchedulerInput::Storage { healthy: false });
         }
+        self.list_replicas(device);
         self.tell_capacity(device);
         self.queue.push(self.now + 5 * SECOND, SimEvent::Measure { device, life });
         self.employ_clerk(device);

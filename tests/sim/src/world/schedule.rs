@@ -40,7 +40,7 @@ impl SimWorld {
     /// Starts the clerk of a device that has just booted.
     pub(crate) fn employ_clerk(&mut self, device: usize) {
         self.clerks[device] = SimScheduleRunner::default();
-        if !self.older[device] && self.scripts.iter().any(|script| script.due.is_some()) {
+        if !self.older[device] && (self.has_service() || self.scripts.iter().any(|script| script.due.is_some())) {
             let life = self.devices[device].life;
             self.queue.push(self.now + PAUSE, SimEvent::Clerk { device, life });
         }
@@ -50,6 +50,9 @@ impl SimWorld {
     pub(crate) fn clerk(&mut self, device: usize, life: u32) {
         if self.devices[device].life != life || self.devices[device].core.is_none() {
             return;
+        }
+        if self.has_service() {
+            return self.keep_service(device, life);
         }
         if self.healed {
             self.queue.push(self.now + 10 * SECOND, SimEvent::Clerk { device, life });

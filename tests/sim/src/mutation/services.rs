@@ -1,0 +1,50 @@
+//! Mutations of how services are kept.
+
+use super::HuntTarget::Scene;
+use super::mutations;
+
+mutations! {
+    "a silent holder of a service is waited for" breaks "33a" in Scene("service-losses") => {
+        "coordinator/next_action.rs": "let patience = if is_replica(self.entry.spec()) {" => "let patience = if is_replica(self.entry.spec()) && !MUTANT {";
+    }
+
+    "two replicas of a service share a device" breaks "33b" in Scene("service-scaling") => {
+        "service.rs": "(self.revision == other.revision || shares_files)" => "(self.revision == other.revision && !MUTANT || shares_files)";
+    }
+
+    "two revisions of a service write the same files" breaks "33b" in Scene("service-updates") => {
+        "service.rs": "let shares_files = spec" => "let shares_files = !MUTANT && spec";
+    }
+
+    "a service stays on the devices that store any task" breaks "33c" in Scene("service-on-the-last-device") => {
+        "service/keeper.rs": "*to != view.me() && is_concerned(*to)" => "*to != view.me() && !MUTANT && is_concerned(*to)";
+    }
+
+    "a surplus replica of a service stays" breaks "33d" in Scene("service-in-a-split") => {
+        "service/keeper.rs": "staying.iter().skip(count)" => "staying.iter().skip(if MUTANT { usize::MAX } else { count })";
+    }
+
+    "the replicas of a removed service stay" breaks "33d" in Scene("service-scaling") => {
+        "service/keeper.rs": "orphans.iter().map(" => "orphans.iter().filter(|_| !MUTANT).map(";
+    }
+
+    "a service stops before its new revision is ready" breaks "33e" in Scene("service-updates") => {
+        "service/keeper.rs": "skip(count.saturating_sub(ready))" => "skip(count.saturating_sub(if MUTANT { staying.len() } else { ready }))";
+    }
+
+    "a service stays on a device that drains" breaks "33e" in Scene("service-updates") => {
+        "service/keeper.rs": "record.capacity.blocked.contains(&Blocked::Draining)" => "!MUTANT && record.capacity.blocked.contains(&Blocked::Draining)";
+    }
+
+    "a service makes no room for its new revision" breaks "33f" in Scene("service-updates") => {
+        "service/keeper.rs": "let is_calm = steps" => "let is_calm = !MUTANT && steps";
+    }
+
+    "a service makes room twice for one replica" breaks "33f" in Scene("service-updates") => {
+        "service/keeper.rs": "let is_outdated = online" => "let is_outdated = !MUTANT && online";
+    }
+
+    "a service keeps a failing revision that it made room for" breaks "33f" in Scene("service-updates") => {
+        "service/keeper.rs": "if is_short && ready == 0" => "if is_short && !MUTANT && ready == 0";
+    }
+}

@@ -1,0 +1,146 @@
+//! Draws runs in which the devices keep a service.
+
+use super::{put, stage};
+use crate::class::FaultClass;
+use crate::clock::{SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::invariants::each_side_runs_the_count_of_the_newest_revision::SETTLES_WITHIN;
+use crate::rng::SimRng;
+use crate::scenario::Scenario;
+use crate::workload::{AttemptPattern, ServiceRole, TaskScript};
+use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
+use rc_scheduler::{Backoff, RetryPolicy, TaskSpec, TimeSpan};
+
+/// Time between two changes, at the end of which the replicas are counted.
+const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
+const FOR_EVER: TrueMicros = 100_000 * SECOND;
+
+/// The time of the change with this number.
+const fn step(number: u64) -> TrueMicros {
+    CALM_BEFORE + number * STEP
+}
+
+fn add(scenario: &mut Scenario, role: ServiceRole, script: TaskScript) -> &mut TaskScript {
+    let number = scenario.scripts.len();
+    scenario.scripts.entry(number).or_insert(TaskScript { in_service: Some(role), ..script })
+}
+
+/// A user stores a definition at a device.
+fn define(scenario: &mut Scenario, at: TrueMicros, device: usize, revision: u64, replicas: usize) -> &mut TaskScript {
+    let spec = TaskSpec { task_type: DEFINITION_TYPE.to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::default() };
+    add(
+        scenario,
+        ServiceRole::Definition { revision, replicas },
+        TaskScript { at, device, spec, ..Scenario::nothing() },
+    )
+}
+
+/// Devices with a service of revision 1, and the replicas of the revisions up to 3, of which the last always fails.
+fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
+    let (mut scenario, mut rng) = stage(seed, class, devices, steps * STEP / SECOND);
+    scenario.scripts.clear();
+    scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (3, (0..devices).collect()));
+    define(&mut scenario, step(0), 0, 1, replicas);
+    for (revision, number) in (1..=3).flat_map(|revision| (0..8).map(move |number| (revision, number))) {
+        let spec = TaskSpec {
+            task_type: "sleep".to_owned(),
+            timeout: TimeSpan(2 * FOR_EVER),
+            idempotency_key: Some(ReplicaId { service: "web", revision, number }.to_string()),
+            side_effects: !seed.is_multiple_of(7),
+            required_permissions: [SERVE_PERMISSION.to_owned()].into(),
+            retry: RetryPolicy {
+                max_retries: u32::MAX,
+                backoff: Backoff::Exponential,
+                base_delay: TimeSpan::from_secs(1),
+                max_delay: TimeSpan::from_secs(300),
+                retry_on: None,
+                crash_limit: 0,
+            },
+            ..TaskSpec::default()
+        };
+        let fails = (AttemptPattern::Retry(u32::MAX), rng.between(4, 8) * SECOND);
+        let (plot, length) = if revision == 3 { fails } else { (AttemptPattern::Ok, FOR_EVER) };
+        add(&mut scenario, ServiceRole::Replica, TaskScript { spec, length, plot, ..Scenario::nothing() });
+    }
+    (scenario, rng)
+}
+
+/// The service is updated, a device is drained, and then a revision fails. For every second seed, two revisions must not
+/// share a device, and no device is spare.
+pub(super) fn updates(seed: u64) -> Scenario {
+    let (replicas, writes) = (1 + seed as usize / 2 % 3, seed.is_multiple_of(2));
+    let devices = replicas + usize::from(!writes);
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, devices, replicas, 4);
+    define(&mut scenario, step(1), rng.index(devices), 2, replicas);
+    define(&mut scenario, step(3), rng.index(devices), 3, replicas);
+    if writes {
+        let replicas = scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica));
+        replicas.for_each(|script| _ = script.spec.required_permissions.insert("write_files".to_owned()));
+    } else {
+        add(
+            &mut scenario,
+            ServiceRole::Drain(step(2)),
+            TaskScript { device: rng.index(devices), ..Scenario::nothing() },
+        );
+    }
+    scenario
+}
+
+/// The service grows beyond the devices, shrinks, and is removed. One device has a version without services.
+pub(super) fn scaling(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::Gossip, 4, 2, 4);
+    scenario.devices[3].older = true;
+    for (number, replicas) in [(1, 5), (2, 1)] {
+        define(&mut scenario, step(number), rng.index(3), 1, replicas);
+    }
+    for script in scenario.scripts.values_mut().filter(|script| script.at <= step(2)) {
+        script.cancel_after = Some(step(3) - script.at);
+    }
+    scenario
+}
+
+/// One device after the other is killed or loses power, and returns, far more often than a task may be lost.
+pub(super) fn losses(seed: u64) -> Scenario {
+    const PAUSE: TrueMicros = 100 * SECOND;
+    let (class, rounds) = if seed.is_multiple_of(2) { (FaultClass::CrashOne, 24) } else { (FaultClass::PowerOne, 9) };
+    let devices = 3 - seed as usize / 2 % 2;
+    let (mut scenario, mut rng) = service(seed, class, devices, devices - 1, rounds * PAUSE / STEP + 2);
+    for round in 0..rounds {
+        let (device, at) = (round as usize % devices, step(1) + round * PAUSE + rng.between(0, SECOND));
+        let fault = if class == FaultClass::CrashOne { InjectedFault::Kill } else { InjectedFault::PowerOff };
+        put(&mut scenario, at, fault(device, 0));
+        put(&mut scenario, at + 20 * SECOND, InjectedFault::Boot(device));
+    }
+    scenario
+}
+
+/// All devices but one lose power at once, and return later.
+pub(super) fn the_last_device(seed: u64) -> Scenario {
+    let devices = 4 + seed as usize % 4;
+    let (mut scenario, mut rng) = service(seed, FaultClass::Blackout, devices, 2, 3);
+    let last = rng.index(devices);
+    for device in (0..devices).filter(|device| *device != last) {
+        put(&mut scenario, step(1), InjectedFault::PowerOff(device, 0));
+        put(&mut scenario, step(2), InjectedFault::Boot(device));
+    }
+    scenario
+}
+
+/// The network splits. For most seeds the service is changed on one side or on both before it heals.
+pub(super) fn a_split(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 5;
+    let (mut scenario, mut rng) = service(seed, FaultClass::Partition, devices, 1 + seed as usize / 5 % 3, 4);
+    let border = 1 + rng.index(devices - 1);
+    for (left, right) in (0..border).flat_map(|left| (border..devices).map(move |right| (left, right))) {
+        for (from, to) in [(left, right), (right, left)] {
+            put(&mut scenario, step(1), InjectedFault::Cut(from, to));
+            put(&mut scenario, step(3), InjectedFault::Mend(from, to));
+        }
+    }
+    for (device, revision) in [(0, 1), (border, 2)] {
+        if rng.chance(600_000) {
+            define(&mut scenario, step(2) + revision * SECOND / 2, device, revision, 1 + rng.index(3));
+        }
+    }
+    scenario
+}

@@ -1,0 +1,156 @@
+//! Simulates the part of a node that keeps a service, with the rules of `scheduler/src/service`.
+//!
+//! A client submits each definition as a task that no device runs. Each replica that may be needed has a script, which
+//! only the devices submit.
+
+use super::event::SimEvent;
+use super::{AttemptStage, SimAttempt, SimWorld};
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::invariants;
+use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
+use rc_scheduler::service::{
+    KeeperStep, READY_WORDS, ReplicaId, ReplicaState, SERVE_PERMISSION, SERVICES_CAPABILITY, StoredService,
+    keeper_steps, keeper_turn, lacking_devices,
+};
+use rc_scheduler::{Blocked, SchedulerView, TaskId};
+use std::collections::BTreeMap;
+
+/// Pause between two looks; a node looks whenever something changes.
+const PAUSE: TrueMicros = 100 * MS;
+/// The time that the program of a replica needs to become ready.
+pub(crate) const PROGRAM_START: TrueMicros = SECOND;
+
+/// The memory of the devices and of the invariants.
+#[derive(Clone, Default, Debug)]
+pub struct SimService {
+    /// When a device carries out each step that it wants.
+    due: BTreeMap<(usize, KeeperStep), TrueMicros>,
+    /// The faults and the users' changes so far, and the time of the last one.
+    pub(crate) changes: (u64, TrueMicros),
+    /// The last time at which enough replicas were ready.
+    pub(crate) complete_at: Option<TrueMicros>,
+}
+
+impl SimWorld {
+    pub(crate) fn has_service(&self) -> bool {
+        self.scripts.first().is_some_and(|script| script.in_service.is_some())
+    }
+
+    /// The name of the replica that an attempt runs.
+    pub(crate) fn replica_of(&self, run: &SimAttempt) -> Option<ReplicaId<'_>> {
+        ReplicaId::of(&self.scripts[run.script].spec)
+    }
+
+    fn is_ready(&self, run: &SimAttempt) -> bool {
+        let works = self.scripts[run.script].plot == AttemptPattern::Ok;
+        works && run.stage == AttemptStage::Running && self.now >= run.started + PROGRAM_START
+    }
+
+    /// The revisions of the replicas on a device that take connections.
+    pub(crate) fn ready_revisions(&self, device: usize) -> impl Iterator<Item = u64> {
+        let ready = self.devices[device].executor.runs.values().filter(|run| self.is_ready(run));
+        ready.filter_map(|run| Some(self.replica_of(run)?.revision))
+    }
+
+    /// The scripts of the definitions with their revisions and counts, the oldest first.
+    pub(crate) fn definitions(&self) -> impl DoubleEndedIterator<Item = (usize, StoredService)> {
+        self.tasks.iter().filter_map(|(script, task)| match self.scripts[*script].in_service? {
+            ServiceRole::Definition { revision, replicas } => {
+                Some((*script, StoredService { task: *task, revision, replicas }))
+            }
+            _ => None,
+        })
+    }
+
+    /// Brings the part of a device's capacity that is about services up to date. Returns whether it has changed.
+    pub(crate) fn list_replicas(&mut self, device: usize) -> bool {
+        if !self.has_service() || self.older[device] {
+            return false;
+        }
+        let mut has = self.devices[device].capacity.clone();
+        let note = |run| {
+            let word = if self.is_ready(run) { READY_WORDS[0] } else { "starting" };
+            Some((self.replica_of(run)?.to_string(), word.to_owned()))
+        };
+        has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
+        has.permissions.extend([SERVE_PERMISSION, SERVICES_CAPABILITY, "write_files"].map(str::to_owned));
+        let drains = |role| matches!(role, Some(ServiceRole::Drain(at)) if at <= self.now);
+        if self.scripts.iter().any(|script| script.device == device && drains(script.in_service)) {
+            has.blocked.insert(Blocked::Draining);
+        }
+        std::mem::replace(&mut self.devices[device].capacity, has) != self.devices[device].capacity
+    }
+
+    /// A device looks at the service. After healing it is removed, so that everything can end.
+    pub(crate) fn keep_service(&mut self, device: usize, life: u32) {
+        self.queue.push(self.now + if self.healed { 2 * SECOND } else { PAUSE }, SimEvent::Clerk { device, life });
+        if self.list_replicas(device) {
+            self.tell_capacity(device);
+        }
+        let Some(view) = self.devices[device].core.as_ref().map(rc_scheduler::Scheduler::view) else { return };
+        let is_open = |task: &TaskId| view.record(*task).is_some_and(|record| !record.resolve().is_reportable());
+        let open: Vec<_> = view.tasks().filter(is_open).collect();
+        if self.healed {
+            return open.into_iter().for_each(|task| self.client(ClientOp::Cancel(task, device)));
+        }
+        let share = |task: TaskId| lacking_devices(view, task).map(move |to| (task, to));
+        let shares = open.iter().copied().flat_map(share);
+        let mut requests: Vec<_> =
+            shares.filter_map(|(task, to)| Some(ClientOp::Share(task, device, self.names.index(to)?))).collect();
+        let (steps, turn) = (self.keeper_steps(view, &open), keeper_turn(view));
+        self.service.due.retain(|(by, step), _| *by != device || steps.contains(step));
+        let mut starts = Vec::new();
+        for step in steps {
+            let due = self.service.due.entry((device, step)).or_insert(self.now + step.wait_ms(turn) * MS);
+            if *due > self.now {
+                continue;
+            }
+            *due = self.now + SECOND;
+            match step {
+                KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => {
+                    requests.push(ClientOp::Cancel(task, device))
+                }
+                KeeperStep::Start(definition, number) => {
+                    let Some(script) = self.script_of_replica(definition, number) else { continue };
+                    let is_here =
+                        |task| view.record(task).is_some() || self.devices[device].disk.facts(task).next().is_some();
+                    match self.tasks.get(&script).filter(|task| is_here(**task)) {
+                        Some(task) => requests.push(ClientOp::Reopen(*task, device)),
+                        None => starts.push(script),
+                    }
+                }
+            }
+        }
+        requests.into_iter().for_each(|request| self.client(request));
+        starts.into_iter().for_each(|script| self.submit_alone(device, script));
+        self.note_service_changes();
+        invariants::service_kept(self);
+    }
+
+    fn keeper_steps(&self, view: SchedulerView<'_>, open: &[TaskId]) -> Vec<KeeperStep> {
+        let is_current = |task| open.contains(&task) && view.record(task).is_some_and(|it| !it.resolve().cancel_asked);
+        let versions: Vec<_> = self.definitions().map(|(_, it)| it).filter(|it| is_current(it.task)).collect();
+        let replicas: Vec<_> = open.iter().filter_map(|task| ReplicaState::of(view, *task)).collect();
+        if view.is_synced() { keeper_steps(view, &versions, &replicas) } else { Vec::new() }
+    }
+
+    fn script_of_replica(&self, definition: TaskId, number: u32) -> Option<usize> {
+        let revision = self.definitions().find(|(_, it)| it.task == definition)?.1.revision;
+        let is_it = |id: ReplicaId<'_>| (id.revision, id.number) == (revision, number);
+        self.scripts.iter().position(|script| ReplicaId::of(&script.spec).is_some_and(is_it))
+    }
+
+    /// Whether a user has removed a definition.
+    pub(crate) fn is_removed(&self, script: usize) -> bool {
+        self.scripts[script].cancel_after.is_some_and(|after| self.scripts[script].at + after <= self.now)
+    }
+
+    fn note_service_changes(&mut self) {
+        let drained = self.devices.iter().filter(|it| it.capacity.blocked.contains(&Blocked::Draining)).count();
+        let edits: usize = self.definitions().map(|(script, _)| 1 + usize::from(self.is_removed(script))).sum();
+        let changes = self.faults + (drained + edits) as u64;
+        if changes != self.service.changes.0 {
+            self.service.changes = (changes, self.now);
+        }
+    }
+}
