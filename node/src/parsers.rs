@@ -26,6 +26,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("notification_ledger", rc_node_notify::fuzz_exchange),
     ("workdir_request", workdir_request),
     ("terminal_frames", rc_node_terminal::fuzz_frames),
+    ("tunnel_frames", rc_node_serve::fuzz_frames),
     ("checkpoint_stream", rc_node_checkpoint::fuzz_decode),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),

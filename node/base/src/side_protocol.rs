@@ -52,10 +52,12 @@ pub enum StreamKind {
     Notifications = 20,
     /// Tells of a changed secret, or asks for one to be shared.
     Secrets = 21,
+    /// Carries a connection to a replica of a service.
+    Forward = 22,
 }
 
 impl StreamKind {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -73,6 +75,7 @@ impl StreamKind {
         Self::Terminal,
         Self::Notifications,
         Self::Secrets,
+        Self::Forward,
     ];
 
     /// The byte on the wire.
@@ -258,7 +261,7 @@ mod tests {
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
-             19 Terminal, 20 Notifications, 21 Secrets"
+             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward"
         );
     }
 

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: [(&str, &str); 46] = [
+const ELSEWHERE: [(&str, &str); 45] = [
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("jobs", "`rc-node ps` lists tasks"),
@@ -23,7 +23,6 @@ const ELSEWHERE: [(&str, &str); 46] = [
     ("cluster", "`rc-node peers` lists devices, `rc-node status` shows this one"),
     ("start", "`rc-node` starts a node on this device"),
     ("up", "`rc-node` starts a node on this device"),
-    ("serve", "`rc-node` starts a node on this device"),
     ("daemon", "`rc-node` starts a node on this device"),
     ("stop", "Ctrl-C or SIGTERM stops a node; `rc-node cancel ID` cancels a task"),
     ("kill", "`rc-node cancel ID` cancels a task"),

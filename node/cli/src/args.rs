@@ -30,7 +30,7 @@ pub(super) use service::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
 pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
     AttachArgs, CancelArgs, ExecArgs, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb,
-    SimulateArgs, SubmitArgs, TaskArgs, TaskVerb, WaitArgs,
+    SimulateArgs, SubmitArgs, TaskArgs, TaskVerb, WaitArgs, duration,
 };
 
 use clap::Args;

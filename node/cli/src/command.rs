@@ -13,6 +13,7 @@ mod events;
 mod exec;
 mod explain;
 mod flow;
+mod forward;
 mod history;
 mod invite;
 mod join;
@@ -40,6 +41,7 @@ mod run;
 mod sched;
 mod schedule;
 mod secret;
+mod serve;
 mod service;
 mod show;
 mod software;
@@ -231,6 +233,10 @@ If several devices are equally good, `submit` may choose another one of them.")]
     Template(TemplateArgs),
     /// Run something at certain times, whichever devices are online then
     Schedule(ScheduleArgs),
+    /// Keep a program running on whichever devices are online
+    Serve(serve::ServeArgs),
+    /// Open a port on this device that leads to a service, wherever it runs
+    Forward(forward::ForwardArgs),
     /// Get a message when a job fails or a device is in trouble: by ntfy, in a chat, or at a webhook
     Notify(notify::NotifyArgs),
     /// Show cluster events, and events of the tasks that this device has a record of
@@ -320,6 +326,8 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Plan(args)) => block(plan::plan(&place?, *args)),
         Some(CliVerb::Sched(args)) => block(sched::sched(&place?, args)),
         Some(CliVerb::Schedule(args)) => block(schedule::schedule(&place?, args)),
+        Some(CliVerb::Serve(args)) => block(serve::serve(&place?, args)),
+        Some(CliVerb::Forward(args)) => block(forward::forward(&place?, args)),
         Some(CliVerb::Service(args)) => block(service::service(&place?, args)),
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),

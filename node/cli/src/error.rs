@@ -4,7 +4,9 @@ use super::width::{prose_for_stderr, shown_lines};
 use crate::client::{ClientError, TransferError};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_map::MapError;
-use rc_node_model::problem::{ApiProblem, ErrorCode, SECRET_NOT_FOUND, SOFTWARE_NOT_FOUND, WORK_DIR_NOT_FOUND};
+use rc_node_model::problem::{
+    ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, WORK_DIR_NOT_FOUND,
+};
 use std::io::Write;
 
 /// Exit codes; `exec` also passes on the command's own.
@@ -205,7 +207,9 @@ impl From<ApiProblem> for CliError {
             Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,
             Some(ErrorCode::Stopping) => ExitKind::NoDaemon,
             Some(ErrorCode::Timeout) => ExitKind::WaitTimedOut,
-            None if [SOFTWARE_NOT_FOUND, SECRET_NOT_FOUND, WORK_DIR_NOT_FOUND].contains(&&*problem.code) => {
+            None if [SOFTWARE_NOT_FOUND, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, WORK_DIR_NOT_FOUND]
+                .contains(&&*problem.code) =>
+            {
                 ExitKind::NotFound
             }
             _ => ExitKind::Failed,

@@ -122,7 +122,7 @@ settings! {
         => |to, is_off| to.node.secrets = !is_off,
 
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
-    /// file_operation and http_request, the permissions software, network_access, read_files and write_files, and
+    /// file_operation and http_request, the permissions software, serve, network_access, read_files and write_files, and
     /// hardware: gpu, camera and other sensors
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     allow: Vec<String> = "RC_NODE_ALLOW"
@@ -132,6 +132,12 @@ settings! {
     #[arg(long = "allowed-path", value_name = "PATH", value_delimiter = ',')]
     allowed_paths: Vec<String> = "RC_NODE_ALLOWED_PATHS"
         => |to, texts| to.node.allowed_paths = values::paths("allowed-path", texts)?,
+
+    /// Keep a port open on this device that leads to a service: NAME for its port on 127.0.0.1, or NAME:ADDR:PORT; may be
+    /// repeated
+    #[arg(long, value_name = "NAME[:ADDR:PORT]", value_delimiter = ',')]
+    forward: Vec<String> = "RC_NODE_FORWARD"
+        => |to, texts| to.node.forward = values::forward(texts)?,
 
     /// A directory with software that every command may use, e.g. a virtual environment or ~/bin; may be repeated
     #[arg(long, value_name = "PATH", value_delimiter = ',')]

@@ -92,6 +92,8 @@ pub struct NodeConfig {
     /// Addresses that `http_request` may reach besides public ones: `192.168.1.0/24:8080`, `127.0.0.1:9000`,
     /// `[fd00::]/8`.
     pub http_allow: Vec<String>,
+    /// The ports of this device that lead to services.
+    pub forward: Vec<rc_node_model::serve::ForwardRule>,
     /// Number of tasks at once.
     pub max_concurrent_tasks: u32,
     /// Longest run of a task on this device, whatever the task says. Default: no limit.
@@ -188,6 +190,7 @@ impl NodeConfig {
             packages: PackageSettings::default(),
             allow_alone: BTreeSet::new(),
             http_allow: Vec::new(),
+            forward: Vec::new(),
             max_concurrent_tasks: tasks_default(ROLE_DEFAULT),
             max_task_time: None,
             max_task_disk: None,

@@ -8,6 +8,7 @@ use rc_node_base::switch::is_off;
 use rc_node_base::units::{UnitError, parse_duration, parse_size, show_size};
 use rc_node_device::name::read_name;
 use rc_node_device::policy::{LimitKey, LimitStrings, PolicyRules, RulesError};
+use rc_node_model::serve::ForwardRule;
 use rc_p2p::Multiaddr;
 use rc_scheduler::Role;
 use serde::Deserialize;
@@ -129,6 +130,13 @@ pub fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiad
         spelt.parse::<Multiaddr>().map_err(|error| SettingsError::new(setting, text, error.to_string()))
     };
     texts.iter().map(read).collect()
+}
+
+pub(super) fn forward(texts: &[String]) -> Result<Vec<ForwardRule>, SettingsError> {
+    texts
+        .iter()
+        .map(|text| text.trim().parse().map_err(|why: String| SettingsError::new("forward", text, why)))
+        .collect()
 }
 
 pub(super) fn name(text: &str) -> Result<String, SettingsError> {

@@ -53,7 +53,7 @@ impl Node {
     pub async fn start(mut config: NodeConfig) -> Result<Self, NodeError> {
         let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
-        let runners = crate::service::spawn_runners(&handle);
+        let runners = crate::service::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {
             driver.run().await;
             drop((runners, hooks));

@@ -22,6 +22,7 @@ mod removal;
 mod resolve;
 mod schedules;
 mod secrets;
+mod services;
 mod simulate;
 mod software;
 mod stores;
@@ -76,13 +77,19 @@ impl<N: NodeApi> ClusterService<N> {
     }
 }
 
-/// Starts running schedules, large batches, notifications and the work on software, until the result is dropped. The runners do not keep the node alive.
-pub(crate) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
+/// Starts running schedules, services with their ports, large batches, notifications and the work on software,
+/// until the result is dropped. The runners do not keep the node alive.
+pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
     let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
     runners.spawn(service.clone().run_schedules());
     runners.spawn(service.clone().watch_jobs());
     runners.spawn(service.clone().watch_devices());
     runners.spawn(handle.notifier().clone().deliver(handle.detached()));
+    runners.spawn(services::keep_services(service.clone()));
+    runners.spawn(services::publish_replicas(handle.detached()));
+    for rule in ports {
+        runners.spawn(services::keep_port(handle.detached(), rule));
+    }
     runners.spawn(service.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));

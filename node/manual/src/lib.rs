@@ -64,6 +64,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "storage"
     "batches-and-flows"
     "schedules"
+    "services"
     "placement"
     "owner-policy"
     "sandbox"

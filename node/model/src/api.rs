@@ -20,6 +20,7 @@ mod policy;
 mod schedule;
 mod secret;
 mod series;
+mod service;
 mod software;
 mod states;
 mod stats;
@@ -68,6 +69,7 @@ pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, 
 pub use schedule::{NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleTrouble, ScheduleView, ScheduledWork};
 pub use secret::{SecretRequest, SecretView};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};
+pub use service::{ForwardView, REPLICAS_MAX, ReplicaView, ScaleRequest, ServiceRequest, ServiceStatus, ServiceView};
 pub use software::{
     SoftwareActivityView, SoftwareDeviceView, SoftwareInstallView, SoftwareList, SoftwarePackageView,
     SoftwarePlatformView, SoftwareResolveRequest, SoftwareUpdated, SoftwareView,

@@ -4,6 +4,7 @@
 use crate::command_payload::CommandPayload;
 use rc_node_base::text::mentions;
 use rc_scheduler::Capacity;
+use rc_scheduler::service::SERVICES_CAPABILITY;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ const FIELD_CAPABILITIES: &[(&str, &str)] = &[
 
 /// The capabilities that a device of this version lists.
 pub fn all() -> impl Iterator<Item = &'static str> {
-    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([Capacity::DATA_CAPABILITY])
+    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([Capacity::DATA_CAPABILITY, SERVICES_CAPABILITY])
 }
 
 /// Whether a permission is a capability.

@@ -11,6 +11,7 @@ use crate::api::ScheduledWork;
 use crate::reports::TaskReport;
 use crate::request::number::InvalidRequest;
 use crate::request::registered::RegisteredModule;
+use crate::serve::ServiceKind;
 use rc_node_base::suggest::nearest;
 use rc_scheduler::{BlobRef, Status, TaskId, TaskSpec};
 use serde::de::DeserializeOwned;
@@ -46,6 +47,7 @@ const HIDDEN_TASK_TYPES: &[&str] = &[
     ScheduleKind::TASK_TYPE,
     ScheduleLogKind::TASK_TYPE,
     LockKind::TASK_TYPE,
+    ServiceKind::TASK_TYPE,
     SECRET_KEPT_AS,
     LARGE_BATCH_KEPT_AS,
     BATCH_PART_KEPT_AS,
@@ -68,6 +70,7 @@ pub fn entry_of(spec: &TaskSpec) -> Option<(String, String)> {
         MODULE_KEPT_AS => (ModuleKind::NOUN, "task unregister"),
         TEMPLATE_KEPT_AS => (TemplateKind::NOUN, "template rm"),
         SCHEDULE_KEPT_AS => (ScheduleKind::NOUN, "schedule rm"),
+        ServiceKind::TASK_TYPE => (ServiceKind::NOUN, "serve rm"),
         SECRET_KEPT_AS => ("secret", "secret rm"),
         LockKind::TASK_TYPE => {
             let LockRecord { id, .. } = TaskMetadata::of(spec).metadata.read_as()?;

@@ -36,6 +36,7 @@ pub mod request;
 pub mod routes;
 pub mod schedule;
 pub mod secrets;
+pub mod serve;
 pub mod software_notes;
 pub mod software_request;
 pub mod states;

@@ -274,6 +274,7 @@ fn document() -> Value {
     schemas["Problem"]["properties"]["code"]["enum"] = codes
         .chain([
             crate::problem::SECRET_NOT_FOUND,
+            crate::problem::SERVICE_NOT_FOUND,
             crate::problem::SOFTWARE_NOT_FOUND,
             crate::problem::SOFTWARE_UNAVAILABLE,
             crate::problem::WORK_DIR_NOT_FOUND,

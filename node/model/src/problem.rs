@@ -123,6 +123,8 @@ pub const TARGET_NOT_FOUND: &str = "target_not_found";
 pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
 /// The code for a work directory, or a path in it, that is not kept.
 pub const WORK_DIR_NOT_FOUND: &str = "workdir_not_found";
+/// The code for a name that no service has.
+pub const SERVICE_NOT_FOUND: &str = "service_not_found";
 
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -176,6 +178,12 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn secret_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SECRET_NOT_FOUND, "there is no such secret")
+    }
+
+    /// The cluster has no service of this name.
+    #[doc(hidden)]
+    pub fn service_not_found(detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(SERVICE_NOT_FOUND, "there is no such service")
     }
 
     /// No device can choose the versions of software now.

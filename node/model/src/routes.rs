@@ -11,6 +11,7 @@ mod notify;
 mod page;
 mod schedules;
 mod secrets;
+mod services;
 mod software;
 mod stores;
 mod tasks;
@@ -26,6 +27,7 @@ pub use notify::*;
 pub use page::*;
 pub use schedules::*;
 pub use secrets::*;
+pub use services::*;
 pub use software::*;
 pub use stores::*;
 pub use tasks::*;
@@ -45,6 +47,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         page::descriptions,
         schedules::descriptions,
         secrets::descriptions,
+        services::descriptions,
         software::descriptions,
         stores::descriptions,
         tasks::descriptions,

@@ -57,6 +57,12 @@ impl TroubleReport {
         Self { hint: Some(clipped(command, TITLE_BYTES_MAX)), ..self }
     }
 
+    /// Adds the last lines of a program.
+    #[must_use]
+    pub fn output(self, tail: &crate::OutputTail) -> Self {
+        Self { output: tail.lines(), ..self }
+    }
+
     /// Adds a field to the JSON message.
     #[must_use]
     pub fn field(mut self, name: &str, value: impl Into<Value>) -> Self {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 import os
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
@@ -264,6 +264,41 @@ class AsyncClient:
     async def remove_schedule(self, name: str) -> Json:
         """Deletes a schedule; runs that were submitted keep going."""
         return await self._call(_calls.remove_schedule(name))
+
+    # Services
+
+    async def add_service(
+        self,
+        name: str,
+        command: str | Sequence[str] | Mapping[str, Any],
+        *,
+        port: int | None = None,
+        replicas: int | None = None,
+        ready: str | None = None,
+        idle: float | str | None = None,
+        start_timeout: float | str | None = None,
+        **fields: Any,
+    ) -> Json:
+        """Keeps a command running: a line for the shell, a list of words, or the payload of a ``command`` task.
+        Replaces the service of this name, and does not wait for its replicas."""
+        terms = {"port": port, "replicas": replicas, "ready": ready, "idle": idle, "start_timeout": start_timeout}
+        return await self._call(_calls.add_service(name, command, fields, terms))
+
+    async def services(self) -> list[Json]:
+        """The cluster's services, with the status and the replicas of each."""
+        return list(await self.get("/v1/services"))
+
+    async def scale_service(self, name: str, replicas: int) -> Json:
+        """Changes the number of replicas."""
+        return await self._call(_calls.change_service(name, "scale", {"replicas": replicas}))
+
+    async def restart_service(self, name: str) -> Json:
+        """Replaces the replicas, one at a time."""
+        return await self._call(_calls.change_service(name, "restart", {}))
+
+    async def remove_service(self, name: str) -> Json:
+        """Deletes a service, and stops its replicas."""
+        return await self._call(_calls.remove_service(name))
 
     # Large data
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, Callable, Generic, TypeVar
@@ -225,6 +225,24 @@ def add_schedule(name: str, when: str, task: Mapping[str, Any], terms: Mapping[s
 
 def remove_schedule(name: str) -> ApiCall[Json]:
     return ApiCall("DELETE", f"/v1/schedules/{part(name)}", dict)
+
+
+def add_service(
+    name: str, command: str | Sequence[str] | Mapping[str, Any], fields: Mapping[str, Any], terms: Mapping[str, Any]
+) -> ApiCall[Json]:
+    if isinstance(command, str):
+        command = {"command": command, "shell": True}
+    payload = dict(command) if isinstance(command, Mapping) else {"argv": list(command)}
+    given = {key: value for key, value in terms.items() if value is not None}
+    return _post("/v1/services", {"name": name, "task": task("command", payload, **fields), **given}, dict)
+
+
+def change_service(name: str, verb: str, body: Mapping[str, Any]) -> ApiCall[Json]:
+    return _post(f"/v1/services/{part(name)}/{verb}", body, dict)
+
+
+def remove_service(name: str) -> ApiCall[Json]:
+    return ApiCall("DELETE", f"/v1/services/{part(name)}", dict)
 
 
 def plan(task: Mapping[str, Any]) -> ApiCall[Json]:

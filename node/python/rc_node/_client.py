@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
@@ -275,6 +275,41 @@ class Client:
     def remove_schedule(self, name: str) -> Json:
         """Deletes a schedule; runs that were submitted keep going."""
         return self._call(_calls.remove_schedule(name))
+
+    # Services
+
+    def add_service(
+        self,
+        name: str,
+        command: str | Sequence[str] | Mapping[str, Any],
+        *,
+        port: int | None = None,
+        replicas: int | None = None,
+        ready: str | None = None,
+        idle: float | str | None = None,
+        start_timeout: float | str | None = None,
+        **fields: Any,
+    ) -> Json:
+        """Keeps a command running: a line for the shell, a list of words, or the payload of a ``command`` task.
+        Replaces the service of this name, and does not wait for its replicas."""
+        terms = {"port": port, "replicas": replicas, "ready": ready, "idle": idle, "start_timeout": start_timeout}
+        return self._call(_calls.add_service(name, command, fields, terms))
+
+    def services(self) -> list[Json]:
+        """The cluster's services, with the status and the replicas of each."""
+        return list(self.get("/v1/services"))
+
+    def scale_service(self, name: str, replicas: int) -> Json:
+        """Changes the number of replicas."""
+        return self._call(_calls.change_service(name, "scale", {"replicas": replicas}))
+
+    def restart_service(self, name: str) -> Json:
+        """Replaces the replicas, one at a time."""
+        return self._call(_calls.change_service(name, "restart", {}))
+
+    def remove_service(self, name: str) -> Json:
+        """Deletes a service, and stops its replicas."""
+        return self._call(_calls.remove_service(name))
 
     # Large data
 

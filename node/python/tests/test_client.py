@@ -282,6 +282,35 @@ class Commands(NodeCase):
         self.assertNotIsInstance(caught.exception, rc_node.Error)
 
 
+class Services(NodeCase):
+    options = ("--allow", "command,serve")
+
+    def test_a_service_is_added_changed_and_removed(self):
+        def states():
+            return [(row["name"], row["status"], row["replicas"]) for row in self.client.services()]
+
+        for command in ("exec sleep 600", ["sleep", "601"], {"argv": ["sleep", "602"]}):
+            added = self.client.add_service("bot", command, priority="low")
+            deadline = time.monotonic() + PATIENCE
+            while states() != [("bot", "ready", 1)]:
+                self.assertLess(time.monotonic(), deadline, self.client.services())
+                time.sleep(0.05)
+        self.assertEqual(self.client.task(self.client.services()[0]["tasks"][0]["task_id"])["priority"], "low")
+        self.assertGreater(self.client.restart_service("bot")["revision"], added["revision"])
+        self.client.scale_service("bot", 0)
+        self.assertEqual(states(), [("bot", "stopped", 0)])
+        self.client.remove_service("bot")
+
+        async def with_client():
+            async with self.node.aio() as client:
+                added = await client.add_service("web", "true", port=8000, replicas=0, ready="/up", idle="10m")
+                self.assertEqual((added["port"], added["ready"], added["idle"]), (8000, "/up", 600))
+                await client.remove_service("web")
+                self.assertEqual(await client.services(), [])
+
+        asyncio.run(with_client())
+
+
 class Asyncio(NodeCase):
     def check(self, what):
         async def with_client():

@@ -23,6 +23,8 @@ async def call(client, tool, **arguments):
 
 
 class Assistant(NodeCase, unittest.IsolatedAsyncioTestCase):
+    options = ("--allow", "command,serve")
+
     def server(self, *options):
         return server(self.home, "--data-dir", str(self.node.data), *options)
 
@@ -81,6 +83,15 @@ class Assistant(NodeCase, unittest.IsolatedAsyncioTestCase):
             text, failed = await call(client, "run_python", code="1", requirements={"min_memory": 1})
             self.assertTrue(failed)
             self.assertIn("unknown field `min_memory`", text)
+
+    async def test_a_service_outlives_the_session(self):
+        async with self.server() as client:
+            said = await call(client, "add_service", name="bot", command="sh bot.sh", files={"bot.sh": "sleep 600"})
+            self.assertEqual(said, ("bot is ready on one", False))
+        async with self.server() as client:
+            self.assertIn('"status":"ready"', (await call(client, "list_services"))[0])
+            await call(client, "remove_service", name="bot")
+            self.assertEqual(await call(client, "list_services"), ("[]", False))
 
     async def test_read_only(self):
         async with self.server("--read-only") as client:

@@ -155,11 +155,11 @@ impl ExecutorInner {
         }
     }
 
-    /// Attempts that should have ended long ago; `None` if nothing runs.
+    /// Attempts that should have ended long ago; `None` if none is watched.
     fn overdue(&self, now: Instant) -> Option<Vec<Arc<RunningAttempt>>> {
         let running = self.running();
         let overdue = || running.values().filter(|run| run.is_overdue(now)).cloned().collect();
-        (!running.is_empty()).then(overdue)
+        running.values().any(|run| run.is_watched).then(overdue)
     }
 
     /// Reports the end of an attempt once. Both the attempt itself and the watchdog may call this.
@@ -239,7 +239,7 @@ impl TaskExecutor {
                 return true;
             }
         };
-        let was_idle = running.is_empty();
+        let was_idle = !running.values().any(|run| run.is_watched);
         running.insert(run.key(), Arc::clone(&run));
         drop(running);
         if was_idle {

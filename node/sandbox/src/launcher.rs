@@ -14,8 +14,8 @@ use super::report::{SandboxReport, advice};
 use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
-    AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess,
-    WindowSize,
+    AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramChannels, ProgramSpec, SandboxTier,
+    SandboxedProcess,
 };
 
 /// Time limit for testing a tier.
@@ -256,34 +256,34 @@ impl Sandbox {
         hold: &AccessPolicy,
         umask: u32,
     ) -> Result<SandboxedProcess, LaunchError> {
-        self.launch_on_terminal(program, hold, umask, None).await
+        self.launch_with_channels(program, hold, umask, ProgramChannels::default()).await
     }
 
-    /// As [`launch_with_umask`](Self::launch_with_umask). With a `terminal`, the program gets one in place of its pipes.
+    /// As [`launch_with_umask`](Self::launch_with_umask), with further ways to reach the program.
     #[doc(hidden)]
-    pub async fn launch_on_terminal(
+    pub async fn launch_with_channels(
         &self,
         program: ProgramSpec,
         hold: &AccessPolicy,
         umask: u32,
-        terminal: Option<WindowSize>,
+        channels: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         if self.tier == SandboxTier::Limits {
             let program = ProgramSpec { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
-            return self.plain.launch_as(program, self.other_user(), umask, terminal).await;
+            return self.plain.launch_as(program, self.other_user(), umask, channels.terminal).await;
         }
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-        match spawner.launch(program.clone(), hold, self.tier, processes, umask, terminal).await {
+        match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels).await {
             Err(LaunchError::Gone) => {
                 // The spawner was killed, perhaps because memory ran out, and its programs with it. This program had
                 // not started, so it is safe to try again.
                 self.forget(&spawner);
                 let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-                spawner.launch(program, hold, self.tier, processes, umask, terminal).await
+                spawner.launch(program, hold, self.tier, processes, umask, channels).await
             }
             launched => launched,
         }
@@ -384,7 +384,7 @@ fn trial_hold(work: PathBuf) -> AccessPolicy {
 async fn trial(spawner: &SpawnerClient, tier: SandboxTier, work: PathBuf) -> Result<(), String> {
     let hold = trial_hold(work);
     let mut process = spawner
-        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK, None)
+        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK, ProgramChannels::default())
         .await
         .map_err(|error| error.to_string())?;
     let (stdout, stderr) = (process.stdout.take(), process.stderr.take());

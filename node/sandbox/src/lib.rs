@@ -32,6 +32,8 @@ mod limits;
 mod linux;
 #[cfg(unix)]
 mod memory;
+#[cfg(unix)]
+mod own_network;
 #[cfg(all(test, target_os = "linux"))]
 #[path = "../../../tests/rig/own_process.rs"]
 mod own_process;
@@ -110,6 +112,8 @@ pub use launcher::{Sandbox, SandboxConfig};
 pub use memory::give_back as give_back_memory;
 #[cfg(target_os = "linux")]
 pub use memory::keep_pages_small;
+#[cfg(unix)]
+pub use own_network::SocketSource;
 #[cfg(unix)]
 pub use plain::PlainLauncher;
 #[cfg(unix)]
@@ -250,6 +254,15 @@ impl WindowSize {
     pub const fn new(rows: u16, columns: u16) -> Self {
         Self { rows, columns }
     }
+}
+
+/// The ways to reach a program besides its pipes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ProgramChannels {
+    /// It gets a terminal of this size in place of its pipes.
+    pub terminal: Option<WindowSize>,
+    /// The node gets sockets in its network. Needs [`SandboxTier::Namespaces`], and no access to the device's network.
+    pub sockets: bool,
 }
 
 /// A process could not be started. Nothing of it is left running.

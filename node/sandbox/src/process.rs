@@ -16,7 +16,7 @@ use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
 use super::tree::{self, TreeUsage};
-use super::{SandboxTier, survivors};
+use super::{SandboxTier, SocketSource, survivors};
 use rc_node_base::usage::ResourceUsage;
 
 /// How a process ended.
@@ -50,6 +50,8 @@ pub struct SandboxedProcess {
     parent: ProcessParent,
     /// The master of its pseudo-terminal, if it has one.
     terminal: Option<OwnedFd>,
+    /// The way into its network, if that was asked for.
+    pub(super) sockets: Option<SocketSource>,
     /// Standard input, if requested and not taken yet.
     pub stdin: Option<ChildStdin>,
     /// Standard output.
@@ -81,7 +83,8 @@ impl SandboxedProcess {
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
         let parent = ProcessParent::Spawner(program);
-        Ok(Self { pid, tier, exit: None, parent, terminal: None, stdin, stdout: Some(stdout), stderr: Some(stderr) })
+        let (stdout, stderr) = (Some(stdout), Some(stderr));
+        Ok(Self { pid, tier, exit: None, parent, terminal: None, sockets: None, stdin, stdout, stderr })
     }
 
     /// Takes over a child that leads a group. Must be called on a runtime.
@@ -101,6 +104,7 @@ impl SandboxedProcess {
             exit: None,
             parent,
             terminal: None,
+            sockets: None,
             stdin: None,
             stdout: None,
             stderr: None,
@@ -120,6 +124,12 @@ impl SandboxedProcess {
     #[doc(hidden)]
     pub fn take_terminal(&mut self) -> Option<OwnedFd> {
         self.terminal.take()
+    }
+
+    /// Takes the source of sockets in its network.
+    #[doc(hidden)]
+    pub fn take_sockets(&mut self) -> Option<SocketSource> {
+        self.sockets.take()
     }
 
     /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.

@@ -28,7 +28,7 @@ impl SpawnerClient {
         _: SandboxTier,
         _: u64,
         _: u32,
-        _: Option<super::WindowSize>,
+        _: super::ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         match *self {}
     }

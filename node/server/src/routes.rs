@@ -23,6 +23,7 @@ mod policy;
 mod schedules;
 mod secrets;
 mod series;
+mod services;
 mod simulate;
 mod software;
 mod stats;
@@ -78,6 +79,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         policy::register,
         schedules::register,
         series::register,
+        services::register,
         simulate::register,
         secrets::register,
         software::register,

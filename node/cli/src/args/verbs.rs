@@ -7,7 +7,7 @@ use rc_node_base::units;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(super) fn duration(text: &str) -> Result<Duration, units::UnitError> {
+pub(crate) fn duration(text: &str) -> Result<Duration, units::UnitError> {
     units::parse_duration(text)
 }
 

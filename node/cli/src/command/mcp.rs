@@ -8,6 +8,7 @@ mod folders;
 mod part;
 mod read_tools;
 mod run;
+mod services;
 mod tools;
 
 use crate::args::McpArgs;
@@ -124,6 +125,9 @@ impl McpServer {
             "run_command" => run::command(cluster, arguments(given)?, call).await,
             "run_python" => run::python(cluster, arguments(given)?, call).await,
             "wait_for_task" => run::wait_for(cluster, arguments(given)?, call).await,
+            "list_services" => services::list(cluster).await,
+            "add_service" => services::add(cluster, given, call).await,
+            "remove_service" => services::remove(cluster, arguments(given)?).await,
             _ => run::cancel(cluster, arguments(given)?).await,
         }
     }

@@ -22,6 +22,7 @@ pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
             ScheduleVerb::Add(args) => args.task.requirements.name_lists(),
             _ => Vec::new(),
         },
+        CliVerb::Serve(args) => args.added().map(|args| args.task.requirements.name_lists()).unwrap_or_default(),
         CliVerb::Sched(args) => match &mut args.verb {
             SchedVerb::Simulate(args) => vec![&mut args.without],
         },

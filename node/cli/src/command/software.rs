@@ -72,6 +72,10 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
             ScheduleVerb::Add(args) => &mut args.files,
             _ => return Ok(true),
         },
+        CliVerb::Serve(args) => match args.added() {
+            Some(args) => &mut args.files,
+            None => return Ok(true),
+        },
         _ => return Ok(true),
     };
     super::secret::warn_of_variables(&flags.env);

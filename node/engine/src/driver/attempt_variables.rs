@@ -2,8 +2,10 @@
 
 use rc_node_model::conventions::{GPU_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
 use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
+use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
+use rc_scheduler::service::ReplicaId;
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
@@ -24,6 +26,7 @@ pub(super) fn variables(
     let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
     let all = [
         (SCOPE_VARIABLE, affinity_key(&start.spec, payload).and_then(|key| warm_scope(key, start, view))),
+        (REPLICA_VARIABLE, ReplicaId::of(&start.spec).map(|replica| replica.to_string())),
         ("RC_DEVICE", Some(has.name.clone())),
         ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),

@@ -72,6 +72,12 @@ impl Driver {
     fn notify(&mut self, event: SchedulerEvent) {
         let view = self.core.view();
         self.telemetry.log_event(&event, view);
+        if matches!(
+            event,
+            SchedulerEvent::PeerHeard { .. } | SchedulerEvent::PeerLost { .. } | SchedulerEvent::Woke { .. }
+        ) {
+            self.tasks.services.device_changed();
+        }
         match event {
             SchedulerEvent::Settled { task } => {
                 task_blobs::note_end(self.attempts.blobs(), task, view);

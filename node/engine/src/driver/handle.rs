@@ -126,6 +126,11 @@ impl NodeHandle {
         &self.services.commands
     }
 
+    /// Carries the connections of services.
+    pub(crate) const fn forwarder(&self) -> &rc_node_serve::ServiceForwarder {
+        &self.services.forwarder
+    }
+
     /// The work on the software that tasks name.
     pub(crate) fn software(&self) -> &SoftwareService {
         &self.services.software

@@ -61,8 +61,14 @@ impl Driver {
             self.feed(SchedulerInput::OwnUsage { cpu_ppm });
         }
         if gives_up {
-            self.feed(SchedulerInput::Reclaim);
+            self.reclaim();
         }
+    }
+
+    /// Gives all attempts back.
+    fn reclaim(&mut self) {
+        self.feed(SchedulerInput::Reclaim);
+        self.attempts.hurry_replicas(self.core.view());
     }
 
     /// Tells the scheduler a capacity, without the work that the state of the node rules out.
@@ -79,6 +85,7 @@ impl Driver {
     fn publish(&mut self, capacity: Capacity) {
         self.capacity.set(capacity, self.core.view().is_storage_healthy());
         self.feed(self.capacity.input());
+        self.tasks.services.device_changed();
     }
 
     pub(super) fn handle_network(&mut self, event: rc_p2p::NetworkEvent) {
@@ -145,6 +152,7 @@ impl Driver {
             |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
         let before = lasting(self);
         self.feed(input);
+        self.tasks.services.device_changed();
         self.telemetry.device_named(device, self.core.view());
         if lasting(self) != before
             && let Some(record) = self.core.view().device(device)
@@ -178,6 +186,6 @@ impl Driver {
         self.feed(self.capacity.input());
         // Running and waiting tasks are given back, so that other devices can continue them while this one is still
         // stopping.
-        self.feed(SchedulerInput::Reclaim);
+        self.reclaim();
     }
 }

@@ -14,7 +14,9 @@ use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
 use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveService};
 use rc_node_runner::warm_state::WarmState;
+use rc_node_serve::{CONNECTIONS_GRACE, PROGRAM_GRACE};
 use rc_node_store::blobs::{BlobService, BodyBlobs};
+use rc_scheduler::service::is_replica;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
     PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
@@ -151,7 +153,16 @@ impl LocalAttempts {
     pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: SchedulerView<'_>) {
         tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
         if !self.staging.stop(task, epoch, why) {
-            self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), STOP_GRACE);
+            let is_retired = why == StopReason::Cancelled && view.spec(task).is_some_and(is_replica);
+            let grace = if is_retired { CONNECTIONS_GRACE + PROGRAM_GRACE } else { STOP_GRACE };
+            self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), grace);
+        }
+    }
+
+    /// Shortens the time of replicas that still serve their last connections, because the device is needed.
+    pub(super) fn hurry_replicas(&self, view: SchedulerView<'_>) {
+        for (task, epoch) in self.started_at.keys().filter(|(task, _)| view.spec(*task).is_some_and(is_replica)) {
+            self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, STOP_GRACE);
         }
     }
 

@@ -8,6 +8,11 @@ use rc_scheduler::{Epoch, LiveState, MonoTime, TaskId, TaskSpec, TimeSpan};
 /// Time after which an attempt is worth a notice.
 const LONG: TimeSpan = TimeSpan::from_secs(3_600);
 
+/// Whether a task should end by itself, and nothing else ends it.
+fn may_hang(spec: &TaskSpec) -> bool {
+    spec.timeout >= NO_TIMEOUT && !rc_scheduler::service::is_replica(spec)
+}
+
 /// The running attempts without a timeout that were not reported yet, with their start.
 #[derive(Debug, Default)]
 pub(super) struct LongRuns(Vec<(TaskId, Epoch, MonoTime)>);
@@ -15,7 +20,7 @@ pub(super) struct LongRuns(Vec<(TaskId, Epoch, MonoTime)>);
 impl LongRuns {
     /// An attempt has started.
     pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: MonoTime) {
-        if spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT) {
+        if spec.is_some_and(may_hang) {
             self.0.push((task, epoch, now));
         }
     }
@@ -38,7 +43,7 @@ impl LongRuns {
 pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<ReasonKind> {
     /// A longer run means that one of the clocks is not set.
     const PLAUSIBLE: TimeSpan = TimeSpan::from_secs(366 * 24 * 3_600);
-    let began = live?.started_wall_ms.filter(|_| spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT))?;
+    let began = live?.started_wall_ms.filter(|_| spec.is_some_and(may_hang))?;
     let ran = TimeSpan::from_ms(now_wall_ms.checked_sub(began)?);
     let hours = ran.as_ms() / LONG.as_ms();
     (LONG..PLAUSIBLE).contains(&ran).then_some(ReasonKind::LongRun { hours })

@@ -5,6 +5,7 @@ use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::software::SoftwareOffer;
 use rc_node_base::clock;
 use rc_node_secrets::SecretVault;
+use rc_node_serve::ReplicaHub;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ pub(crate) struct OwnCapacity {
     withdrawn: BTreeSet<String>,
     software: SoftwareOffer,
     secrets: Arc<SecretVault>,
+    replicas: ReplicaHub,
     signal: Arc<SampleSignal>,
     sampled_at: MonoTime,
 }
@@ -33,6 +35,7 @@ impl OwnCapacity {
         alone: BTreeSet<String>,
         software: SoftwareOffer,
         secrets: Arc<SecretVault>,
+        replicas: ReplicaHub,
         signal: Arc<SampleSignal>,
     ) -> Self {
         software.apply(&mut current);
@@ -44,6 +47,7 @@ impl OwnCapacity {
             withdrawn: BTreeSet::new(),
             software,
             secrets,
+            replicas,
             signal,
             sampled_at: clock::now().mono,
         }
@@ -65,6 +69,7 @@ impl OwnCapacity {
         }
         self.software.apply(&mut capacity);
         crate::secrets::offer(&self.secrets, &mut capacity);
+        self.replicas.apply(&mut capacity);
         self.published.set(&capacity);
         self.current = capacity;
     }

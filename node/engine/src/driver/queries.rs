@@ -188,7 +188,7 @@ impl NodeHandle {
         Ok(met.await?.into_iter().chain([self.secrets().identity().key()]).map(|key| (key.id(), key)).collect())
     }
 
-    /// Renews this device's record, after its secrets have changed.
+    /// Renews this device's record, after its secrets or replicas have changed.
     pub(crate) async fn publish_capacity(&self) -> Result<(), DriverError> {
         self.query(|driver| driver.update_capacity(driver.capacity.current().clone())).await
     }

@@ -6,6 +6,7 @@ use crate::software::PLATFORM_NOTE;
 use crate::software::planner::{FittingDevice, SoftwareDemand};
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
+use rc_scheduler::service::{is_replica, keeper_turn};
 use rc_scheduler::{
     Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskSpec, UnmetRequirement,
 };
@@ -17,11 +18,15 @@ use tokio::time::Instant;
 const DEMANDS_MAX: usize = 128;
 
 impl NodeHandle {
-    /// The tasks that wait for software, and the time that it took to find them; `None` if no open task names any.
+    /// The tasks that wait for software, and the time that it took to find them; `None` if no open task names any,
+    /// but for replicas whose devices all have it.
     pub(crate) async fn software_demands(&self) -> Result<Option<(Vec<SoftwareDemand>, Duration)>, DriverError> {
         self.query(|driver| {
             let (view, begun) = (driver.core.view(), Instant::now());
-            view.tasks_with_software().next().map(|_| (demands(view), begun.elapsed()))
+            let demands = view.tasks_with_software().next().map(|_| demands(view))?;
+            let is_met = demands.iter().all(|demand| demand.devices.iter().all(|device| device.is_ready));
+            let has_tasks = view.tasks_with_software().any(|task| !view.spec(task).is_some_and(is_replica));
+            (has_tasks || !is_met).then(|| (demands, begun.elapsed()))
         })
         .await
     }
@@ -87,7 +92,8 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
             _ => false,
         };
         let is_looked_after = online.contains(&submitted.by) && view.members().may_serve(submitted.by);
-        if !waits || (!is_own && is_looked_after) {
+        let is_mine = if is_replica(spec) { keeper_turn(view) == 0 } else { waits && (is_own || !is_looked_after) };
+        if !is_mine {
             continue;
         }
         let is_alike = |(other, _): &(&TaskSpec, SoftwareDemand)| {
@@ -104,9 +110,14 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
             demand.newest = demand.newest.max(submitted.wall_ms.saturating_add(state.round.into()));
         }
     }
-    let with_devices = |(spec, demand): (&TaskSpec, SoftwareDemand)| SoftwareDemand {
-        devices: fitting(view, spec, &software_permission(&demand.id)),
-        ..demand
+    let with_devices = |(spec, mut demand): (&TaskSpec, SoftwareDemand)| {
+        demand.devices = fitting(view, spec, &software_permission(&demand.id));
+        if is_replica(spec) {
+            // Each of them may have to take over, when no other device has the software any more.
+            demand.devices.iter_mut().for_each(|device| device.free_slots = 1);
+            demand.tasks = demand.devices.len();
+        }
+        demand
     };
     groups.into_iter().map(with_devices).collect()
 }

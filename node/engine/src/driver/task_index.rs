@@ -4,6 +4,7 @@
 use super::answer::ReplySender;
 use super::overdue::StartDeadlines;
 use super::schedules::{LocalSchedules, ScheduleWatch};
+use super::services::ServiceIndex;
 use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
 use crate::aliases::AliasFinder;
 use crate::software::SoftwareSignals;
@@ -18,18 +19,25 @@ pub(crate) struct TaskIndex {
     system_tasks: SystemTasks,
     schedule_watch: ScheduleWatch,
     software: Arc<SoftwareSignals>,
+    pub(super) services: ServiceIndex,
     last_accepted: Option<TaskId>,
 }
 
 impl TaskIndex {
     /// Looks through the tasks that the last run of the node left.
-    pub(crate) fn new(view: SchedulerView<'_>, aliases: AliasFinder, software: Arc<SoftwareSignals>) -> Self {
+    pub(crate) fn new(
+        view: SchedulerView<'_>,
+        aliases: AliasFinder,
+        software: Arc<SoftwareSignals>,
+        services: ServiceIndex,
+    ) -> Self {
         Self {
             aliases,
             overdue: StartDeadlines::of(view),
             system_tasks: SystemTasks::of(view),
             schedule_watch: ScheduleWatch::default(),
             software,
+            services,
             last_accepted: newest_of_user(view),
         }
     }
@@ -38,6 +46,7 @@ impl TaskIndex {
     pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         self.aliases.index().note(task, fact);
         self.overdue.note(task, fact, view);
+        self.services.note(task, fact, view);
         let may_need_software = match fact {
             Fact::Submitted(submitted) => mentions(&submitted.spec, Capacity::SOFTWARE_PREFIX.as_bytes()),
             fact => matches!(fact, Fact::Reopened(_)),
@@ -55,6 +64,7 @@ impl TaskIndex {
     /// The record of a task was removed from this device.
     pub(super) fn forget(&mut self, task: TaskId) {
         self.system_tasks.forget(task);
+        self.services.task_changed(task);
         self.aliases.index().forget(task);
     }
 

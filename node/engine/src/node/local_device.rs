@@ -18,14 +18,17 @@ use rc_node_device::identity::{IDENTITY_FILE, IdentityError, SECRETS_DIR};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_model::handler::TaskPermission;
+use rc_node_model::serve::OWN_NETWORK;
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
 use rc_node_secrets::{DeviceIdentity, SecretVault};
+use rc_node_serve::ReplicaHub;
 use rc_node_store::blobs::BlobService;
 use rc_node_terminal::TerminalHub;
 use rc_node_workdirs::KeptDirs;
 use rc_p2p::Keypair;
+use rc_scheduler::service::SERVE_PERMISSION;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, RwLock};
@@ -58,6 +61,7 @@ pub(crate) struct DeviceMonitor {
     /// Task types that are offered only while this device is the only member.
     alone: BTreeSet<String>,
     pub(crate) secrets: Arc<SecretVault>,
+    pub(crate) replicas: ReplicaHub,
 }
 
 impl LocalDevice {
@@ -92,7 +96,7 @@ impl LocalDevice {
         let kept = command::kept_dirs(config).await?;
         #[cfg(not(unix))]
         let kept = KeptDirs::default();
-        let terminals = TerminalHub::default();
+        let (terminals, replicas) = (TerminalHub::default(), ReplicaHub::default());
         let warm = WarmState::default();
         #[cfg(unix)]
         let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
@@ -104,7 +108,8 @@ impl LocalDevice {
         #[cfg(unix)]
         let command = shelter.map(|shelter| {
             let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
-            let handler = handler.with_kept_dirs(kept.clone()).with_terminals(terminals.clone());
+            let handler =
+                handler.with_kept_dirs(kept.clone()).with_terminals(terminals.clone()).with_replicas(replicas.clone());
             handler.with_hardware(hardware).with_warm_pool(pool).with_checkpoints(Arc::clone(&checkpoints))
         });
         #[cfg(unix)]
@@ -115,7 +120,10 @@ impl LocalDevice {
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
         let speed = speed.await?;
-        let owner = owner(config, &types, speed, enforces, gpus);
+        let mut owner = owner(config, &types, speed, enforces, gpus);
+        if sandbox.tier == Some(SandboxTier::Namespaces) && owner.permissions.contains(SERVE_PERMISSION) {
+            owner.enforces.insert(OWN_NETWORK.to_owned());
+        }
         let download_permit = download_permit(&types, &sandbox, &alone);
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
@@ -140,7 +148,7 @@ impl LocalDevice {
             kept: kept.clone(),
             out,
         };
-        let monitor = DeviceMonitor { watch, updates, first, published, alone, secrets };
+        let monitor = DeviceMonitor { watch, updates, first, published, alone, secrets, replicas };
         Ok(Self {
             name,
             registry: types.registry,
@@ -172,7 +180,10 @@ impl DeviceMonitor {
     ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
         boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
-        (OwnCapacity::new(self.first, self.published, self.alone, software, self.secrets, signal), self.updates)
+        (
+            OwnCapacity::new(self.first, self.published, self.alone, software, self.secrets, self.replicas, signal),
+            self.updates,
+        )
     }
 }
 

@@ -13,7 +13,8 @@ use crate::downloads::DownloadService;
 use crate::driver::ports::ListenPorts;
 use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
-    OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
+    OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ServiceIndex, ShutdownState, TaskIndex, TimedScheduler,
+    read_needs,
 };
 use crate::notifications::NotifyService;
 use crate::secrets::SecretService;
@@ -30,6 +31,7 @@ use rc_node_device::identity;
 use rc_node_device::policy::OrderSender;
 use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
 use rc_node_runner::live::LiveService;
+use rc_node_serve::ServiceForwarder;
 use rc_node_store::blobs::{BlobService, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
 use rc_p2p::statements::{SecretKey, StatementSet};
@@ -198,6 +200,7 @@ async fn start_services(
             kept: device.kept.clone(),
             terminals: device.terminals.clone(),
         },
+        forwarder: ServiceForwarder::new(id, Arc::clone(&shared), device.monitor.replicas.clone()),
         blobs,
         downloads,
         log_dir: config.data_dir.join(identity::LOG_DIR).into(),
@@ -268,6 +271,7 @@ fn build_driver(
         statements: network.client.statement_changes(),
     };
     let peers = PeerDirectory::new(&stored.known, stored.versions, device.hosts);
+    let served = ServiceIndex::new(stored.core.view(), services.forwarder.changes().clone());
     let driver = Driver {
         disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
@@ -276,7 +280,12 @@ fn build_driver(
         membership: OwnMembership::new(services.registrar.clone(), network.statements),
         telemetry,
         requests: PendingRequests::default(),
-        tasks: TaskIndex::new(stored.core.view(), services.aliases.clone(), Arc::clone(services.software.signals())),
+        tasks: TaskIndex::new(
+            stored.core.view(),
+            services.aliases.clone(),
+            Arc::clone(services.software.signals()),
+            served,
+        ),
         boot: BootSummary::new(stored.core.view(), stored.disk_found, stored.ran_least),
         shutdown: ShutdownState::default(),
         core: TimedScheduler::new(stored.core),

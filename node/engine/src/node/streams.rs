@@ -51,6 +51,11 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: N
         Some(StreamKind::Terminal) => services.commands.terminals.serve(Box::new(stream)).await,
         Some(StreamKind::Checkpoints) => services.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
+        Some(StreamKind::Forward) => {
+            if node.may_connect(device).await {
+                services.forwarder.serve(device, Box::new(stream)).await;
+            }
+        }
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {

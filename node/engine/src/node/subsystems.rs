@@ -28,6 +28,7 @@ pub(crate) struct NodeServices {
     pub(crate) secrets: Arc<crate::secrets::SecretService>,
     pub(crate) stores: StoreExchange,
     pub(crate) commands: crate::service::examine::CommandAccess,
+    pub(crate) forwarder: rc_node_serve::ServiceForwarder,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,
     pub(crate) orders: OrderSender,

@@ -13,7 +13,7 @@ use rc_node_model::capabilities::SECRETS_CAPABILITY;
 use rc_node_model::catalog::{CatalogKind, NewEntry, ScheduleKind};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
-use rc_node_model::secrets::{SECRET_PREFIX, ScheduleApprovals, approve, check_name};
+use rc_node_model::secrets::{SECRET_PREFIX, ScheduleApprovals, TaskApproval, approve, check_name};
 use rc_node_secrets::{DeviceFacts, DeviceKey, NewVersion, SecretAudience, SecretHead};
 use rc_scheduler::{DeviceId, NewTask, PAYLOAD_BYTES_MAX, Role};
 use std::collections::BTreeSet;
@@ -181,7 +181,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         Ok(view)
     }
 
-    /// The schedules that use the secret. Their approvals outlast the key, unless a device made it that is not trusted.
+    /// The schedules and services that use the secret. Their approvals outlast the key, unless a device made it that is not trusted.
     async fn schedules(&self, audience: &SecretAudience) -> Result<ScheduleUses, ApiProblem> {
         let (vault, catalog, mut uses) = (&self.node.secrets().vault, self.service.catalog(), ScheduleUses::default());
         let is_trusted = vault.head(self.name).is_some_and(|held| trust(self.node)(held.author.id()));
@@ -199,6 +199,11 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
                 uses.stopped.push(schedule);
             }
         }
+        let is_approved = |it: &TaskApproval| {
+            it.proofs.get(self.name).is_some_and(|proof| is_trusted && vault.approves(self.name, &it.digest, proof))
+        };
+        uses.digests
+            .extend(self.service.service_approvals().await?.into_iter().filter(is_approved).map(|it| it.digest));
         Ok(uses)
     }
 }

@@ -119,7 +119,7 @@ impl ClusterService<NodeHandle> {
     }
 
     /// The end of the output of the last attempt.
-    async fn tail(&self, task: &TaskReport) -> OutputTail {
+    pub(super) async fn tail(&self, task: &TaskReport) -> OutputTail {
         let mut tail = OutputTail::default();
         let Ok(mut events) = self.node().logs(task.id, false).await else { return tail };
         while let Some(event) = events.recv().await {

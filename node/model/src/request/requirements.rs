@@ -213,7 +213,8 @@ pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
     #[cfg_attr(test, schemars(range(max = super::retry::RETRIES_MAX)))]
-    pub(crate) max_retries: Option<u32>,
+    #[doc(hidden)]
+    pub max_retries: Option<u32>,
 }
 
 impl RequirementsRequest {

@@ -56,6 +56,8 @@ pub(super) struct RunningAttempt {
     let_go: Duration,
     end: Mutex<Option<AttemptDeadline>>,
     closed: AtomicBool,
+    /// The watchdog wakes for it. It does not for a replica, which runs for months and never blocks its thread.
+    pub(super) is_watched: bool,
 }
 
 impl RunningAttempt {
@@ -81,7 +83,21 @@ impl RunningAttempt {
         let ctx = ctx.with_blobs(inner.blobs.clone());
         let (end, closed, let_go) = (Mutex::new(None), AtomicBool::new(false), inner.limits.let_go);
         let is_owners_limit = owners.is_some();
-        Self { task, epoch, ctx, cancel, started, deadline, time_limit, is_owners_limit, let_go, end, closed }
+        let is_watched = assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE);
+        Self {
+            task,
+            epoch,
+            ctx,
+            cancel,
+            started,
+            deadline,
+            time_limit,
+            is_owners_limit,
+            let_go,
+            end,
+            closed,
+            is_watched,
+        }
     }
 
     pub(super) fn key(&self) -> (Arc<str>, u64) {

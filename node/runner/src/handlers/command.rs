@@ -23,6 +23,7 @@ mod missing;
 mod output;
 mod output_spill;
 mod outputs;
+mod replica;
 mod search;
 mod secrets;
 mod software;
@@ -58,8 +59,8 @@ use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
-    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier,
-    SandboxedProcess, TaskCgroup,
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec, Sandbox,
+    SandboxTier, SandboxedProcess, TaskCgroup,
 };
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};
 use rc_node_terminal::{TerminalHub, TerminalSession};
@@ -102,9 +103,19 @@ pub struct CommandHandler {
     secrets: Option<Arc<rc_node_secrets::SecretVault>>,
     kept: KeptDirs,
     terminals: TerminalHub,
+    replicas: rc_node_serve::ReplicaHub,
     path: OsString,
     warm: Option<warm::WarmSettings>,
     checkpoints: CheckpointSlot,
+}
+
+/// The way in which the node reaches a program.
+#[derive(Clone, Copy)]
+enum ProgramAccess<'a> {
+    Pipes,
+    Terminal(&'a TerminalSession),
+    /// Its pipes, and sockets in its own network.
+    Sockets,
 }
 
 /// A command whose process has started.
@@ -133,6 +144,7 @@ impl CommandHandler {
             secrets: None,
             kept: KeptDirs::default(),
             terminals: TerminalHub::default(),
+            replicas: rc_node_serve::ReplicaHub::default(),
             checkpoints: CheckpointSlot::default(),
             path,
             warm: None,
@@ -287,7 +299,10 @@ impl TaskHandler for CommandHandler {
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
         let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
-            Ok(inputs) => self.run(&ctx, payload, inputs, &data, &environment).await,
+            Ok(inputs) => match replica::key_of(&ctx) {
+                Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
+                None => self.run(&ctx, payload, inputs, &data, &environment).await,
+            },
             Err(error) => Err(error),
         };
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
@@ -303,10 +318,10 @@ impl CommandHandler {
         payload: &CheckedCommand,
         inputs: &WorkDirSnapshot,
         (data, environment): (&TaskData, &EnvironmentGuard),
-        terminal: Option<&TerminalSession>,
+        access: ProgramAccess<'_>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
-        let dir = &inputs.work;
+        let (dir, terminal) = (&inputs.work, if let ProgramAccess::Terminal(it) = access { Some(it) } else { None });
         let mut hold = self.hold(ctx, dir)?;
         hold.read.extend(data.granted().chain(environment.granted()));
         let group = self.group(ctx)?;
@@ -321,12 +336,13 @@ impl CommandHandler {
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
-        let window = terminal.map(TerminalSession::size);
-        let mut process = self.shelter.launch_on_terminal(program.clone(), &hold, inputs.umask, window).await;
+        let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
+        let channels = ProgramChannels { terminal, sockets };
+        let mut process = self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.raw_os_error() == Some(libc::ENOEXEC))
             && let Some(program) = software::through_shell(program)
         {
-            process = self.shelter.launch_on_terminal(program, &hold, inputs.umask, window).await;
+            process = self.shelter.launch_with_channels(program, &hold, inputs.umask, channels).await;
         }
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
         {
@@ -341,6 +357,7 @@ impl CommandHandler {
             files_given: (inputs.files.len() + inputs.directories.len()) as u64,
             work: dir.to_owned(),
             kept: self.kept.clone(),
+            may_rest: replica::key_of(ctx).is_some(),
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         Ok(LaunchedCommand { process, bounds, group })
@@ -358,7 +375,8 @@ impl CommandHandler {
         let (runs_once, mut checkpoints) = (session.is_some(), self.restore(ctx, &payload, &inputs).await?);
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
-            let launched = self.launch(ctx, &payload, &inputs, (data, environment), session.as_ref(), adjust).await;
+            let access = session.as_ref().map_or(ProgramAccess::Pipes, ProgramAccess::Terminal);
+            let launched = self.launch(ctx, &payload, &inputs, (data, environment), access, adjust).await;
             let LaunchedCommand { process, bounds, group } =
                 launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
             let stdin = match if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() } {
@@ -368,7 +386,7 @@ impl CommandHandler {
             };
             let memory_kills = bounds.memory_kills.clone();
             let (timeout, saved) = (payload.timeout, checkpoints.as_deref_mut());
-            let supervised = |process| supervise(ctx, process, stdin, timeout, bounds, saved);
+            let supervised = |process| supervise((ctx, ctx.cancelled()), process, stdin, timeout, bounds, saved);
             let mut ended = terminal::attend(ctx, session.take(), process, supervised).await;
             let killed = memory_kills.count() > 0;
             if let Some(group) = group {

@@ -41,6 +41,8 @@ struct SandboxCell<'a> {
     /// Readable when a child has ended.
     ended: OwnedFd,
     stack: Vec<u8>,
+    /// The node asks for sockets in the cell's network here.
+    sockets: Option<OwnedFd>,
     /// `None` if the current program is the last.
     reuse: Option<ReuseState>,
 }
@@ -70,6 +72,7 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         start.work = None;
         let program = cell.start(&start).unwrap_or_else(|error| start.fail(&(LaunchStep::Fork, error)));
         // From here on, the pipes close when the program closes them.
+        cell.sockets = start.sockets.take();
         drop(start);
         cell.wait(program).send(&cell.socket);
         next = cell.next_program();
@@ -88,6 +91,9 @@ impl<'a> SandboxCell<'a> {
         die_with_parent().and_then(|()| root::map_user(site.user)).map_err(at(LaunchStep::Identity))?;
         // Without a network namespace, the filter refuses sockets.
         let loopback = !first.network && loopback::enter().is_ok();
+        if first.sockets {
+            loopback.then(loopback::open_low_ports).ok_or((LaunchStep::Network, io::Error::last_os_error()))?;
+        }
         let grants = root::granted(first).map(|(path, _)| PathStamp::of_identity(path)).collect();
         let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
         let outer = File::open("/proc/self/ns/mnt");
@@ -96,7 +102,8 @@ impl<'a> SandboxCell<'a> {
         let built = root::build(site, first)?;
         site.own_tmp = !built.tmp_dirs.is_empty();
         // A grant in the work directory would leave with it.
-        let is_lasting = built.hides_init && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK));
+        let is_lasting =
+            built.hides_init && !first.sockets && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);
             let network = loopback.then(NetworkRecords::read).transpose().ok()?;
@@ -107,7 +114,7 @@ impl<'a> SandboxCell<'a> {
         hide_memory().and_then(|()| no_new_privileges()).map_err(at(LaunchStep::Limits))?;
         let local = loopback || guards_signals();
         install(SeccompProfile::Cell { internet: first.network, loopback, local }).map_err(at(LaunchStep::Filter))?;
-        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], reuse })
+        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], sockets: None, reuse })
     }
 
     /// Starts a program without copying this process. Returns once it runs or has failed.
@@ -155,13 +162,15 @@ impl<'a> SandboxCell<'a> {
     }
 
     /// Also returns when the device's mounts have changed. Their copy is dropped then, because it would keep a disk busy
-    /// that the owner has unmounted.
+    /// that the owner has unmounted. Likewise after a request for a socket.
     fn sleep_until_readable(&mut self, file: libc::c_int) {
         let mounts = self.reuse.as_ref().map_or(-1, |reuse| reuse.device_mounts.as_raw_fd());
-        let mut waits =
-            [(file, libc::POLLIN), (mounts, libc::POLLPRI)].map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
-        // SAFETY: two structures, alive for the call.
-        while unsafe { libc::poll(waits.as_mut_ptr(), 2, -1) } == -1 {}
+        let sockets = self.sockets.as_ref().map_or(-1, AsRawFd::as_raw_fd);
+        let waits = [(file, libc::POLLIN), (mounts, libc::POLLPRI), (sockets, libc::POLLIN)];
+        let mut waits = waits.map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
+        // SAFETY: three structures, alive for the call.
+        while unsafe { libc::poll(waits.as_mut_ptr(), 3, -1) } == -1 {}
+        self.sockets.take_if(|node| waits[2].revents != 0 && loopback::send_socket(node).is_err());
         if waits[1].revents != 0 {
             self.reuse = None;
         }

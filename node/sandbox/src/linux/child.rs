@@ -60,6 +60,8 @@ pub(super) struct PreparedLaunch {
     /// A cell closes it before the program starts, because it leads to the device's own file system.
     pub(super) work: Option<OwnedFd>,
     stdin: Option<OwnedFd>,
+    /// The node asks the cell for sockets here.
+    pub(super) sockets: Option<OwnedFd>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
     candidates: Vec<CString>,
@@ -73,11 +75,24 @@ impl PreparedLaunch {
         let mut files = files.into_iter();
         let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
         let (exec_pipe, stdout, stderr, work) = (next()?, next()?, next()?, Some(next()?));
-        let stdin = (launch.stdin || launch.terminal.is_some()).then(next).transpose()?;
+        let stdin = (launch.stdin || launch.terminal.is_some()).then(&mut next).transpose()?;
+        let sockets = launch.sockets.then(next).transpose()?;
         let (argv, env) = (StringList::new(&launch.argv)?, StringList::new(&launch.env)?);
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
         let candidates = candidates(program, &launch.env)?;
-        Ok(Self { launch, exec_pipe, stdout, stderr, work, stdin, groups: files.collect(), candidates, argv, env })
+        Ok(Self {
+            launch,
+            exec_pipe,
+            stdout,
+            stderr,
+            work,
+            stdin,
+            sockets,
+            groups: files.collect(),
+            candidates,
+            argv,
+            env,
+        })
     }
 
     /// Tells the node why the program does not start.

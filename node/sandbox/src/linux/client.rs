@@ -21,7 +21,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
-use super::super::{AccessPolicy, LaunchError, ProgramSpec, SPAWNER_KIND, SandboxTier, WindowSize};
+use super::super::{AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxTier, SocketSource};
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
@@ -103,20 +103,23 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        terminal: Option<WindowSize>,
+        ProgramChannels { terminal, sockets }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
         let work = rustix::fs::open(&hold.work, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
-        let launch = LaunchMessage { terminal, ..launch_message(id, program, hold, tier, processes_max, umask) };
+        let launch =
+            LaunchMessage { terminal, sockets, ..launch_message(id, program, hold, tier, processes_max, umask) };
         loop {
             let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, mut theirs } =
                 ProgramPipes::make(launch.stdin && terminal.is_none()).map_err(failed)?;
             let (master_socket, their_socket) =
                 terminal.map(|_| UnixStream::pair()).transpose().map_err(failed)?.unzip();
             theirs.extend(their_socket.map(OwnedFd::from));
+            let (source, their_source) = sockets.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
+            theirs.extend(their_source.map(OwnedFd::from));
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
             files.insert(3, work.as_fd());
             let idle = self.cells.take(&launch);
@@ -150,7 +153,9 @@ impl SpawnerClient {
             }
             let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
             let master = master_socket.map(receive_master).transpose().map_err(failed)?;
-            let process = SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
+            let mut process =
+                SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
+            process.sockets = source.map(SocketSource::new).transpose().map_err(failed)?;
             return Ok(process.with_terminal(master));
         }
     }
@@ -212,6 +217,7 @@ fn launch_message(
         cwd: text(program.cwd.as_os_str()),
         stdin: program.stdin,
         terminal: None,
+        sockets: false,
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),

@@ -1,10 +1,15 @@
 //! Gives a cell a network namespace with nothing but a loopback, and tells whether a program has used it.
 
 use std::fs::File;
-use std::io;
-use std::os::fd::AsRawFd;
+use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixDatagram;
+
+use rustix::net::{
+    AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, sendmsg, socket_with,
+};
 
 use super::super::sys::check;
 
@@ -27,6 +32,29 @@ pub(super) fn enter() -> io::Result<()> {
         request.ifr_ifru.ifru_flags = libc::IFF_UP as libc::c_short;
         check(libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS as _, &raw const request)).map(drop)
     }
+}
+
+/// Lets programs in this network listen on ports below 1024, if the system allows that setting.
+pub(super) fn open_low_ports() {
+    let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+}
+
+/// Answers a request of a [`SocketSource`](crate::SocketSource). Fails if the node has closed its end.
+pub(super) fn send_socket(node: &OwnedFd) -> io::Result<()> {
+    let mut is_v6 = [0];
+    if rustix::io::retry_on_intr(|| rustix::io::read(node, &mut is_v6))? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let family = if is_v6 == [0] { AddressFamily::INET } else { AddressFamily::INET6 };
+    let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None);
+    let files = Vec::from_iter(socket.iter().map(AsFd::as_fd));
+    let mut room = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut beside = SendAncillaryBuffer::new(&mut room);
+    if !files.is_empty() {
+        beside.push(SendAncillaryMessage::ScmRights(&files));
+    }
+    sendmsg(node, &[IoSlice::new(&is_v6)], &mut beside, SendFlags::NOSIGNAL)?;
+    Ok(())
 }
 
 /// The kernel's records of a network namespace, with their content before the first program.

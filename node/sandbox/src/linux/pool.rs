@@ -55,7 +55,8 @@ impl CellPool {
     /// Takes the latest cell that was built for the grants of this program.
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
         let cells = &mut self.idle().cells;
-        let fits = |cell: &CellHandle| launch.namespaces && cell.read == launch.read && cell.write == launch.write;
+        let may_reuse = launch.namespaces && !launch.sockets;
+        let fits = |cell: &CellHandle| may_reuse && cell.read == launch.read && cell.write == launch.write;
         let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
         cells.remove(at).map(|(cell, _)| cell)
     }

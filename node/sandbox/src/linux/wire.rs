@@ -62,6 +62,8 @@ pub(super) struct LaunchMessage {
     pub(super) stdin: bool,
     /// The program opens a pseudo-terminal, and sends its master over the socket that is attached as stdin.
     pub(super) terminal: Option<WindowSize>,
+    /// The cell answers requests for sockets on a file that is attached after stdin.
+    pub(super) sockets: bool,
     pub(super) network: bool,
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,
@@ -201,10 +203,11 @@ pub(super) enum LaunchStep {
     Filter,
     Execute,
     Terminal,
+    Network,
 }
 
 impl LaunchStep {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Clone,
         Self::Identity,
         Self::ControlGroup,
@@ -217,6 +220,7 @@ impl LaunchStep {
         Self::Filter,
         Self::Execute,
         Self::Terminal,
+        Self::Network,
     ];
 
     pub(super) fn of(number: u32) -> Option<Self> {
@@ -238,6 +242,7 @@ impl LaunchStep {
             Self::Filter => "filter its system calls (seccomp)",
             Self::Execute => "run the program",
             Self::Terminal => "open a pseudo-terminal",
+            Self::Network => "give it a network of its own",
         }
     }
 }

@@ -98,6 +98,12 @@ pub(super) async fn command(
     args: CommandArgs,
     call: &CancellationToken,
 ) -> Result<ToolReply, CliError> {
+    let (patience, task) = command_task(cluster, args).await?;
+    submit(cluster, &mut cluster.client().await?, &task, patience, call).await
+}
+
+/// Stores the files of a command. Returns how long the call waits, and the task.
+pub(super) async fn command_task(cluster: &ToolContext, args: CommandArgs) -> Result<(Duration, Value), CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let mut payload = CommandPayload::of_line(args.command);
@@ -127,8 +133,7 @@ pub(super) async fn command(
     let mut task = awaited_command(&payload);
     task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
     task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
-    let task = with_requirements(&task, args.requirements, args.timeout_seconds);
-    submit(cluster, &mut client, &task, patience, call).await
+    Ok((patience, with_requirements(&task, args.requirements, args.timeout_seconds)))
 }
 
 pub(super) async fn python(

@@ -26,11 +26,12 @@ pub(super) fn all(read_only: bool) -> Vec<Tool> {
         }
         tool
     });
-    let run = running().map(|tool| {
+    let services = serving(&running()[0]);
+    let run = running().into_iter().chain(services).map(|tool| {
         let hints = match tool.name.as_ref() {
             // The interpreter reaches nothing outside of itself.
             "run_python" => hints(false, false),
-            "cancel_task" => hints(false, true).idempotent(true),
+            "cancel_task" | "remove_service" => hints(false, true).idempotent(true),
             // An owner may open files and the network to commands.
             _ => hints(false, true).open_world(true),
         };
@@ -44,7 +45,7 @@ fn hints(read_only: bool, destructive: bool) -> ToolAnnotations {
     ToolAnnotations::new().read_only(read_only).destructive(destructive).idempotent(read_only).open_world(false)
 }
 
-fn looking() -> [Tool; 6] {
+fn looking() -> [Tool; 7] {
     [
         tool(
             "list_devices",
@@ -97,6 +98,33 @@ fn looking() -> [Tool; 6] {
             &json!({ "task_id": task_id() }),
             &["task_id"],
         ),
+        tool(
+            "list_services",
+            "List services",
+            "Lists the programs that the cluster keeps running, with their replicas. read_output takes their task ids.",
+            &json!({}),
+            &[],
+        ),
+    ]
+}
+
+/// A service takes most arguments of a command.
+fn serving(command: &Tool) -> [Tool; 2] {
+    let mut fields = command.input_schema["properties"].as_object().cloned().unwrap_or_default();
+    fields.retain(|name, _| !["checkpoint", "out", "timeout_seconds"].contains(&name.as_str()));
+    let mut fields = Value::Object(fields);
+    let number = |description: &str| json!({ "type": "integer", "minimum": 0, "description": description });
+    fields["name"] = text("The service's name; one of that name is replaced");
+    fields["port"] = number("Its TCP port, if it takes connections; the command listens on $PORT");
+    fields["replicas"] = number("How many devices run it; default: as before, or 1");
+    fields["ready"] = text("The path of a URL that answers with 2xx when it is ready");
+    fields["idle"] = number("Stop the program after so many seconds without a connection, until the next one");
+    let add = "Keeps a shell command running on some device, also after this session, until it is removed. Files that it \
+               writes are lost when it moves. The user reaches its port with `rc-node forward NAME`.";
+    let name = json!({ "name": text("The service's name") });
+    [
+        tool("add_service", "Add a service", add, &fields, &["name", "command"]),
+        tool("remove_service", "Remove a service", "Stops a service, and deletes it.", &name, &["name"]),
     ]
 }
 
@@ -233,7 +261,7 @@ mod tests {
     #[test]
     fn a_read_only_server_offers_nothing_that_runs_or_writes() {
         let names = |read_only| all(read_only).iter().map(|tool| tool.name.to_string()).collect::<Vec<_>>();
-        assert_eq!(names(true).len() + 3, names(false).len());
+        assert_eq!(names(true).len() + 5, names(false).len());
         for tool in all(true) {
             assert!(!tool.input_schema["properties"].to_string().contains("save_as"), "{}", tool.name);
             assert_eq!(tool.annotations.and_then(|hints| hints.read_only_hint), Some(true), "{}", tool.name);

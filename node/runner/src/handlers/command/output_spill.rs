@@ -97,6 +97,12 @@ pub(super) struct OutputSpill {
 }
 
 impl OutputSpill {
+    /// Streams that are never stored.
+    pub(super) fn unstored() -> Self {
+        let stream = || Arc::new(Mutex::new(StreamSpill { bytes: STREAM_BYTES_MAX, ..StreamSpill::default() }));
+        Self { stdout: stream(), stderr: stream() }
+    }
+
     /// Adds the blobs of long streams to the result.
     pub(super) async fn store(&self, result: &mut ResultOutput) {
         for (hash, spill) in [(&mut result.stdout_blob, &self.stdout), (&mut result.stderr_blob, &self.stderr)] {

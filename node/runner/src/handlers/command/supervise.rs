@@ -29,8 +29,9 @@ pub(super) enum CommandEndCause {
 }
 
 /// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.
+/// `stop` completes when the process has to end.
 pub(super) async fn supervise(
-    ctx: &TaskContext,
+    (ctx, stop): (&TaskContext, impl Future<Output = ()>),
     mut process: SandboxedProcess,
     stdin: Option<StdinFeed>,
     timeout: Option<Duration>,
@@ -49,6 +50,7 @@ pub(super) async fn supervise(
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
     let (output, spent) = checkpoints.as_ref().map(|it| (it.output.clone(), it.elapsed())).unwrap_or_default();
+    let output = if bounds.may_rest { OutputSpill::unstored() } else { output };
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
     let copies = async {
         match &mut checkpoints {
@@ -65,7 +67,7 @@ pub(super) async fn supervise(
     let why = tokio::select! {
         biased;
         exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
-        () = ctx.cancelled() => Ok(CommandEndCause::Stopped),
+        () = stop => Ok(CommandEndCause::Stopped),
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
         what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
         () = suspensions => Ok(CommandEndCause::Stopped),

@@ -182,7 +182,8 @@ impl CommandHandler {
             program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));
             program.env.extend(own);
         };
-        let launched = self.launch(ctx, payload, &inputs, (&data, &environment), None, adjust).await?;
+        let launched =
+            self.launch(ctx, payload, &inputs, (&data, &environment), super::ProgramAccess::Pipes, adjust).await?;
         let guards = (dir, data, environment, task.settings.pool.list(task.affinity));
         WarmProcess::new(launched, inputs, task_file, format!("RC_WARM={name}"), guards).map_err(not_prepared)
     }

@@ -12,6 +12,9 @@ use rc_node_sandbox::{MemoryKills, TreeUsage};
 const FIRST: Duration = Duration::from_millis(60);
 /// Time between two measurements.
 pub(super) const INTERVAL: Duration = Duration::from_millis(200);
+/// The same for a program that rests: it has used less than one part in this many of a core, so it cannot grow fast.
+const REST_INTERVAL: Duration = Duration::from_secs(10);
+const REST_SHARE: u32 = 20;
 /// Measuring uses at most one part in this many of the CPU time of one core.
 const SHARE: u32 = 20;
 /// Most files and directories that one program adds. Too many are as harmful as too many bytes.
@@ -29,6 +32,8 @@ pub(super) struct UsageLimits {
     pub(super) work: PathBuf,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,
+    /// The program is that of a service, which mostly waits.
+    pub(super) may_rest: bool,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(super) memory_kills: MemoryKills,
 }
@@ -67,14 +72,16 @@ pub(super) async fn watch(
     peak: &mut PeakUsage,
     report: impl Fn(&PeakUsage),
 ) -> ExceededLimit {
-    let mut pause = FIRST;
+    let (mut pause, may_rest, mut cpu_micros) = (FIRST, bounds.may_rest, 0);
     loop {
         tokio::time::sleep(pause).await;
         let (sample, bounds) = (measure(), bounds.clone());
         let seen = tokio::task::spawn_blocking(move || UsageSample::take(sample, &bounds));
         // An error means that the runtime is shutting down.
         let Ok(seen) = seen.await else { return std::future::pending().await };
-        pause = seen.pause;
+        let before = std::mem::replace(&mut cpu_micros, seen.usage.map_or(0, |usage| usage.cpu_micros));
+        let rests = may_rest && Duration::from_micros(cpu_micros.saturating_sub(before)) * REST_SHARE < pause;
+        pause = if rests { seen.pause.max(REST_INTERVAL.min(2 * pause)) } else { seen.pause };
         if let Some(usage) = seen.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);

@@ -1,0 +1,206 @@
+//! `serve`: stores programs that the cluster keeps running, and shows their replicas.
+
+mod output;
+pub(super) mod rollout;
+
+use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
+use crate::error::{CliError, ExitKind};
+use crate::files::CommandFiles;
+use crate::output::FormatPrinter;
+use crate::progress::{ProgressReporter, transfers};
+use crate::request;
+use crate::session::{NodePaths, NodeSession};
+use clap::{Args, Subcommand};
+use rc_node_model::api::{REPLICAS_MAX, ServiceRequest};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::request::TaskRequest;
+use rc_node_model::routes::{ADD_SERVICE, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES};
+use std::time::Duration;
+
+/// The flags of tasks that mean nothing for a service. The node refuses them with the reason.
+const HIDDEN_FLAGS: [&str; 15] = [
+    "outs",
+    "checkpoint",
+    "checkpoint_every",
+    "idempotency_key",
+    "traceparent",
+    "timeout",
+    "max_execution_time",
+    "max_retries",
+    "backoff_strategy",
+    "base_delay",
+    "max_delay",
+    "retry_on",
+    "speculative",
+    "idempotent",
+    "crash_limit",
+];
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
+  rc-node serve ls
+  rc-node forward web
+Replicas run on devices whose owners allow it: `rc-node --allow command,serve`. `rc-node help services` says more.")]
+pub(crate) struct ServeArgs {
+    #[command(subcommand)]
+    verb: ServeVerb,
+}
+
+#[derive(Subcommand, Debug)]
+enum ServeVerb {
+    /// Store a service, replacing one of the same name, and wait until it is ready
+    #[command(after_help = "\
+Examples:
+  rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
+  rc-node serve add bot --allow-network --secret TOKEN --in bot.py -- python3 bot.py
+The program gets its port in place of {port}, and in the variable PORT. Files that it writes do not follow it to \
+another device. Exits with 1 if it fails, and with 7 if no device can run it now; the service stays in both cases.")]
+    Add(Box<ServeAddArgs>),
+    /// List the services
+    #[command(visible_alias = "list", after_help = "Example:\n  rc-node serve ls")]
+    Ls(OutputArgs),
+    /// Show a service and its replicas
+    #[command(after_help = "Examples:\n  rc-node serve show web\n  rc-node serve show web -o json")]
+    Show {
+        /// The service's name
+        service: String,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Print the latest output of a service's replicas
+    #[command(after_help = "Example:\n  rc-node serve logs web -f")]
+    Logs {
+        /// The service's name
+        service: String,
+        /// Go on printing, also the output of later replicas
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// Change the number of replicas, and wait until they are ready
+    #[command(after_help = "Example:\n  rc-node serve scale web 3")]
+    Scale {
+        /// The service's name
+        service: String,
+        /// The number of replicas; 0 stops the service and keeps it
+        #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(REPLICAS_MAX)))]
+        replicas: u32,
+        #[command(flatten)]
+        wait: DetachFlag,
+    },
+    /// Replace the replicas one at a time, and wait until the new ones are ready
+    #[command(after_help = "Example:\n  rc-node serve restart web")]
+    Restart {
+        /// The service's name
+        service: String,
+        #[command(flatten)]
+        wait: DetachFlag,
+    },
+    /// Delete a service; its open connections get 30 s to end
+    #[command(after_help = "Example:\n  rc-node serve rm web")]
+    Rm {
+        /// The service's name
+        service: String,
+    },
+}
+
+#[derive(Args, Debug)]
+struct DetachFlag {
+    /// Do not wait for the replicas
+    #[arg(short, long)]
+    detach: bool,
+}
+
+#[derive(Args, Debug)]
+#[command(mut_args = |flag| if HIDDEN_FLAGS.contains(&flag.get_id().as_str()) { flag.hide(true) } else { flag })]
+pub(super) struct ServeAddArgs {
+    /// The service's name
+    service: String,
+    /// The TCP port of the service; without one, it takes no connections
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..), help_heading = "Service")]
+    port: Option<u16>,
+    /// The number of replicas, each on another device [default: as before, or 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(REPLICAS_MAX)), help_heading = "Service")]
+    replicas: Option<u32>,
+    /// A replica is ready while GET of this path answers with 2xx [default: when the port accepts connections]
+    #[arg(long, value_name = "PATH", requires = "port", help_heading = "Service")]
+    ready: Option<String>,
+    /// Stop the program after this long without a connection, and start it for the next one, e.g. 10m
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "port", help_heading = "Service")]
+    idle: Option<Duration>,
+    /// The program has failed if it is not ready after this long [default: 10m]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "port", help_heading = "Service")]
+    start_timeout: Option<Duration>,
+    /// The program's working directory, relative to the one that has its files
+    #[arg(long, value_name = "DIR", help_heading = "Service")]
+    cwd: Option<String>,
+    #[command(flatten)]
+    wait: DetachFlag,
+    #[command(flatten)]
+    pub(super) task: TaskFlags,
+    #[command(flatten)]
+    pub(super) files: CommandFlags,
+    /// The command and its arguments; options of rc-node stand before it
+    #[arg(value_name = "CMD", last = true, required = true)]
+    argv: Vec<String>,
+}
+
+impl ServeArgs {
+    /// The flags of `serve add`.
+    pub(super) fn added(&mut self) -> Option<&mut ServeAddArgs> {
+        if let ServeVerb::Add(args) = &mut self.verb { Some(args) } else { None }
+    }
+}
+
+pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let (call, wait) = match args.verb {
+        ServeVerb::Add(args) => (ADD_SERVICE.call().body(request_of(place, &session, &args).await?), args.wait),
+        ServeVerb::Scale { service, replicas, wait } => {
+            (SCALE_SERVICE.of(&service).body(serde_json::json!({ "replicas": replicas }).to_string().into()), wait)
+        }
+        ServeVerb::Restart { service, wait } => (RESTART_SERVICE.of(&service), wait),
+        ServeVerb::Rm { service } => (REMOVE_SERVICE.of(&service), DetachFlag { detach: true }),
+        ServeVerb::Logs { service, follow } => return output::logs(&mut session.client, &service, follow).await,
+        ServeVerb::Show { service, output } => {
+            FormatPrinter::stdout(output.output).one(&session.client.call(SERVICE.of(&service)).await?)?;
+            return Ok(ExitKind::Ok.code());
+        }
+        ServeVerb::Ls(output) => {
+            let all = session.client.call(SERVICES.call()).await?;
+            FormatPrinter::stdout(output.output).list(&all)?;
+            for (view, detail) in all.iter().filter_map(|view| Some((view, view.detail.as_ref()?))) {
+                ProgressReporter::stderr().notice(&format!("{}: {detail}", view.name));
+            }
+            return Ok(ExitKind::Ok.code());
+        }
+    };
+    let stored = session.client.call(call).await?;
+    if !wait.detach {
+        let mut progress = ProgressReporter::terminal_only();
+        let view = rollout::wait(&mut session.client, &stored, move |text| progress.tell(text, "")).await?;
+        ProgressReporter::stderr().notice(&rollout::summary(&view));
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// Stores the files of a service, and returns the request for it.
+async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
+    let mut files = CommandFiles::open(&args.files, false)?;
+    let task = |files: &CommandFiles| {
+        let mut payload = CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) };
+        files.apply(&mut payload, false)?;
+        request::of_object(&request::with_flags(&TaskRequest::command(&payload), &args.task)?)
+    };
+    task(&files)?;
+    files.list(place)?;
+    crate::software::resolve(&session.client, &files.with).await?;
+    transfers::storing(&ProgressReporter::stderr().with_bars(true), files.bytes(), files.upload(place)).await?;
+    let (mut request, invalid) = (ServiceRequest::default(), |error| CliError::usage(format!("{error}"), ""));
+    request.task = serde_json::from_slice(&task(&files)?.bytes).map_err(invalid)?;
+    (request.name, request.ready) = (args.service.clone(), args.ready.clone());
+    (request.port, request.replicas) = (args.port, args.replicas);
+    [request.idle, request.start_timeout] = [args.idle, args.start_timeout].map(|time| Some(time?.as_secs_f64()));
+    serde_json::to_vec(&request).map_err(invalid)
+}

@@ -1,0 +1,94 @@
+//! Waits until a change of a service has taken effect, or has failed.
+
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use rc_node_model::api::{LogView, ServiceStatus, ServiceView};
+use rc_node_model::routes::{LOGS, LogsQuery, SERVICE};
+use std::time::{Duration, Instant};
+
+/// The pause between two looks is a tenth of the time so far, within these limits. A failure shows for a second.
+const PAUSE_MIN: Duration = Duration::from_millis(25);
+const PAUSE_MAX: Duration = Duration::from_millis(400);
+/// A replica may lack a device for this long while device records are on their way.
+const NO_DEVICE_TIME: Duration = Duration::from_secs(2);
+const LAST_LINES: usize = 10;
+const LAST_BYTES: usize = 4096;
+
+/// The devices of the replicas, for people.
+pub(super) fn devices(view: &ServiceView) -> String {
+    let mut names: Vec<_> = view.tasks.iter().filter(|it| it.revision == view.revision).collect();
+    names = if names.iter().any(|it| it.device.is_some()) { names } else { view.tasks.iter().collect() };
+    Vec::from_iter(names.iter().filter_map(|replica| replica.device.as_deref())).join(", ")
+}
+
+/// One line about a service that [`wait`] has returned.
+pub(in crate::command) fn summary(view: &ServiceView) -> String {
+    let ServiceView { name, ready_replicas, replicas, .. } = view;
+    match (view.status, &view.detail) {
+        (ServiceStatus::Stopped, _) => format!("{name} is stopped"),
+        (ServiceStatus::Partial, Some(why)) => {
+            format!("{name} is ready on {}, with {ready_replicas} of {replicas} replicas: {why}", devices(view))
+        }
+        _ => format!("{name} is ready on {}", devices(view)),
+    }
+}
+
+/// Returns the service when the revision of `stored` is ready on the devices that it can have.
+pub(in crate::command) async fn wait(
+    client: &mut ApiClient,
+    stored: &ServiceView,
+    mut tell: impl FnMut(&str),
+) -> Result<ServiceView, CliError> {
+    let (name, begun) = (&stored.name, Instant::now());
+    let (mut last_task, mut steady) = (None, (ServiceStatus::Starting, begun));
+    loop {
+        let view = client.call(SERVICE.of(name)).await?;
+        let own = || view.tasks.iter().filter(|replica| replica.revision == stored.revision);
+        let shown = own().filter(|replica| replica.device.is_none()).find(|replica| replica.detail == view.detail);
+        last_task = shown.or(own().next()).map(|replica| replica.task_id.clone()).or(last_task);
+        steady = if steady.0 == view.status { steady } else { (view.status, Instant::now()) };
+        let has_older = view.tasks.iter().any(|replica| replica.revision < view.revision && replica.device.is_some());
+        let stays = if has_older { "the earlier revision keeps running" } else { "it is tried again" };
+        let hint = format!("{stays}; add the service again to change it, or remove it: rc-node serve rm {name}");
+        let why = view.detail.clone().unwrap_or_default();
+        let failure = match view.status {
+            _ if view.revision > stored.revision => {
+                return Err(CliError::new(ExitKind::Failed, format!("{name} was changed again meanwhile"), "", ""));
+            }
+            _ if view.revision < stored.revision => {
+                ("it failed".to_owned(), "the earlier revision starts again".to_owned())
+            }
+            ServiceStatus::Failing => (why, hint),
+            ServiceStatus::Ready | ServiceStatus::Stopped if view.ready_replicas <= view.replicas => return Ok(view),
+            ServiceStatus::Partial if steady.1.elapsed() >= NO_DEVICE_TIME => return Ok(view),
+            ServiceStatus::Waiting if steady.1.elapsed() >= NO_DEVICE_TIME => {
+                let task = last_task.unwrap_or_default();
+                let hint = format!("it is stored, and starts when a device can run it; see `rc-node explain {task}`");
+                return Err(CliError::new(ExitKind::NoFit, format!("no device can run {name} now"), why, hint));
+            }
+            _ => {
+                tell(view.detail.as_deref().unwrap_or("waiting until the replicas are ready"));
+                tokio::time::sleep((begun.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+                continue;
+            }
+        };
+        let output = last_lines(client, &last_task.unwrap_or_default()).await;
+        let why = if output.is_empty() { failure.0 } else { format!("{}; its last output:\n{output}", failure.0) };
+        return Err(CliError::new(ExitKind::Failed, format!("{name} did not become ready"), why, failure.1));
+    }
+}
+
+/// The end of the output of a task; empty if it cannot be read.
+async fn last_lines(client: &mut ApiClient, task: &str) -> String {
+    let mut bytes = Vec::new();
+    let call = LOGS.of(task).query(&LogsQuery { follow: false });
+    let read = client.get_lines(&call.uri, |line| {
+        bytes.extend(serde_json::from_slice::<LogView>(line).iter().flat_map(LogView::bytes));
+        bytes.drain(..bytes.len().saturating_sub(LAST_BYTES));
+        true
+    });
+    drop(read.await);
+    let text = String::from_utf8_lossy(&bytes);
+    let lines: Vec<_> = text.lines().collect();
+    lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
+}

@@ -1,0 +1,222 @@
+//! Finds the services and replicas whose records are on this device, and reads from the device records where replicas
+//! run. `service` acts on them.
+
+use super::handle::NodeHandle;
+use super::request::DriverRequest;
+use super::state::Driver;
+use async_trait::async_trait;
+use rc_node_model::catalog::CatalogKind;
+use rc_node_model::reports::DriverError;
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceKind, ServiceSpec};
+use rc_node_serve::{ListedReplica, ServiceDirectory};
+use rc_scheduler::service::{
+    KeeperStep, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn, lacking_devices,
+    listed_replicas,
+};
+use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tokio::sync::{Notify, watch};
+
+/// The definitions and replicas that were open when they were last looked at.
+pub(crate) struct ServiceIndex {
+    tasks: BTreeSet<TaskId>,
+    /// Signals that one of them, or a device, has changed.
+    changes: watch::Sender<()>,
+    /// Notified of a new one, so that a device without services is not woken by `changes`.
+    arrived: Arc<Notify>,
+}
+
+fn is_of_service(view: SchedulerView<'_>, task: TaskId) -> bool {
+    view.spec(task).is_some_and(|spec| is_replica(spec) || spec.task_type == ServiceKind::TASK_TYPE)
+}
+
+impl ServiceIndex {
+    /// Looks through the tasks that the last run of the node left.
+    pub(crate) fn new(view: SchedulerView<'_>, changes: watch::Sender<()>) -> Self {
+        Self {
+            tasks: view.tasks().filter(|task| is_of_service(view, *task)).collect(),
+            changes,
+            arrived: Arc::default(),
+        }
+    }
+
+    /// A fact is about to be stored.
+    pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+        if matches!(fact, Fact::Submitted(_) | Fact::Reopened(_)) && is_of_service(view, task) {
+            self.tasks.insert(task);
+            self.arrived.notify_one();
+        }
+        self.task_changed(task);
+    }
+
+    pub(super) fn task_changed(&self, task: TaskId) {
+        if self.tasks.contains(&task) {
+            self.device_changed();
+        }
+    }
+
+    /// A device has another record, or has come or gone.
+    pub(super) fn device_changed(&self) {
+        self.changes.send_replace(());
+    }
+}
+
+/// One service, as its keeper sees it.
+pub(crate) struct KeptService {
+    pub(crate) name: String,
+    pub(crate) steps: Vec<KeeperStep>,
+    /// The number of replicas that should run; `None` without a definition.
+    pub(crate) wanted: Option<usize>,
+    pub(crate) ready: usize,
+    /// All replicas that have a device are ready.
+    pub(crate) is_steady: bool,
+    /// A replica whose last attempt has failed, with its error.
+    pub(crate) failure: Option<(TaskId, String)>,
+}
+
+/// The services on this device.
+pub(crate) struct KeptServices {
+    pub(crate) services: Vec<KeptService>,
+    /// The number of devices that act before this one; `None` until it has learned what the others did.
+    pub(crate) turn: Option<usize>,
+    /// The blobs of the replicas that this device could run.
+    pub(crate) standby: BTreeSet<BlobRef>,
+    /// The device takes work now.
+    pub(crate) is_working: bool,
+    pub(crate) arrived: Arc<Notify>,
+}
+
+/// A replica, for people.
+pub(crate) struct SeenReplica {
+    pub(crate) service: String,
+    pub(crate) revision: u64,
+    pub(crate) device: Option<DeviceId>,
+    pub(crate) phase: Option<ReplicaPhase>,
+    pub(crate) failure: Option<String>,
+}
+
+/// The records of this device and of all others that are not lost.
+fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+    let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
+    peers.filter_map(|peer| peer.record).chain([view.own()])
+}
+
+impl Driver {
+    /// Sends the records of services to the devices that lack them, and decides what is to be done.
+    fn keep_services(&mut self) -> KeptServices {
+        let (view, index) = (self.core.view(), &mut self.tasks.services);
+        index.tasks.retain(|task| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
+        let (mut lacked, mut standby) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        let mut by_name = BTreeMap::<String, (BTreeMap<_, _>, Vec<_>)>::new();
+        let may_act = view.members().may_serve(view.me());
+        for (task, spec) in index.tasks.iter().filter_map(|task| Some((*task, view.spec(*task)?))) {
+            lacking_devices(view, task).for_each(|device| lacked.entry(device).or_default().push(task));
+            let is_current = || view.record(task).map(|it| it.resolve()).is_some_and(|it| !it.cancel_asked);
+            if let Some(replica) = ReplicaState::of(view, task) {
+                standby.extend(could_run(spec, view.own()).then(|| spec.all_blobs()).into_iter().flatten());
+                by_name.entry(replica.id.service.to_owned()).or_default().1.push(replica);
+            } else if let Some((name, it)) = ServiceSpec::of(spec).filter(|_| is_current()) {
+                let stored = StoredService { task, revision: it.revision, replicas: it.replicas as usize };
+                by_name.entry(name).or_default().0.insert((it.version, task), stored);
+            }
+        }
+        let kept = |(name, (versions, replicas)): (String, (BTreeMap<_, StoredService>, Vec<ReplicaState<'_>>))| {
+            let (versions, live) =
+                (Vec::from_iter(versions.into_values()), || replicas.iter().filter(|it| !it.is_ending));
+            KeptService {
+                name,
+                steps: if may_act { keeper_steps(view, &versions, &replicas) } else { Vec::new() },
+                wanted: versions.last().map(|newest| newest.replicas),
+                ready: live().filter(|it| it.is_ready).count(),
+                is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none())),
+                failure: live().find_map(|it| Some((it.task, it.failure?.to_owned()))),
+            }
+        };
+        let kept = KeptServices {
+            services: by_name.into_iter().map(kept).collect(),
+            turn: view.is_synced().then(|| keeper_turn(view)),
+            standby,
+            is_working: view.own().capacity.blocked.is_empty(),
+            arrived: Arc::clone(&index.arrived),
+        };
+        lacked.into_iter().for_each(|(device, tasks)| self.share(&tasks, device));
+        kept
+    }
+
+    /// A guest stores no records of others, and knows only the replicas that devices list.
+    fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
+        let (view, mut seen) = (self.core.view(), BTreeMap::new());
+        for replica in self.tasks.services.tasks.iter().filter_map(|task| ReplicaState::of(view, *task)) {
+            let (service, revision) = (replica.id.service.to_owned(), replica.id.revision);
+            let (device, failure) = (replica.holder.map(|record| record.device), replica.failure.map(str::to_owned));
+            let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
+            seen.insert(replica.task, SeenReplica { service, revision, device, phase, failure });
+        }
+        for record in records(view) {
+            for (id, note) in listed_replicas(&record.capacity) {
+                let Some((Ok(task), note)) = ReplicaNote::decode(note).map(|it| (it.task.parse(), it)) else {
+                    continue;
+                };
+                let (service, revision, device) = (id.service.to_owned(), id.revision, Some(record.device));
+                if !view.keeps(task) {
+                    seen.insert(
+                        task,
+                        SeenReplica { service, revision, device, phase: Some(note.phase), failure: None },
+                    );
+                } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
+                    replica.phase.get_or_insert(note.phase);
+                }
+            }
+        }
+        seen
+    }
+}
+
+impl NodeHandle {
+    /// See [`Driver::keep_services`].
+    pub(crate) async fn keep_services(&self) -> Result<KeptServices, DriverError> {
+        self.query(Driver::keep_services).await
+    }
+
+    /// The replicas of all services that have not ended.
+    pub(crate) async fn seen_replicas(&self) -> Result<BTreeMap<TaskId, SeenReplica>, DriverError> {
+        self.query(|driver| driver.seen_replicas()).await
+    }
+
+    /// Completes the task of a replica with all that a submit adds, so that its id is the same on every device.
+    pub(crate) async fn finish_replica(&self, task: &mut NewTask) -> Result<(), DriverError> {
+        super::submit::stage(self.blobs(), std::slice::from_mut(task)).await?;
+        super::task_data::note_sizes(self.blobs(), task);
+        Ok(())
+    }
+
+    /// Submits a replica as it is; its definition keeps its blobs.
+    pub(crate) async fn submit_replica(&self, task: NewTask) -> Result<TaskId, DriverError> {
+        let accepted = self.ask(|answer| DriverRequest::Submit { tasks: vec![task], disks: Some(1), answer }).await?;
+        accepted.tasks.first().copied().ok_or(DriverError::NotFound)
+    }
+
+    /// Whether a device may connect to services: one that may not submit tasks may not.
+    pub(crate) async fn may_connect(&self, device: DeviceId) -> bool {
+        self.query(move |driver| driver.core.view().members().may_submit(device)).await.unwrap_or(false)
+    }
+}
+
+#[async_trait]
+impl ServiceDirectory for NodeHandle {
+    async fn replicas(&self, service: &str) -> Option<Vec<ListedReplica>> {
+        let service = service.to_owned();
+        let listed = move |record: &DeviceRecord| {
+            let own = listed_replicas(&record.capacity).filter(|(id, _)| id.service == service);
+            let phases = own.filter_map(|(_, note)| Some(ReplicaNote::decode(note)?.phase));
+            let is_idle = phases.filter(|it| it.takes_connections()).map(|it| it == ReplicaPhase::Idle).min()?;
+            Some(ListedReplica { device: record.device, is_idle })
+        };
+        let all = move |driver: &mut Driver| {
+            let view = driver.core.view();
+            view.members().may_submit(view.me()).then(|| records(view).filter_map(listed).collect())
+        };
+        self.query(all).await.ok()?
+    }
+}

@@ -1,0 +1,201 @@
+//! Carries out the steps of `rc_scheduler::service`, keeps the files of services on the devices that could run them, and
+//! reports services in trouble. Sleeps while nothing changes.
+
+use crate::driver::{KeptService, KeptServices, NodeHandle};
+use crate::service::ClusterService;
+use rc_node_base::boxed;
+use rc_node_model::api::DeviceNames;
+use rc_node_model::catalog::CatalogKind;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::DriverError;
+use rc_node_model::serve::{ServiceKind, ServiceSpec};
+use rc_node_notify::TroubleReport;
+use rc_node_store::blobs::BlobService;
+use rc_scheduler::service::{KeeperStep, ReplicaId};
+use rc_scheduler::{BlobRef, TaskId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The pause before a step or a fetch is repeated; it doubles.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pause while this device learns what the others did.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
+/// Time for one step, and for finding the output of a replica.
+const STEP_TIME_MAX: Duration = Duration::from_secs(5);
+/// A trouble ends when the replicas have been ready for this long.
+const STEADY_TIME: Duration = Duration::from_secs(60);
+/// A service without a ready replica is reported after this long.
+const DOWN_TIME: Duration = Duration::from_mins(15);
+
+/// The key of a service's trouble.
+pub(super) fn trouble_key(name: &str) -> String {
+    format!("service/{name}")
+}
+
+#[derive(Default)]
+struct ServiceKeeper {
+    /// Since when each step has been wanted.
+    wanted: BTreeMap<KeeperStep, Instant>,
+    /// When a step was last carried out, and the pause before the next time.
+    done: BTreeMap<KeeperStep, (Instant, Duration)>,
+    /// Since when a service has been steady (`true`) or down.
+    states: BTreeMap<String, (bool, Instant)>,
+    standby: BTreeMap<BlobRef, AbortOnDropHandle<()>>,
+    wake_at: Option<Instant>,
+}
+
+/// Keeps the notes about this device's replicas current in its record.
+pub(crate) async fn publish_replicas(node: NodeHandle) {
+    loop {
+        node.forwarder().hub().changed().await;
+        if node.publish_capacity().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Runs until the node stops.
+pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
+    let (node, mut keeper) = (cluster.node(), ServiceKeeper::default());
+    let mut changes = node.forwarder().changes().subscribe();
+    while let Ok(here) = node.keep_services().await {
+        keeper.wake_at = None;
+        keeper.stand_by(node, &here);
+        if here.services.is_empty() {
+            keeper = ServiceKeeper::default();
+            here.arrived.notified().await;
+            continue;
+        }
+        let Some(turn) = here.turn else {
+            keeper.wanted.clear();
+            sleep(SYNC_PAUSE).await;
+            continue;
+        };
+        keeper.states.retain(|name, _| turn == 0 && here.services.iter().any(|service| service.name == *name));
+        for service in here.services.iter().filter(|_| turn == 0) {
+            keeper.report(&cluster, service).await;
+        }
+        for step in keeper.due_steps(&here, turn) {
+            if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(node, step)).await {
+                tracing::warn!(?step, error = %problem.detail, "cannot change the replicas of a service now");
+            }
+        }
+        match keeper.wake_at {
+            Some(at) => drop(timeout_at(at, changes.changed()).await),
+            None => drop(changes.changed().await),
+        }
+    }
+}
+
+async fn carry_out(node: &NodeHandle, step: KeeperStep) -> Result<(), ApiProblem> {
+    match step {
+        KeeperStep::Start(definition, number) => start(node, definition, number).await,
+        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
+    }
+}
+
+async fn start(node: &NodeHandle, definition: TaskId, number: u32) -> Result<(), ApiProblem> {
+    let stored = node.task(definition).await?;
+    let (service, spec) = stored.spec.as_ref().and_then(ServiceSpec::of).ok_or(DriverError::NotFound)?;
+    let id = ReplicaId { service: &service, revision: spec.revision, number };
+    let task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
+    let task = node.submit_replica(task).await?;
+    if node.task(task).await?.status.is_terminal() {
+        node.reopen(task).await?;
+    }
+    Ok(())
+}
+
+/// Fetches a blob, and keeps it here until this is dropped.
+async fn hold(blobs: BlobService, blob: BlobRef) {
+    let (_pin, mut pause) = (blobs.pin([blob.hash]), PAUSE_MIN);
+    while blobs.ensure_with_members(blob.hash, Some(blob.bytes)).await.is_err() {
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+    std::future::pending().await
+}
+
+impl ServiceKeeper {
+    /// Whether a time has come; if not, the keeper wakes then.
+    fn has_come(&mut self, at: Instant) -> bool {
+        let has_come = at <= Instant::now();
+        if !has_come {
+            self.wake_at = Some(self.wake_at.map_or(at, |other| other.min(at)));
+        }
+        has_come
+    }
+
+    /// The last device can only run a service if it has fetched the files and the software before.
+    fn stand_by(&mut self, node: &NodeHandle, here: &KeptServices) {
+        self.standby.retain(|blob, _| here.standby.contains(blob));
+        for blob in here.standby.iter().filter(|_| here.is_working) {
+            let fetch = || AbortOnDropHandle::new(boxed::spawn(hold(node.blobs().clone(), *blob)));
+            self.standby.entry(*blob).or_insert_with(fetch);
+        }
+        if here.turn == Some(0) && !here.services.is_empty() {
+            node.software().signals().task_arrived();
+        }
+    }
+
+    fn due_steps(&mut self, here: &KeptServices, turn: usize) -> Vec<KeeperStep> {
+        let (now, mut due) = (Instant::now(), Vec::new());
+        let steps: Vec<_> = here.services.iter().flat_map(|service| &service.steps).copied().collect();
+        self.wanted.retain(|step, _| steps.contains(step));
+        self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
+        for step in steps {
+            let turn_at = *self.wanted.entry(step).or_insert(now) + Duration::from_millis(step.wait_ms(turn));
+            let last = self.done.get(&step).copied();
+            if self.has_come(turn_at) && last.is_none_or(|(at, pause)| self.has_come(at + pause)) {
+                let pause = last.map_or(PAUSE_MIN, |(_, pause)| PAUSE_MAX.min(2 * pause));
+                self.done.insert(step, (now, pause));
+                self.has_come(now + pause);
+                due.push(step);
+            }
+        }
+        due
+    }
+
+    async fn report(&mut self, cluster: &ClusterService<NodeHandle>, service: &KeptService) {
+        let (notifier, name, key) = (cluster.node().notifier(), &service.name, trouble_key(&service.name));
+        let Some(wanted) = service.wanted.filter(|_| notifier.has_targets()) else { return };
+        let is_open = notifier.phase(&key) % 2 == 1;
+        let trouble = |title: String, cause: &str| {
+            let report = TroubleReport::new("service_failing", &title, cause).field("service", name.as_str());
+            report.job(name).hint(&format!("rc-node serve show {name}"))
+        };
+        if let Some((task, error)) = service.failure.as_ref().filter(|_| !is_open)
+            && let Ok(report) = cluster.node().task(*task).await
+        {
+            let names = cluster.names().await;
+            let device = report.device.map(|device| names.name(device)).unwrap_or_default();
+            let output = timeout(STEP_TIME_MAX, cluster.tail(&report)).await.unwrap_or_default();
+            let trouble = trouble(format!("the service {name} fails on {device}"), error);
+            notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", task.to_string()));
+        }
+        let is_steady = match (wanted > 0 && service.ready == 0, service.is_steady) {
+            (true, _) => false,
+            (false, true) => true,
+            (false, false) => {
+                self.states.remove(name);
+                return;
+            }
+        };
+        let state = self.states.entry(name.clone()).or_insert((is_steady, Instant::now()));
+        if state.0 != is_steady {
+            *state = (is_steady, Instant::now());
+        }
+        let since = state.1;
+        if is_steady && is_open && self.has_come(since + STEADY_TIME) {
+            notifier.end(&key, &format!("the service {name} is well again"));
+        } else if !is_steady && !is_open && self.has_come(since + DOWN_TIME) {
+            notifier.raise(
+                &key,
+                trouble(format!("the service {name} is down"), "no replica has been ready for 15 minutes"),
+            );
+        }
+    }
+}

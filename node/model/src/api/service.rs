@@ -1,0 +1,134 @@
+//! Services in requests and answers.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+/// Most replicas of one service.
+pub const REPLICAS_MAX: u32 = 100;
+
+/// A request to store a service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ServiceRequest {
+    /// Its name; a service of the same name is replaced.
+    #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
+    pub name: String,
+    /// The `command` task of each replica, as for `POST /v1/tasks`.
+    #[cfg_attr(test, schemars(with = "serde_json::Value"))]
+    pub task: Box<RawValue>,
+    /// The number of replicas, each on another device; by default as before, or 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
+    pub replicas: Option<u32>,
+    /// The TCP port of the service. The program listens on the one that it gets in `{port}` and `PORT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1)))]
+    pub port: Option<u16>,
+    /// A replica is ready while a `GET` of this path answers with 2xx; by default when the port accepts connections.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<String>,
+    /// Stops the program after this long without a connection: seconds, or a text such as `10m`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
+    pub idle: Option<f64>,
+    /// The program fails if it is not ready after this long; by default 10 minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
+    pub start_timeout: Option<f64>,
+}
+
+/// A request to change the number of replicas.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ScaleRequest {
+    /// The number of replicas; 0 stops the service and keeps it.
+    #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
+    pub replicas: u32,
+}
+
+/// The state of a service as a whole.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum ServiceStatus {
+    /// Replicas are being started.
+    #[default]
+    Starting,
+    /// Replicas of an earlier revision are being replaced.
+    Updating,
+    /// All replicas are ready.
+    Ready,
+    /// Some replicas are ready, and the others have no device.
+    Partial,
+    /// No device can run the newest revision now.
+    Waiting,
+    /// A replica has failed, and is tried again.
+    Failing,
+    /// It has no replicas.
+    Stopped,
+}
+
+/// A stored service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ServiceView {
+    /// Its name.
+    pub name: String,
+    /// Its state.
+    pub status: ServiceStatus,
+    /// Why a replica fails or waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+    /// The number of replicas that should run.
+    pub replicas: u32,
+    /// The number of replicas that take connections, of any revision.
+    pub ready_replicas: u32,
+    /// Grows with each replacement and restart.
+    pub revision: u64,
+    /// The command, for people.
+    pub command: String,
+    /// Its port.
+    pub port: Option<u16>,
+    /// The path that tells whether a replica is ready.
+    pub ready: Option<String>,
+    /// Seconds without a connection after which a program is stopped.
+    pub idle: Option<f64>,
+    /// Its replicas.
+    pub tasks: Vec<ReplicaView>,
+    /// The devices that have stored a change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ack_devices: Vec<String>,
+}
+
+/// A replica of a service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ReplicaView {
+    /// The id of its task, which has its output.
+    pub task_id: String,
+    /// The revision that it runs.
+    pub revision: u64,
+    /// `waiting`, `starting`, `ready`, `idle`, `unhealthy`, `restarting`, `failed` or `stopping`.
+    pub state: String,
+    /// The name of its device.
+    pub device: Option<String>,
+    /// Why it fails or waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+}
+
+/// A port that leads to a service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ForwardView {
+    /// The address on which this device listens.
+    pub listen: String,
+}

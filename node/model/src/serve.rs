@@ -1,0 +1,230 @@
+//! The stored and published forms of services. Devices of other versions read them, too, so new fields must be optional.
+//!
+//! A service is an entry of the catalog with a finished `command` task in it. Each replica is that task under another
+//! idempotency key, so every device that submits it makes the same task.
+
+use crate::catalog::CatalogKind;
+use crate::request::number::InvalidRequest;
+use crate::task_metadata::TaskMetadata;
+use data_encoding::BASE64;
+use rc_scheduler::service::{READY_WORDS, ReplicaId};
+use rc_scheduler::{NewTask, TaskSpec, wire};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+/// The variable in a command's payload with its [`ServeOptions`] as JSON. The approval of secrets covers it there.
+pub const OPTIONS_VARIABLE: &str = "RCNODE_SERVE";
+/// The variable of an attempt with the key of its replica.
+pub const REPLICA_VARIABLE: &str = "RC_REPLICA";
+/// The entry of `enforces` of a device that gives each replica a network of its own.
+pub const OWN_NETWORK: &str = "own_network";
+/// The label with the name of a replica's service.
+pub const SERVICE_LABEL: &str = "service";
+/// Longest name of a service, in bytes: it is part of a key in device records.
+const NAME_BYTES_MAX: usize = 128;
+
+/// How the program of a replica is reached and watched.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServeOptions {
+    /// The port on which it listens.
+    pub port: Option<u16>,
+    /// The path that answers with 2xx when it is ready.
+    pub ready: Option<String>,
+    /// Seconds without a connection after which it is stopped.
+    pub idle: Option<f64>,
+    /// Seconds within which it has to be ready.
+    pub start_timeout: Option<f64>,
+}
+
+impl ServeOptions {
+    /// The time without a connection after which the program is stopped.
+    pub fn idle(&self) -> Option<Duration> {
+        Duration::try_from_secs_f64(self.idle?).ok()
+    }
+
+    /// The time within which the program has to be ready.
+    pub fn start_timeout(&self) -> Duration {
+        self.start_timeout.and_then(|time| Duration::try_from_secs_f64(time).ok()).unwrap_or(Duration::from_mins(10))
+    }
+}
+
+/// Services, with the task of their replicas.
+pub struct ServiceKind;
+
+impl CatalogKind for ServiceKind {
+    const TASK_TYPE: &'static str = rc_scheduler::service::DEFINITION_TYPE;
+    const NOUN: &'static str = "service";
+    const LIST_COMMAND: &'static str = "rc-node serve ls";
+    type Metadata = ServiceSpec;
+    type Payload = ReplicaTemplate;
+}
+
+/// A service without its task.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ServiceSpec {
+    /// Orders the versions of a service: the time of the change in milliseconds since 1970, or more than the one before.
+    pub version: u64,
+    /// The version that last changed its replicas; scaling does not.
+    pub revision: u64,
+    /// The number of replicas.
+    pub replicas: u32,
+    /// The command, for people.
+    pub what: String,
+    /// See [`ServeOptions`].
+    pub options: ServeOptions,
+}
+
+impl ServiceSpec {
+    /// The name and the metadata of the service that a task stores.
+    pub fn of(spec: &TaskSpec) -> Option<(String, Self)> {
+        let extra = (spec.task_type == ServiceKind::TASK_TYPE).then(|| TaskMetadata::of(spec))?;
+        Some((extra.name.read()?, extra.metadata.read_as()?))
+    }
+}
+
+/// The task of each replica, without its key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReplicaTemplate {
+    /// The encoded specification, in base64.
+    spec: String,
+    payload: Box<RawValue>,
+}
+
+impl ReplicaTemplate {
+    /// Stores a task.
+    pub fn new(task: &NewTask) -> Result<Self, InvalidRequest> {
+        let payload =
+            serde_json::from_slice(&task.payload).map_err(|error| InvalidRequest::new("task", error.to_string()));
+        Ok(Self { spec: BASE64.encode(&wire::encode_spec(&task.spec)), payload: payload? })
+    }
+
+    /// The specification; `None` if it is damaged.
+    pub fn spec(&self) -> Option<TaskSpec> {
+        wire::decode_spec(&BASE64.decode(self.spec.as_bytes()).ok()?).ok()
+    }
+
+    /// The task of one replica.
+    pub fn task(&self, id: ReplicaId<'_>) -> Option<NewTask> {
+        let spec = TaskSpec { idempotency_key: Some(id.to_string()), ..self.spec()? };
+        Some(NewTask::new(spec, self.payload.get().as_bytes().into()))
+    }
+}
+
+/// The state of a replica on its device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaPhase {
+    /// Its program is not ready yet.
+    Starting,
+    /// Its program takes connections.
+    Ready,
+    /// Its program starts for the next connection.
+    Idle,
+    /// Its program has failed the last check.
+    Unhealthy,
+    /// Its program has ended, and starts again.
+    Restarting,
+    /// It only serves its open connections.
+    Stopping,
+}
+
+impl ReplicaPhase {
+    const ALL: [Self; 6] = [Self::Starting, Self::Ready, Self::Idle, Self::Unhealthy, Self::Restarting, Self::Stopping];
+
+    /// The word in records and answers.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Ready => READY_WORDS[0],
+            Self::Idle => READY_WORDS[1],
+            Self::Unhealthy => "unhealthy",
+            Self::Restarting => "restarting",
+            Self::Stopping => "stopping",
+        }
+    }
+
+    /// Whether new connections go to the replica.
+    pub const fn takes_connections(self) -> bool {
+        matches!(self, Self::Ready | Self::Idle)
+    }
+}
+
+/// The note about a replica in the record of its device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaNote<'a> {
+    /// Its state.
+    pub phase: ReplicaPhase,
+    /// The id of its task.
+    pub task: &'a str,
+}
+
+impl<'a> ReplicaNote<'a> {
+    /// The text in the record.
+    pub fn encode(self) -> String {
+        format!("{} {}", self.phase.word(), self.task)
+    }
+
+    /// Reads that text. A later version may add words.
+    pub fn decode(text: &'a str) -> Option<Self> {
+        let mut words = text.split(' ');
+        let (word, task) = (words.next()?, words.next()?);
+        Some(Self { phase: ReplicaPhase::ALL.into_iter().find(|phase| phase.word() == word)?, task })
+    }
+}
+
+/// Checks the name of a service, and returns it in its one Unicode form. The error is a sentence without its subject.
+pub fn checked_name(name: &str) -> Result<String, String> {
+    match rc_node_base::names::checked(name, "_-.")? {
+        name if name.starts_with(['.', '-']) => Err("must begin with a letter or a digit".to_owned()),
+        name if name.len() > NAME_BYTES_MAX => Err(format!("has {} bytes; the limit is {NAME_BYTES_MAX}", name.len())),
+        name => Ok(name),
+    }
+}
+
+/// Reads `ADDR:PORT`, or a `PORT` on the loopback.
+pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
+    let port = text.strip_prefix("localhost:").unwrap_or(text).parse::<u16>();
+    let address = port.map(|port| (Ipv4Addr::LOCALHOST, port).into()).or_else(|_| text.parse());
+    address.map_err(|_| "is neither a port nor an address with a port, such as 0.0.0.0:8080".to_owned())
+}
+
+/// A port of this device that always leads to a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ForwardRule {
+    /// The name of the service.
+    pub service: String,
+    /// The address to listen on; by default the service's port on the loopback.
+    pub listen: Option<SocketAddr>,
+}
+
+impl std::str::FromStr for ForwardRule {
+    type Err = String;
+
+    /// Reads `NAME`, `NAME:PORT` or `NAME:ADDR:PORT`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, listen) = text.split_once(':').map_or((text, None), |(name, listen)| (name, Some(listen)));
+        let service = checked_name(name).map_err(|why| format!("the name of the service {why}"))?;
+        let listen = listen.map(|listen| listen_address(listen).map_err(|why| format!("{listen:?} {why}")));
+        Ok(Self { service, listen: listen.transpose()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_names_a_service_and_perhaps_an_address() {
+        let listen = |text: &str| text.parse::<ForwardRule>().map(|rule| rule.listen.map(|at| at.to_string()));
+        assert_eq!(listen("web"), Ok(None));
+        for (text, address) in [("a:81", "127.0.0.1:81"), ("a:0.0.0.0:81", "0.0.0.0:81"), ("a:[::1]:81", "[::1]:81")] {
+            assert_eq!(listen(text), Ok(Some(address.to_owned())));
+        }
+        for text in ["", ":81", "a/b", "a:", "a:65536", "a:0.0.0.0", "..", "a:nas:81"] {
+            assert!(listen(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Accepts connections for a service, and chooses a replica for each. The stream to another device begins with the
+//! service's name, and that device answers with one byte when its program has accepted the connection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
+use rc_scheduler::DeviceId;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::hub::{CountedConnection, ReplicaHub};
+use crate::link_window::LinkWindow;
+use crate::{locked, tunnel};
+
+/// Longest wait of a connection for a replica.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// A replica that has not accepted after this time no longer keeps the next one from being asked.
+const HEDGE_AFTER: Duration = Duration::from_millis(500);
+/// Pause before a replica that has refused is asked again, and after a failed accept.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Connections to one other device. The other half of the streams of a link is for the cluster's own work.
+const STREAMS_MAX: usize = 128;
+/// Connections of one port; further ones wait in the system's queue.
+const CONNECTIONS_MAX: usize = 1024;
+const ACCEPTED: u8 = 1;
+
+/// A replica that takes connections.
+#[derive(Clone, Copy, Debug)]
+pub struct ListedReplica {
+    /// Its device.
+    pub device: DeviceId,
+    /// Its program has to start first.
+    pub is_idle: bool,
+}
+
+/// Knows where the replicas of services are.
+#[async_trait]
+pub trait ServiceDirectory: Send + Sync {
+    /// The replicas on online devices that take connections; `None` if the node is stopping.
+    async fn replicas(&self, service: &str) -> Option<Vec<ListedReplica>>;
+}
+
+/// The connections between this device and another one.
+#[derive(Debug)]
+struct PeerLane {
+    window: LinkWindow,
+    streams: Arc<Semaphore>,
+}
+
+/// The open connections of this device by service and replica, each with the number of the last one.
+#[derive(Default)]
+struct ReplicaLoads {
+    by_replica: BTreeMap<(Arc<str>, DeviceId), (usize, u64)>,
+    count: u64,
+}
+
+struct SharedForwarder {
+    me: DeviceId,
+    network: Arc<dyn PeerNetwork>,
+    hub: ReplicaHub,
+    changes: watch::Sender<()>,
+    lanes: Mutex<BTreeMap<DeviceId, Arc<PeerLane>>>,
+    loads: Mutex<ReplicaLoads>,
+}
+
+/// Carries connections to and from this device; cheap to clone.
+#[derive(Clone)]
+pub struct ServiceForwarder(Arc<SharedForwarder>);
+
+impl std::fmt::Debug for ServiceForwarder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ServiceForwarder")
+    }
+}
+
+/// Counts a connection in [`ReplicaLoads`] until it is dropped.
+struct ChosenReplica(ServiceForwarder, (Arc<str>, DeviceId));
+
+impl Drop for ChosenReplica {
+    fn drop(&mut self) {
+        locked(&self.0.0.loads).by_replica.entry(self.1.clone()).and_modify(|(open, _)| *open -= 1);
+    }
+}
+
+/// A connection that a program has accepted.
+enum UpstreamEnd {
+    Here(TcpStream, CountedConnection),
+    There(Box<dyn PeerStream>, Arc<PeerLane>, OwnedSemaphorePermit),
+}
+
+/// Opens a port for [`ServiceForwarder::forward`].
+///
+/// # Errors
+/// The system refuses.
+pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // On Windows this would share the port with another program.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.set_keepalive(true)?;
+    socket.bind(address)?;
+    socket.listen(1024)
+}
+
+impl ServiceForwarder {
+    /// The forwarder of the device `me`, which has the replicas in `hub`.
+    pub fn new(me: DeviceId, network: Arc<dyn PeerNetwork>, hub: ReplicaHub) -> Self {
+        let (changes, lanes, loads) = Default::default();
+        Self(Arc::new(SharedForwarder { me, network, hub, changes, lanes, loads }))
+    }
+
+    /// The replicas on this device.
+    pub fn hub(&self) -> &ReplicaHub {
+        &self.0.hub
+    }
+
+    /// The signal that the [`ServiceDirectory`] may have other answers now.
+    pub fn changes(&self) -> &watch::Sender<()> {
+        &self.0.changes
+    }
+
+    fn lane(&self, device: DeviceId) -> Arc<PeerLane> {
+        let new = || Arc::new(PeerLane { window: LinkWindow::default(), streams: Semaphore::new(STREAMS_MAX).into() });
+        Arc::clone(locked(&self.0.lanes).entry(device).or_insert_with(new))
+    }
+
+    /// Serves a stream that another device has opened, after its first byte.
+    pub async fn serve(&self, peer: DeviceId, mut link: Box<dyn PeerStream>) {
+        let connect = async {
+            let service = String::from_utf8(FrameFormat::Short.read(&mut link).await?).map_err(io::Error::other)?;
+            let connected = self.0.hub.connect(&service).await.ok_or(io::ErrorKind::NotFound)?;
+            link.write_u8(ACCEPTED).await?;
+            link.flush().await.map(|()| connected)
+        };
+        if let Ok((socket, _counted)) = within(WAIT_MAX, connect).await {
+            tunnel::carry(socket, link, &self.lane(peer).window).await;
+        }
+    }
+
+    /// Carries the connections of a port to a service. Dropping the future closes the port and these connections.
+    pub async fn forward(self, listener: TcpListener, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                Some(_) = connections.join_next() => {}
+                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                    Ok((client, _)) => {
+                        connections.spawn(self.clone().carry(client, Arc::clone(&service), Arc::clone(&directory)));
+                    }
+                    Err(_) => sleep(RETRY_PAUSE).await,
+                },
+            }
+        }
+    }
+
+    async fn carry(self, mut client: TcpStream, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
+        drop(client.set_nodelay(true));
+        match timeout(WAIT_MAX, self.reach(&service, &*directory)).await.ok().flatten() {
+            Some((UpstreamEnd::There(link, lane, _stream), _chosen)) => tunnel::carry(client, link, &lane.window).await,
+            Some((UpstreamEnd::Here(mut program, _counted), _chosen)) => {
+                const BYTES: usize = 32 * 1024;
+                if tokio::io::copy_bidirectional_with_sizes(&mut client, &mut program, BYTES, BYTES).await.is_err() {
+                    drop((client.set_zero_linger(), program.set_zero_linger()));
+                }
+            }
+            None => {
+                tracing::debug!(%service, "closed a connection for which no replica became ready");
+                drop(client.set_zero_linger());
+            }
+        }
+    }
+
+    /// Asks replicas until one accepts. No byte of the client has been read by then, so nothing is repeated.
+    async fn reach(
+        &self,
+        service: &Arc<str>,
+        directory: &dyn ServiceDirectory,
+    ) -> Option<(UpstreamEnd, ChosenReplica)> {
+        let (mut asked, mut refused) = (BTreeSet::new(), BTreeSet::new());
+        let (mut answers, mut changes, mut hedge_at) =
+            (FuturesUnordered::new(), self.0.changes.subscribe(), Instant::now());
+        loop {
+            let mut listed = directory.replicas(service).await?;
+            let is_waiting = listed.iter().any(|replica| asked.contains(&replica.device));
+            listed.retain(|it| !asked.contains(&it.device) && !refused.contains(&it.device));
+            // One connection starts one idle program, however long that takes.
+            listed.retain(|it| !is_waiting || (!it.is_idle && Instant::now() >= hedge_at));
+            if let Some(chosen) = self.choose(service, &listed) {
+                let device = chosen.1.1;
+                asked.insert(device);
+                answers.push(async move { (device, self.ask(device, service).await.map(|end| (end, chosen))) });
+                hedge_at = Instant::now() + HEDGE_AFTER;
+            }
+            tokio::select! {
+                Some((device, answer)) = answers.next() => {
+                    if answer.is_some() {
+                        return answer;
+                    }
+                    asked.remove(&device);
+                    refused.insert(device);
+                }
+                () = sleep_until(hedge_at), if !asked.is_empty() && Instant::now() < hedge_at => {}
+                () = sleep(RETRY_PAUSE), if !refused.is_empty() => refused.clear(),
+                _ = changes.changed() => refused.clear(),
+            }
+        }
+    }
+
+    /// The replica with the fewest connections; equal ones take turns.
+    fn choose(&self, service: &Arc<str>, listed: &[ListedReplica]) -> Option<ChosenReplica> {
+        let mut loads = locked(&self.0.loads);
+        let rank = |replica: &&ListedReplica| {
+            let (open, last) =
+                loads.by_replica.get(&(Arc::clone(service), replica.device)).copied().unwrap_or_default();
+            (open, replica.is_idle, last)
+        };
+        let key = (Arc::clone(service), listed.iter().min_by_key(rank)?.device);
+        loads.count += 1;
+        let count = loads.count;
+        let load = loads.by_replica.entry(key.clone()).or_default();
+        *load = (load.0 + 1, count);
+        Some(ChosenReplica(self.clone(), key))
+    }
+
+    async fn ask(&self, device: DeviceId, service: &str) -> Option<UpstreamEnd> {
+        if device == self.0.me {
+            return self.0.hub.connect(service).await.map(|(program, counted)| UpstreamEnd::Here(program, counted));
+        }
+        let (lane, mut request) = (self.lane(device), Vec::new());
+        let stream = Arc::clone(&lane.streams).acquire_owned().await.ok()?;
+        let mut link = self.0.network.open(device).await.ok()?;
+        FrameFormat::Short.append(&mut request, service.as_bytes()).ok()?;
+        StreamKind::Forward.begin(&mut link, &request).await.ok()?;
+        (link.read_u8().await.ok()? == ACCEPTED).then(|| UpstreamEnd::There(link, lane, stream))
+    }
+}

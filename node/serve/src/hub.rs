@@ -1,0 +1,110 @@
+//! The replicas on this device: their states for the device's record, and the connections to their programs.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions};
+use rc_scheduler::Capacity;
+use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId};
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, watch};
+
+use crate::locked;
+use crate::port::ProgramPort;
+use crate::replica::LocalReplica;
+
+/// The changing part of a replica.
+#[derive(Debug)]
+pub(crate) struct SlotState {
+    pub(crate) phase: ReplicaPhase,
+    /// The port of its program, once that has been ready.
+    pub(crate) port: Option<Arc<ProgramPort>>,
+    /// Connections that are open, or wait for the program to start.
+    pub(crate) connections: usize,
+    /// The number of all connections so far.
+    pub(crate) uses: u64,
+}
+
+/// A replica in the hub.
+#[derive(Debug)]
+pub(crate) struct ReplicaSlot {
+    key: String,
+    task: String,
+    pub(crate) options: ServeOptions,
+    pub(crate) state: watch::Sender<SlotState>,
+    /// Notified when the program has refused a connection.
+    pub(crate) refused: Notify,
+}
+
+#[derive(Debug, Default)]
+struct SharedHub {
+    slots: Mutex<Vec<Arc<ReplicaSlot>>>,
+    changed: Notify,
+}
+
+/// The replicas on this device; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaHub(Arc<SharedHub>);
+
+/// Counts a connection of a replica until it is dropped.
+pub(crate) struct CountedConnection(Arc<ReplicaSlot>);
+
+impl Drop for CountedConnection {
+    fn drop(&mut self) {
+        self.0.state.send_modify(|state| state.connections -= 1);
+    }
+}
+
+impl ReplicaHub {
+    /// Lists the replica with this key, which runs as this task, until the result is dropped.
+    pub fn register(&self, key: &str, task: &str, options: ServeOptions) -> LocalReplica {
+        let state =
+            watch::Sender::new(SlotState { phase: ReplicaPhase::Starting, port: None, connections: 0, uses: 0 });
+        let (key, task) = (key.to_owned(), task.to_owned());
+        let slot = Arc::new(ReplicaSlot { key, task, options, state, refused: Notify::new() });
+        locked(&self.0.slots).push(Arc::clone(&slot));
+        self.announce();
+        LocalReplica { hub: self.clone(), slot }
+    }
+
+    pub(crate) fn remove(&self, slot: &Arc<ReplicaSlot>) {
+        locked(&self.0.slots).retain(|other| !Arc::ptr_eq(other, slot));
+        self.announce();
+    }
+
+    pub(crate) fn announce(&self) {
+        self.0.changed.notify_one();
+    }
+
+    /// Waits until the notes have changed. For one caller.
+    pub async fn changed(&self) {
+        self.0.changed.notified().await;
+    }
+
+    /// Replaces the notes about replicas in this device's record.
+    pub fn apply(&self, capacity: &mut Capacity) {
+        let note = |slot: &Arc<ReplicaSlot>| {
+            (slot.key.clone(), ReplicaNote { phase: slot.state.borrow().phase, task: &slot.task }.encode())
+        };
+        let mut notes: BTreeMap<_, _> = locked(&self.0.slots).iter().map(note).collect();
+        capacity.notes.retain(|key, _| !key.starts_with(REPLICA_PREFIX));
+        capacity.notes.append(&mut notes);
+    }
+
+    /// Connects to the newest replica of a service that takes connections, after starting it if it is idle.
+    pub(crate) async fn connect(&self, service: &str) -> Option<(TcpStream, CountedConnection)> {
+        let revision = |slot: &Arc<ReplicaSlot>| {
+            let id = ReplicaId::parse(&slot.key).filter(|id| id.service == service)?;
+            (slot.options.port.is_some() && slot.state.borrow().phase.takes_connections()).then_some(id.revision)
+        };
+        let slot =
+            locked(&self.0.slots).iter().filter(|it| revision(it).is_some()).max_by_key(|it| revision(it)).cloned()?;
+        slot.state.send_modify(|state| (state.connections, state.uses) = (state.connections + 1, state.uses + 1));
+        let counted = CountedConnection(Arc::clone(&slot));
+        let mut states = slot.state.subscribe();
+        let awake = states.wait_for(|state| state.phase != ReplicaPhase::Idle).await;
+        let port = awake.ok().and_then(|state| state.port.clone().filter(|_| state.phase == ReplicaPhase::Ready))?;
+        let stream = port.connect().await.inspect_err(|_| slot.refused.notify_one()).ok()?;
+        Some((stream, counted))
+    }
+}

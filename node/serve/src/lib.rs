@@ -1,0 +1,26 @@
+//! The data path of services: the replicas on this device with their readiness, and the connections to a replica on any
+//! device. Does not know how programs start, or which replicas the cluster should have.
+
+#![forbid(unsafe_code)]
+
+mod forward;
+mod hub;
+mod link_window;
+mod port;
+mod replica;
+#[cfg(test)]
+mod tests;
+mod tunnel;
+
+pub use forward::{ListedReplica, ServiceDirectory, ServiceForwarder, listen};
+pub use hub::ReplicaHub;
+pub use port::ProgramPort;
+pub use replica::{CONNECTIONS_GRACE, LocalReplica, PROGRAM_GRACE, ReplicaStop};
+pub use tunnel::fuzz_frames;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// No code that can panic runs under the locks of this crate, so a poisoned one still guards valid data.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

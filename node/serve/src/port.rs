@@ -1,0 +1,98 @@
+//! Connects to the port of a replica's program, and checks whether it is ready.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
+
+use rc_node_base::side_protocol::within;
+use rc_node_base::text::strip_os_error_code;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
+
+/// Time for a program to accept a connection, and to answer a check.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// The rest of the answer to a check is read for this long, because servers complain of clients that leave early.
+const BODY_TIME_MAX: Duration = Duration::from_millis(50);
+const ANSWER_BYTES_MAX: u64 = 64 * 1024;
+
+/// The port on which a running program listens.
+#[derive(Debug)]
+pub struct ProgramPort {
+    number: u16,
+    /// `None` if the program is in the device's network.
+    #[cfg(unix)]
+    sockets: Option<rc_node_sandbox::SocketSource>,
+}
+
+impl ProgramPort {
+    /// A port on the loopback of the network in which `sockets` makes them, or else on that of the device.
+    pub const fn new(number: u16, #[cfg(unix)] sockets: Option<rc_node_sandbox::SocketSource>) -> Self {
+        Self {
+            number,
+            #[cfg(unix)]
+            sockets,
+        }
+    }
+
+    /// A port on which nothing listens in the device's network.
+    ///
+    /// # Errors
+    /// The system has none.
+    pub fn free_number() -> io::Result<u16> {
+        Ok(std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+    }
+
+    async fn connect_to(&self, host: IpAddr) -> io::Result<TcpStream> {
+        let socket = async {
+            #[cfg(unix)]
+            if let Some(sockets) = &self.sockets {
+                return sockets.socket(host.is_ipv6()).await;
+            }
+            if host.is_ipv6() { TcpSocket::new_v6() } else { TcpSocket::new_v4() }
+        };
+        let stream = socket.await?.connect((host, self.number).into()).await?;
+        // The kernel may choose the wanted port for this end while nothing listens there.
+        if stream.local_addr()?.port() == self.number {
+            stream.set_zero_linger()?;
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        stream.set_nodelay(true).map(|()| stream)
+    }
+
+    /// Some programs take `localhost` for `::1` alone.
+    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
+        let either = async {
+            match self.connect_to(Ipv4Addr::LOCALHOST.into()).await {
+                Err(error) => self.connect_to(Ipv6Addr::LOCALHOST.into()).await.map_err(|_| error),
+                connected => connected,
+            }
+        };
+        within(ANSWER_TIME_MAX, either).await
+    }
+
+    /// Checks that the port accepts a connection, and that a request for `path` succeeds. The error is for people.
+    pub(crate) async fn check(&self, path: Option<&str>) -> Result<(), String> {
+        let number = self.number;
+        let refused = |error| format!("cannot connect to its port {number}: {}", strip_os_error_code(&error));
+        let mut stream = BufReader::new(self.connect().await.map_err(refused)?.take(ANSWER_BYTES_MAX));
+        let Some(path) = path else { return Ok(()) };
+        let mut line = Vec::new();
+        let ask = async {
+            let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{number}\r\nConnection: close\r\n\r\n");
+            stream.get_mut().get_mut().write_all(request.as_bytes()).await?;
+            stream.read_until(b'\n', &mut line).await
+        };
+        within(ANSWER_TIME_MAX, ask).await.map_err(|error| format!("GET {path}: {}", strip_os_error_code(&error)))?;
+        drop(within(BODY_TIME_MAX, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await);
+        match status_of(&line) {
+            Some(200..300) => Ok(()),
+            Some(status) => Err(format!("GET {path} answers with status {status}")),
+            None => Err(format!("GET {path} gets no HTTP answer")),
+        }
+    }
+}
+
+/// The status in the first line of an HTTP answer.
+pub(crate) fn status_of(line: &[u8]) -> Option<u16> {
+    String::from_utf8_lossy(line.strip_prefix(b"HTTP/")?).split_whitespace().nth(1)?.parse().ok()
+}

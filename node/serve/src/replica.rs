@@ -1,0 +1,153 @@
+//! Watches the program of one replica, and decides when it is ready and when it has to be stopped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rc_node_base::units::show_duration;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::serve::ReplicaPhase;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::hub::{ReplicaHub, ReplicaSlot};
+use crate::port::ProgramPort;
+
+/// Time for the open connections of a replica that is cancelled.
+pub const CONNECTIONS_GRACE: Duration = Duration::from_secs(30);
+/// Time for its program to end after that.
+pub const PROGRAM_GRACE: Duration = Duration::from_secs(10);
+
+/// A program without a port is ready when it has run for this long.
+const SETTLE_TIME: Duration = Duration::from_secs(1);
+/// The pause between the checks of a program that starts is a tenth of its time so far, within these limits.
+const START_PAUSE_MIN: Duration = Duration::from_millis(10);
+const START_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pause between the checks of a ready program, and after one that failed.
+const CHECK_PAUSE: Duration = Duration::from_secs(10);
+const RECHECK_PAUSE: Duration = Duration::from_secs(2);
+/// Failed checks in a row after which the program is stopped.
+const FAILED_CHECKS_MAX: u32 = 3;
+
+/// Why a program has to be stopped.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ReplicaStop {
+    /// Its attempt ends.
+    Cancelled,
+    /// It has had no connection for long.
+    Unused,
+    /// It no longer passes the checks; with the last error.
+    Unhealthy(String),
+    /// It has not become ready in time; with words for people.
+    NeverReady(String),
+}
+
+/// A replica that is listed in the [`ReplicaHub`].
+#[derive(Debug)]
+pub struct LocalReplica {
+    pub(crate) hub: ReplicaHub,
+    pub(crate) slot: Arc<ReplicaSlot>,
+}
+
+impl Drop for LocalReplica {
+    fn drop(&mut self) {
+        // Releases the connections that wait for it.
+        self.enter(ReplicaPhase::Stopping);
+        self.hub.remove(&self.slot);
+    }
+}
+
+impl LocalReplica {
+    /// Publishes a phase.
+    pub fn enter(&self, phase: ReplicaPhase) {
+        if self.slot.state.send_if_modified(|state| std::mem::replace(&mut state.phase, phase) != phase) {
+            self.hub.announce();
+        }
+    }
+
+    /// Waits until a connection needs the program of an idle replica.
+    pub async fn until_needed(&self) {
+        // The slot owns the sender, so the wait cannot fail.
+        drop(self.slot.state.subscribe().wait_for(|state| state.connections > 0).await);
+    }
+
+    /// Watches a program that has just started, until it has to be stopped.
+    pub async fn attend(&self, ctx: &TaskContext, port: Option<ProgramPort>) -> ReplicaStop {
+        tokio::select! {
+            stop = self.watch(ctx, port.map(Arc::new)) => return stop,
+            () = ctx.cancelled() => {}
+        }
+        self.enter(ReplicaPhase::Stopping);
+        let (grace, mut states) = (ctx.stop_grace(), self.slot.state.subscribe());
+        if !ctx.suspension().is_wanted() {
+            let closed = states.wait_for(|state| state.connections == 0);
+            drop(timeout(grace.saturating_sub(PROGRAM_GRACE), closed).await);
+        }
+        ctx.set_stop_grace(ctx.stop_grace().min(PROGRAM_GRACE));
+        ReplicaStop::Cancelled
+    }
+
+    async fn watch(&self, ctx: &TaskContext, port: Option<Arc<ProgramPort>>) -> ReplicaStop {
+        let Some(port) = port else {
+            sleep(SETTLE_TIME).await;
+            self.enter(ReplicaPhase::Ready);
+            return std::future::pending().await;
+        };
+        if let Err(why) = self.until_ready(&port).await {
+            return ReplicaStop::NeverReady(why);
+        }
+        self.slot.state.send_modify(|state| state.port = Some(Arc::clone(&port)));
+        self.enter(ReplicaPhase::Ready);
+        tokio::select! {
+            () = self.until_unused() => ReplicaStop::Unused,
+            why = self.until_unhealthy(ctx, &port) => ReplicaStop::Unhealthy(why),
+        }
+    }
+
+    async fn until_ready(&self, port: &ProgramPort) -> Result<(), String> {
+        let (options, begun) = (&self.slot.options, Instant::now());
+        while let Err(why) = port.check(options.ready.as_deref()).await {
+            if begun.elapsed() >= options.start_timeout() {
+                let limit = show_duration(options.start_timeout());
+                return Err(format!("the program was not ready within {limit} (--start-timeout): {why}"));
+            }
+            sleep((begun.elapsed() / 10).clamp(START_PAUSE_MIN, START_PAUSE_MAX)).await;
+        }
+        Ok(())
+    }
+
+    async fn until_unused(&self) {
+        let Some(idle) = self.slot.options.idle() else { return std::future::pending().await };
+        let mut states = self.slot.state.subscribe();
+        loop {
+            let Ok(uses) = states.wait_for(|state| state.connections == 0).await.map(|state| state.uses) else {
+                return;
+            };
+            let is_quiet = timeout(idle, states.wait_for(|state| state.uses != uses)).await.is_err();
+            let rest = |state: &mut crate::hub::SlotState| {
+                let is_unused = state.uses == uses && state.phase == ReplicaPhase::Ready;
+                state.phase = if is_unused { ReplicaPhase::Idle } else { state.phase };
+                is_unused
+            };
+            if is_quiet && self.slot.state.send_if_modified(rest) {
+                return self.hub.announce();
+            }
+        }
+    }
+
+    /// Without a path, only a refused connection leads to checks: an unused program is not woken.
+    async fn until_unhealthy(&self, ctx: &TaskContext, port: &ProgramPort) -> String {
+        let (path, mut failed) = (self.slot.options.ready.as_deref(), 0);
+        loop {
+            tokio::select! {
+                () = sleep(if failed > 0 { RECHECK_PAUSE } else { CHECK_PAUSE }), if failed > 0 || path.is_some() => {}
+                () = self.slot.refused.notified(), if failed == 0 => {}
+            }
+            match port.check(path).await {
+                Ok(()) => failed = 0,
+                Err(_) if ctx.suspension().is_wanted() => continue,
+                Err(why) if failed + 1 == FAILED_CHECKS_MAX => return why,
+                Err(_) => failed += 1,
+            }
+            self.enter(if failed == 0 { ReplicaPhase::Ready } else { ReplicaPhase::Unhealthy });
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The tunnel, the window of a link, and the checks of a ready program.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::serve::ServeOptions;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+use crate::link_window::LinkWindow;
+use crate::{ProgramPort, ReplicaHub, ReplicaStop, tunnel};
+
+/// A socket whose other end is carried over the link.
+async fn end_of(link: DuplexStream) -> (TcpStream, JoinHandle<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let outer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (inner, _) = listener.accept().await.unwrap();
+    (outer, tokio::spawn(async move { tunnel::carry(inner, Box::new(link), &LinkWindow::default()).await }))
+}
+
+async fn joined() -> [(TcpStream, JoinHandle<()>); 2] {
+    let (near, far) = tokio::io::duplex(4096);
+    [end_of(near).await, end_of(far).await]
+}
+
+#[tokio::test]
+async fn an_answer_follows_a_half_closed_request() {
+    let [(mut client, near), (mut program, far)] = joined().await;
+    let (request, mut seen, mut answer) = (vec![7; 1 << 20], Vec::new(), Vec::new());
+    let send = async { client.write_all(&request).await.and(client.shutdown().await) };
+    tokio::try_join!(send, program.read_to_end(&mut seen)).unwrap();
+    assert!(seen == request);
+    program.write_all(b"done").await.unwrap();
+    drop(program);
+    client.read_to_end(&mut answer).await.unwrap();
+    assert_eq!(answer, b"done");
+    tokio::try_join!(near, far).unwrap();
+}
+
+#[tokio::test]
+async fn a_broken_link_is_no_clean_end() {
+    let [(mut client, _), (mut program, far)] = joined().await;
+    program.write_all(b"a part").await.unwrap();
+    client.read_exact(&mut [0; 6]).await.unwrap();
+    far.abort();
+    assert_eq!(client.read(&mut [0]).await.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_window_holds_what_the_link_carries_in_a_period() {
+    let window = LinkWindow::default();
+    let fill = || (0..).take_while(|_| window.reserve(1024).now_or_never().is_some()).count();
+    let mut sent = tokio::task::unconstrained(async { fill() }).await;
+    assert_eq!(sent, 16);
+    for _ in 0..4 {
+        window.arrived(sent * 1024);
+        sent = tokio::task::unconstrained(async { fill() }).await;
+    }
+    assert_eq!(sent, 128);
+    tokio::time::advance(Duration::from_secs(5)).await;
+    window.arrived(sent * 1024);
+    assert_eq!(tokio::task::unconstrained(async { fill() }).await, 16);
+}
+
+#[tokio::test]
+async fn a_program_that_fails_its_checks_gets_no_connections_and_is_stopped() {
+    let (listener, status) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicU16::new(200)));
+    let (number, answered) = (listener.local_addr().unwrap().port(), Arc::clone(&status));
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            drop(stream.read(&mut [0; 256]).await);
+            drop(stream.write_all(format!("HTTP/1.1 {} X\r\n\r\n", answered.load(Relaxed)).as_bytes()).await);
+        }
+    });
+    let (hub, ctx) = (ReplicaHub::default(), TaskContext::detached("task"));
+    let options = ServeOptions { port: Some(number), ready: Some("/health".into()), ..ServeOptions::default() };
+    let replica = hub.register("service/web/1/0", "task", options);
+    let port = ProgramPort::new(
+        number,
+        #[cfg(unix)]
+        None,
+    );
+    let fall_ill = async {
+        while hub.connect("web").await.is_none() {
+            hub.changed().await;
+        }
+        status.store(503, Relaxed);
+        replica.slot.refused.notify_one();
+        while hub.connect("web").await.is_some() {
+            hub.changed().await;
+        }
+    };
+    let (stop, ()) = tokio::join!(replica.attend(&ctx, Some(port)), fall_ill);
+    assert_eq!(stop, ReplicaStop::Unhealthy("GET /health answers with status 503".into()));
+}
