@@ -71,6 +71,9 @@ mod schedule_trouble;
 #[path = "../rig/screen.rs"]
 mod screen;
 mod secrets;
+mod serve;
+#[path = "../rig/served.rs"]
+mod served;
 mod service;
 mod shared_software;
 mod small_files;

@@ -147,7 +147,7 @@ fn a_read_only_server_runs_nothing() {
     let mut server = Server::start(&node, &["--read-only"]);
     let (text, failed) = server.call("list_devices", &json!({}));
     assert!(!failed && text.contains(r#""name":"attic""#), "{text}");
-    for tool in ["run_command", "run_python", "cancel_task"] {
+    for tool in ["run_command", "run_python", "cancel_task", "add_service", "remove_service"] {
         let refused = server.ask(2, "tools/call", &json!({ "name": tool, "arguments": { "command": "true" } }));
         assert!(refused["error"].is_object(), "{refused}");
     }

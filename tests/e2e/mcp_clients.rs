@@ -63,6 +63,13 @@ fn every_argument_of_every_tool_may_be_unset_or_text() {
     let tools = server.ask(2, "tools/list", &json!({}))["result"]["tools"].take();
     for tool in tools.as_array().expect("tools") {
         let (name, schema) = (tool["name"].as_str().expect("a name"), &tool["inputSchema"]);
+        let writes = schema["properties"].get("save_as").is_some()
+            || ["run_", "cancel_", "add_", "remove_"].iter().any(|verb| name.starts_with(verb));
+        assert_eq!(tool["annotations"]["readOnlyHint"], !writes, "{name}");
+        // These need a program that keeps running; the tests of the Python package call them.
+        if name.ends_with("_service") {
+            continue;
+        }
         let needed = schema["required"].as_array().expect("a list").iter().filter_map(Value::as_str);
         let mut call = |of: &dyn Fn(&Value) -> Option<Value>| {
             let mut arguments = filled(schema, of);
@@ -86,9 +93,6 @@ fn every_argument_of_every_tool_may_be_unset_or_text() {
             let (text, failed) = server.call(name, &json!({ missing: "" }));
             assert!(failed && text.contains(missing), "{name}: {text}");
         }
-        let writes = schema["properties"].get("save_as").is_some()
-            || ["run_", "cancel_"].iter().any(|verb| name.starts_with(verb));
-        assert_eq!(tool["annotations"]["readOnlyHint"], !writes, "{name}");
     }
     assert_eq!(server.call("list_tasks", &json!({ "limit": "2" })).0.lines().count(), 2);
     for none in [Value::Null, json!(""), json!("{}"), json!([])] {

@@ -33,6 +33,9 @@ mod readme;
 mod relay;
 #[path = "../rig/screen.rs"]
 mod screen;
+mod serve;
+#[path = "../rig/served.rs"]
+mod served;
 mod silence;
 mod soak;
 mod software;

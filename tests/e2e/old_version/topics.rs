@@ -49,3 +49,9 @@ fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
 fn a_failure_is_told_once_beside_a_device_that_knows_no_targets() {
     crate::notify::beside_release(&release().0);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_stores_a_service_and_runs_no_replica() {
+    crate::serve::beside_release(&release().0);
+}

@@ -259,6 +259,9 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "terminal_frames" => {
             || vec![b"\x02\0\x06\0\x18\0\x50vt\x01\0\x02ls\x09\0\x08\0\0\0\0\0\0\0\x02\x0a\0\0".into()]
         }
+        "tunnel_frames" => {
+            || vec![b"\0\0\0\0\x02hi\x01\0\0\0\x02\x02\0\0\0\x40\x03\0\0\0\0".into(), b"HTTP/1.1 200 OK\r\n".into()]
+        }
         "checkpoint_stream" => || {
             let (task, blob) = ("01arz3ndektsv4rrffq69g5fav", "0b".repeat(32));
             let note = format!(

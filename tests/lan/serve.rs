@@ -1,0 +1,99 @@
+//! Services on a LAN: a killed node, a pulled cable, a split, and a full link.
+
+use crate::lan::{Lan, NAMES, PATIENCE, note};
+use crate::net::Link;
+use crate::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
+use std::time::Instant;
+
+/// Sends a request, reads so many bytes after the first line of the answer, and prints that line.
+const CLIENT: &str = r#"
+import socket, sys
+host, port = sys.argv[1].split(":")
+stream = socket.create_connection((host, int(port))).makefile("rwb")
+stream.write(f"GET {sys.argv[2]} HTTP/1.0\r\n\r\n".encode())
+stream.flush()
+print(stream.readline().decode(), end="")
+assert len(stream.read(int(sys.argv[3]))) == int(sys.argv[3])
+"#;
+
+/// The device and the word in an answer through the forward on a host.
+fn ask(lan: &Lan, host: usize, forward: &OpenForward) -> (usize, String) {
+    lan.hosts[host].write("client.py", CLIENT);
+    let answer = lan.hosts[host].run(&format!("python3 client.py {} / 0", forward.address));
+    let words: Vec<_> = answer.split(' ').collect();
+    (lan.host_of(words[0]), words[1].to_owned())
+}
+
+#[test]
+fn a_service_answers_again_after_a_kill_and_after_a_pulled_cable() {
+    let Some(mut lan) = Lan::cluster(3, &SERVING) else { return };
+    let began = Instant::now();
+    must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--exclude-devices", NAMES[0]]));
+    let (start, forward) = (began.elapsed(), OpenForward::on(&lan.devices[0]));
+    for loss in ["kill", "cable"] {
+        let (holder, _) = ask(&lan, 0, &forward);
+        ready_on(&lan.devices[3 - holder], 1);
+        let began = Instant::now();
+        if loss == "kill" {
+            lan.devices[holder].kill()
+        } else {
+            lan.net.link_down(holder)
+        }
+        assert_eq!(ask(&lan, 0, &forward).0, 3 - holder);
+        note(&format!("{loss}: a service answers after {:?}; adding it took {start:?}", began.elapsed()));
+        if loss == "kill" {
+            lan.start(&[holder]);
+            lan.all_see_all();
+        }
+    }
+    // The holder cannot tell the loss of the last other device from its own.
+    let (last, _) = ask(&lan, 0, &forward);
+    lan.net.link_down(0);
+    lan.see_each_other(&[last], PATIENCE);
+    assert_eq!(ask(&lan, last, &OpenForward::on(&lan.devices[last])).0, last);
+}
+
+#[test]
+fn each_side_of_a_split_serves_and_the_newest_revision_stays() {
+    let Some(lan) = Lan::cluster(4, &SERVING) else { return };
+    must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--replicas", "2"]));
+    lan.devices.iter().for_each(|device| drop(ready_on(device, 2)));
+    lan.net.split(&[0, 1], &[2, 3]);
+    for side in [0, 2] {
+        web_until(&lan.devices[side], "the side has both replicas", |view| {
+            view["ready_replicas"] == 2
+                && NAMES[side..side + 2].iter().all(|name| view["tasks"].to_string().contains(name))
+        });
+    }
+    must(&lan.devices[2], &add_web(&lan.devices[2], "two", &[]));
+    let forward = OpenForward::on(&lan.devices[0]);
+    assert_eq!(ask(&lan, 0, &forward).1, "one");
+    lan.net.heal();
+    lan.all_see_all();
+    let newest = lan.devices[2].json(&["serve", "show", "web"])["revision"].clone();
+    web_until(&lan.devices[0], "the other side has the new revision", |view| view["revision"] == newest);
+    lan.devices.iter().for_each(|device| drop(ready_on(device, 2)));
+    assert_eq!(ask(&lan, 0, &forward).1, "two");
+}
+
+#[test]
+fn connections_that_fill_a_link_lose_no_device() {
+    let Some(mut lan) = Lan::cluster(2, &SERVING) else { return };
+    must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--only-devices", NAMES[1]]));
+    lan.net.shape(1, Link { mbit: Some(4), ..Link::default() });
+    let forward = OpenForward::on(&lan.devices[0]);
+    lan.hosts[0].write("client.py", CLIENT);
+    let attempts = || {
+        let task = lan.devices[0].json(&["serve", "show", "web"])["tasks"][0]["task_id"].clone();
+        lan.devices[0].show(task.as_str().expect("an id")).expect("it is there")["attempts"].as_array().map(Vec::len)
+    };
+    // Together they need the link for 10 s, twice the silence after which a device is lost.
+    let line = format!("python3 client.py {} /flood 400000 >/dev/null", forward.address);
+    let clients: Vec<_> = (0..12).map(|_| lan.hosts[0].shell(&line).spawn().expect("it starts")).collect();
+    for mut client in clients {
+        assert!(client.wait().expect("it ends").success());
+    }
+    assert_eq!(attempts(), Some(1));
+    lan.see_each_other(&[0, 1], PATIENCE);
+    assert!(lan.devices.iter().all(|device| !device.log().contains("device offline")), "{}", lan.devices[0].log());
+}
