@@ -11,6 +11,7 @@ mod cluster;
 mod commands;
 mod cost;
 mod data;
+mod forward;
 mod idle;
 mod load;
 mod map;
@@ -53,6 +54,8 @@ fn main() -> ExitCode {
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
         "data" => data::run(args),
+        "forward" => forward::run(args),
+        forward::SERVER => forward::serve(),
         "round-trips" => round_trips::run(args),
         "swarm" => swarm::run(args),
         "workers" => workers::run(),
@@ -61,7 +64,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };

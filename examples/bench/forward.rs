@@ -1,0 +1,104 @@
+//! Measures what `forward` adds to a connection, beside `haproxy` in TCP mode, on loopback.
+//!
+//! `forward [--quick]`: 2,000 connections of one byte each way, and 1 GB from the service; a twentieth with `--quick`.
+//! The replica runs on this device (`here`) or on another one (`there`); `haproxy` is one hop.
+
+use super::nodes::BenchCluster;
+use super::{BenchArgs, BenchResult, figure, ms};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+/// The name under which this program is the service.
+pub(crate) const SERVER: &str = "__server";
+
+/// Answers each connection with as many bytes as it asks for.
+fn answer_all(listener: &TcpListener) {
+    let bytes = vec![0; 1 << 18];
+    for mut stream in listener.incoming().flatten() {
+        let mut asked = [0; 8];
+        let mut left = stream.read_exact(&mut asked).map_or(0, |()| u64::from_be_bytes(asked) as usize);
+        while left > 0 && stream.write_all(&bytes[..left.min(bytes.len())]).is_ok() {
+            left = left.saturating_sub(bytes.len());
+        }
+    }
+}
+
+pub(crate) fn serve() -> BenchResult<()> {
+    answer_all(&TcpListener::bind(format!("127.0.0.1:{}", std::env::var("PORT")?))?);
+    Ok(())
+}
+
+/// The milliseconds from connecting to the last byte.
+fn fetch(address: &str, bytes: u64) -> BenchResult<f64> {
+    let begun = Instant::now();
+    let mut stream = TcpStream::connect(address)?;
+    stream.write_all(&bytes.to_be_bytes())?;
+    let mut answer = BufReader::with_capacity(bytes.min(1 << 18) as usize, stream.take(bytes));
+    let is_whole = std::io::copy(&mut answer, &mut std::io::sink())? == bytes;
+    if is_whole { Ok(ms(begun.elapsed())) } else { Err("the answer is short".into()) }
+}
+
+fn measure(name: &str, address: &str, part: u64) -> BenchResult<()> {
+    let mut times = (0..2_000 / part).map(|_| fetch(address, 1)).collect::<BenchResult<Vec<_>>>()?;
+    times.sort_by(f64::total_cmp);
+    figure(&format!("{name}_connection_ms"), times[times.len() / 2]);
+    let megabytes = 1_000 / part;
+    figure(&format!("{name}_mb_per_s"), megabytes as f64 * 1e3 / fetch(address, megabytes * 1_000_000)?);
+    Ok(())
+}
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let part = match args.next().as_deref() {
+        None => 1,
+        Some("--quick") => 20,
+        Some(other) => return Err(format!("{other}: unknown; --quick").into()),
+    };
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bench(part))
+}
+
+async fn bench(part: u64) -> BenchResult<()> {
+    let (mut cluster, program) = (BenchCluster::new(&std::env::temp_dir(), "forward")?, std::env::current_exe()?);
+    cluster.flags = ["--allow", "command,serve"].map(String::from).into();
+    let (mut client, ticket) = cluster.start_first().await?;
+    cluster.start_next(&ticket)?;
+    cluster.wait_for_all(&mut client).await?;
+
+    let (listener, front) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+    let (direct, proxy) = (listener.local_addr()?.to_string(), front.local_addr()?.to_string());
+    std::thread::spawn(move || answer_all(&listener));
+    measure("direct", &direct, part)?;
+
+    let (config, times) = (cluster.dir.join("haproxy.cfg"), "timeout connect 9s\ntimeout client 9s\ntimeout server 9s");
+    std::fs::write(
+        &config,
+        format!("global\nmaxconn 100\nlisten bench\nmode tcp\n{times}\nbind fd@0\nserver one {direct}\n"),
+    )?;
+    let haproxy = Command::new("haproxy").args(["-db", "-f"]).arg(config).stdin(OwnedFd::from(front)).spawn();
+    cluster.children.push(haproxy.map_err(|error| format!("haproxy: {error}"))?);
+    measure("haproxy", &proxy, part)?;
+
+    let mut add = cluster.command(0)?;
+    add.args(["serve", "add", "bytes", "--port", "8000", "--only-devices", "bench-0", "--in", "rc-bench"]);
+    add.args(["--", "./rc-bench", SERVER]).current_dir(program.parent().ok_or("no directory")?);
+    if !add.status()?.success() {
+        return Err("the service did not start".into());
+    }
+    for (device, name) in ["here", "there"].into_iter().enumerate() {
+        let (mut forward, mut address) = (cluster.command(device)?, String::new());
+        let mut forward =
+            forward.args(["forward", "bytes", "--listen", "127.0.0.1:0"]).stdout(Stdio::piped()).spawn()?;
+        let output = forward.stdout.take().ok_or("no pipe")?;
+        cluster.children.push(forward);
+        BufReader::new(output).read_line(&mut address)?;
+        measure(name, address.trim(), part)?;
+    }
+    // A killed node would leave the replica's files.
+    cluster.command(0)?.args(["serve", "rm", "bytes"]).status()?;
+    while client.get::<Vec<serde_json::Value>>("/v1/tasks?status=cancelled").await?.is_empty() {
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+    Ok(())
+}
