@@ -72,6 +72,8 @@ class CallSetting:
     token: str = field(default_factory=lambda: os.urandom(8).hex())
     #: The files of earlier jobs. A warm process serves only jobs with the same ones.
     attached: dict[str, str] = field(default_factory=dict)
+    #: The fields of an earlier job of a warm process, and their pickle.
+    shared: tuple[Json, bytes] | None = None
     #: The number of jobs so far, and whether a call has written files.
     jobs: int = 0
     has_written: bool = False
@@ -323,6 +325,7 @@ class JobPacker:
         env = {**(settings.at_start if self._options.is_task else settings.with_seed()), **self._options.env}
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
+            fields = self._without_shared(setting, job, files, fields)
         entries = [{"path": name, "blob": blob} for name, blob in sorted(files.items())]
         job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives]}
         job.payload["out"] = ["**" if self._options.passes_files else RESULTS]
@@ -331,6 +334,19 @@ class JobPacker:
         job.payload.update({name: value for name, value in more.items() if value})
         self._add_input(job, pickle.dumps(fields, 4))
         return job
+
+    def _without_shared(self, setting: CallSetting, job: PackedJob, files: dict[str, str], fields: Json) -> Json:
+        """Leaves out what is as in the first job, which is a file: two disks store the payload of each call."""
+        with self._packing:
+            if setting.shared is None or setting.shared[0]["project"] != fields["project"]:
+                pickled = pickle.dumps({**fields, "calls": []}, 4)
+                setting.shared = pickle.loads(pickled), pickled
+            first, pickled = setting.shared
+            own = {name: value for name, value in fields.items() if name not in first or first[name] != value}
+            own["segments"] = {
+                key: made for key, made in fields["segments"].items() if first["segments"].get(key) != made
+            }
+            return {**own, "shared": self._attach(job, files, pickled)}
 
     def _notes(self, words: set[str], settings: _settings.InterpreterSettings) -> list[str]:
         """The kinds of notes that a device sends."""

@@ -420,6 +420,17 @@ class Warm(PoolCase):
         lines = [["loading", f"('{name}', 20)", f"('{name}', 20, '{name}') 100000", "20"] for name in ("one", "two")]
         self.assertEqual(self.output(code), lines[0] + lines[1])
 
+    def test_a_call_carries_only_what_is_new(self):
+        code = """
+        TABLE = list(range(2000))
+        with rc_node.Client() as client, rc_node.Executor(client, warm="1m", name="short") as pool:
+            def look(n): return TABLE[n]
+            print([pool.submit(look, n).result() for n in range(3)])
+            last = next(task for task in client.tasks() if task["name"] == "short")
+            print(len(client.get(f"/v1/tasks/{last['task_id']}")["payload"]["stdin"]) < 1500)
+        """
+        self.assertEqual(self.output(code), ["[0, 1, 2]", "True"])
+
 
 class OldNode(Node):
     def command(self, *words):

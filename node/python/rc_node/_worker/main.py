@@ -77,6 +77,8 @@ class CallRunner:
         self._late: list[Any] = []
         self._forwarder: Any = None
         self._variables: set[str] = set()
+        #: The fields that the jobs of a warm process share.
+        self._first: dict[str, Any] = {}
         sys.modules["__main__"] = types.ModuleType("__main__")
         sys.dont_write_bytecode = True
 
@@ -94,6 +96,9 @@ class CallRunner:
 
     def run(self, job: "dict[str, Any]") -> None:
         self.channel.begin()
+        if "shared" in job:
+            self._first = self._first or pickle.loads(self.part(job["shared"]))
+            job = {**self._first, **job, "segments": {**self._first["segments"], **job["segments"]}}
         self._number, self._is_shared = 0, True
         self.files.guard.roots = job["roots"]
         base = {} if self.job else pickle.loads(self.part(job["project"]))
