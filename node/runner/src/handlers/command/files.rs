@@ -91,6 +91,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) work: PathBuf,
     pub(super) user: Option<TaskUser>,
     pub(super) umask: u32,
+    /// A warm process works in it. Its tasks are too short to search for files that nobody has asked for.
+    pub(super) is_reused: bool,
     /// When the directory was made, by the clock for files, in nanoseconds since 1970.
     pub(super) began_ns: i64,
     pub(super) files: BTreeMap<PathBuf, CopiedInput>,
@@ -176,6 +178,7 @@ impl WorkDirSnapshot {
             work: work.to_owned(),
             user,
             umask,
+            is_reused: false,
             began_ns,
             files,
             directories,

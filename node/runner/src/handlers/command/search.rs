@@ -160,6 +160,8 @@ impl OutputSearch<'_> {
             self.unmet.remove(path.as_path());
             if FileType::from_raw_mode(about.st_mode) != FileType::Directory {
                 self.file(dir, name, path, &about);
+            } else if depth == 0 && self.inputs.is_reused && !self.may_match_below(name) {
+                self.unmet.retain(|input| !input.starts_with(&path));
             } else if depth == DEPTH_MAX {
                 self.found.limit = Some(format!("directories more than {DEPTH_MAX} levels deep were not searched"));
             } else {
@@ -176,6 +178,12 @@ impl OutputSearch<'_> {
             }
         }
         Ok(names.is_empty())
+    }
+
+    /// Whether a pattern may match a directory at the top, or something in it.
+    fn may_match_below(&self, name: &OsStr) -> bool {
+        let is_plain = |glob: &String| glob.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        self.globs.iter().any(|glob| !is_plain(glob) || name == glob.as_str())
     }
 
     /// Whether any pattern matches.

@@ -171,6 +171,7 @@ impl CommandHandler {
         let user = self.shelter.other_user();
         let dir = WorkDir::create(&self.work_root, user).await?;
         let mut inputs = files::copy_inputs(ctx, dir.path(), payload, data.links(&self.shelter), user, umask).await?;
+        inputs.is_reused = true;
         let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
         // No other process of any node on this host has that name, so it identifies the children of this one.
         let name = dir.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
