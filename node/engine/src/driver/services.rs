@@ -13,7 +13,9 @@ use rc_scheduler::service::{
     KeeperStep, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn, lacking_devices,
     listed_replicas,
 };
-use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId};
+use rc_scheduler::{
+    BlobRef, DeviceFault, DeviceId, DeviceRecord, Epoch, Fact, LeaseEnd, Liveness, NewTask, SchedulerView, TaskId,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
@@ -71,8 +73,29 @@ pub(crate) struct KeptService {
     pub(crate) ready: usize,
     /// All replicas that have a device are ready.
     pub(crate) is_steady: bool,
-    /// A replica whose last attempt has failed, with its error.
-    pub(crate) failure: Option<(TaskId, String)>,
+    pub(crate) failures: Vec<ReplicaFailure>,
+}
+
+/// The last attempt of a replica that has failed.
+pub(crate) struct ReplicaFailure {
+    pub(crate) attempt: (TaskId, Epoch),
+    pub(crate) device: DeviceId,
+    pub(crate) error: String,
+    /// The next attempt has not begun.
+    pub(crate) is_current: bool,
+}
+
+fn last_failure(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<ReplicaFailure> {
+    let record = view.record(replica.task)?;
+    let (floor, is_current) = (record.resolve().floor, replica.failure.is_some());
+    let failed = record.facts().filter_map(|fact| {
+        let Fact::Closed(closed) = fact else { return None };
+        let LeaseEnd::Finished(end) = &closed.close else { return None };
+        let has_run = end.device_fault() != Some(DeviceFault::Unable) && !end.waits_for_data();
+        let error = end.error.as_ref().filter(|_| closed.epoch > floor && (is_current || has_run))?.1.clone();
+        Some(ReplicaFailure { attempt: (replica.task, closed.epoch), device: closed.by, error, is_current })
+    });
+    failed.max_by_key(|failure| failure.attempt)
 }
 
 /// The services on this device.
@@ -130,7 +153,7 @@ impl Driver {
                 wanted: versions.last().map(|newest| newest.replicas),
                 ready: live().filter(|it| it.is_ready).count(),
                 is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none())),
-                failure: live().find_map(|it| Some((it.task, it.failure?.to_owned()))),
+                failures: live().filter_map(|it| last_failure(view, it)).collect(),
             }
         };
         let kept = KeptServices {

@@ -12,7 +12,7 @@ use rc_node_model::serve::{ServiceKind, ServiceSpec};
 use rc_node_notify::TroubleReport;
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::service::{KeeperStep, ReplicaId};
-use rc_scheduler::{BlobRef, TaskId};
+use rc_scheduler::{BlobRef, Epoch, TaskId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -43,6 +43,8 @@ struct ServiceKeeper {
     done: BTreeMap<KeeperStep, (Instant, Duration)>,
     /// Since when a service has been steady (`true`) or down.
     states: BTreeMap<String, (bool, Instant)>,
+    /// The failed attempts of each service at the last look. A busy device may first see one after the next has begun.
+    failed: BTreeMap<String, Vec<(TaskId, Epoch)>>,
     standby: BTreeMap<BlobRef, AbortOnDropHandle<()>>,
     wake_at: Option<Instant>,
 }
@@ -75,6 +77,7 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
             continue;
         };
         keeper.states.retain(|name, _| turn == 0 && here.services.iter().any(|service| service.name == *name));
+        keeper.failed.retain(|name, _| turn == 0 && here.services.iter().any(|service| service.name == *name));
         for service in here.services.iter().filter(|_| turn == 0) {
             keeper.report(&cluster, service).await;
         }
@@ -161,20 +164,24 @@ impl ServiceKeeper {
 
     async fn report(&mut self, cluster: &ClusterService<NodeHandle>, service: &KeptService) {
         let (notifier, name, key) = (cluster.node().notifier(), &service.name, trouble_key(&service.name));
+        let known = self.failed.insert(name.clone(), service.failures.iter().map(|it| it.attempt).collect());
+        let failure = service
+            .failures
+            .iter()
+            .find(|it| it.is_current || known.as_ref().is_some_and(|known| !known.contains(&it.attempt)));
         let Some(wanted) = service.wanted.filter(|_| notifier.has_targets()) else { return };
         let is_open = notifier.phase(&key) % 2 == 1;
         let trouble = |title: String, cause: &str| {
             let report = TroubleReport::new("service_failing", &title, cause).field("service", name.as_str());
             report.job(name).hint(&format!("rc-node serve show {name}"))
         };
-        if let Some((task, error)) = service.failure.as_ref().filter(|_| !is_open)
-            && let Ok(report) = cluster.node().task(*task).await
+        if let Some(failure) = failure.filter(|_| !is_open)
+            && let Ok(report) = cluster.node().task(failure.attempt.0).await
         {
-            let names = cluster.names().await;
-            let device = report.device.map(|device| names.name(device)).unwrap_or_default();
+            let device = cluster.names().await.name(failure.device);
             let output = timeout(STEP_TIME_MAX, cluster.tail(&report)).await.unwrap_or_default();
-            let trouble = trouble(format!("the service {name} fails on {device}"), error);
-            notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", task.to_string()));
+            let trouble = trouble(format!("the service {name} fails on {device}"), &failure.error);
+            notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", report.id.to_string()));
         }
         let is_steady = match (wanted > 0 && service.ready == 0, service.is_steady) {
             (true, _) => false,
