@@ -238,7 +238,9 @@ impl ServiceDirectory for NodeHandle {
         };
         let all = move |driver: &mut Driver| {
             let view = driver.core.view();
-            view.members().may_submit(view.me()).then(|| records(view).filter_map(listed).collect())
+            // A guest writes its own record, and must not draw the connections of others.
+            let runners = records(view).filter(|record| view.members().may_run(record.device));
+            view.members().may_submit(view.me()).then(|| runners.filter_map(listed).collect())
         };
         self.query(all).await.ok()?
     }
