@@ -92,7 +92,7 @@ struct TunnelEnd<'a> {
 
 impl Drop for TunnelEnd<'_> {
     fn drop(&mut self) {
-        self.window.release(*self.in_flight.get_mut());
+        self.leave_window();
     }
 }
 
@@ -109,8 +109,15 @@ pub(crate) async fn carry(mut socket: TcpStream, link: Box<dyn PeerStream>, wind
     let receive = async {
         drop(end.receive(from_link, frames).await);
         link_ended.cancel();
+        end.leave_window();
     };
-    let send = async { link_ended.run_until_cancelled(end.send(from_socket)).await.unwrap_or(Ok(())) };
+    let send = async {
+        let sent = link_ended.run_until_cancelled(end.send(from_socket)).await;
+        if link_ended.is_cancelled() {
+            end.leave_window();
+        }
+        sent.unwrap_or(Ok(()))
+    };
     let beside = async {
         tokio::join!(receive, end.acknowledge());
         std::future::pending().await
@@ -127,6 +134,12 @@ pub(crate) async fn carry(mut socket: TcpStream, link: Box<dyn PeerStream>, wind
 }
 
 impl TunnelEnd<'_> {
+    /// Gives up the bytes that will never be acknowledged. A program that does not read can keep this end long after its
+    /// link has ended, and the other connections need the window.
+    fn leave_window(&self) {
+        self.window.release(self.in_flight.swap(0, Relaxed));
+    }
+
     async fn write(&self, frames: &[u8]) -> io::Result<()> {
         let mut link = self.to_link.lock().await;
         link.write_all(frames).await?;
