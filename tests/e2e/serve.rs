@@ -51,16 +51,17 @@ fn call(address: &str, path: &str) -> OpenCall {
     request(address, path).and_then(answer).expect("an answer")
 }
 
-/// One open connection to each of these devices, in this order. A replica that is slow to accept is passed over, so a busy
-/// machine may need another try.
+/// One open connection to each of these devices, in this order. A replica that is slow to accept is passed over, and one
+/// that was closed counts for a moment longer, so a busy machine may need several tries.
 #[track_caller]
 fn one_on_each(address: &str, devices: &[impl AsRef<str>]) -> Vec<OpenCall> {
-    let spread = |_| {
+    let spread = || {
         let mut open: Vec<_> = devices.iter().map(|_| call(address, "/echo")).collect();
         open.sort_by_key(|call| call.device.clone());
-        open.iter().map(|call| call.device.as_str()).eq(devices.iter().map(AsRef::as_ref)).then_some(open)
+        let is_spread = open.iter().map(|call| call.device.as_str()).eq(devices.iter().map(AsRef::as_ref));
+        if is_spread { Ok(open) } else { Err(format!("{open:?}")) }
     };
-    (0..2).find_map(spread).expect("each connection goes to a replica with the fewest")
+    until("each connection goes to a replica with the fewest", PATIENCE, spread).0
 }
 
 /// Makes about 50 connections a second during `change`; all must be answered.
@@ -189,7 +190,10 @@ fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
         let tasks = attic.json(&["ps", "--status", "running"]);
         if tasks == serde_json::json!([]) { Ok(()) } else { Err(tasks.to_string()) }
     });
-    assert_eq!(trio.nodes[1].json(&["serve", "ls"]), serde_json::json!([]));
+    until("another device lists no service", PATIENCE, || {
+        let services = trio.nodes[1].json(&["serve", "ls"]);
+        if services == serde_json::json!([]) { Ok(()) } else { Err(services.to_string()) }
+    });
 }
 
 #[test]

@@ -60,9 +60,28 @@ struct PeerLane {
 
 /// The open connections of this device by service and replica, each with the number of the last one.
 #[derive(Default)]
-struct ReplicaLoads {
+pub(crate) struct ReplicaLoads {
     by_replica: BTreeMap<(Arc<str>, DeviceId), (usize, u64)>,
     count: u64,
+}
+
+impl ReplicaLoads {
+    /// Counts a connection to the replica with the fewest; equal ones take turns.
+    pub(crate) fn open(&mut self, service: &Arc<str>, listed: &[ListedReplica]) -> Option<(Arc<str>, DeviceId)> {
+        let rank = |replica: &&ListedReplica| {
+            let (open, last) = self.by_replica.get(&(Arc::clone(service), replica.device)).copied().unwrap_or_default();
+            (open, replica.is_idle, last)
+        };
+        let key = (Arc::clone(service), listed.iter().min_by_key(rank)?.device);
+        self.count += 1;
+        let load = self.by_replica.entry(key.clone()).or_default();
+        *load = (load.0 + 1, self.count);
+        Some(key)
+    }
+
+    pub(crate) fn close(&mut self, key: &(Arc<str>, DeviceId)) {
+        self.by_replica.entry(key.clone()).and_modify(|(open, _)| *open -= 1);
+    }
 }
 
 struct SharedForwarder {
@@ -89,7 +108,7 @@ struct ChosenReplica(ServiceForwarder, (Arc<str>, DeviceId));
 
 impl Drop for ChosenReplica {
     fn drop(&mut self) {
-        locked(&self.0.0.loads).by_replica.entry(self.1.clone()).and_modify(|(open, _)| *open -= 1);
+        locked(&self.0.0.loads).close(&self.1);
     }
 }
 
@@ -216,19 +235,8 @@ impl ServiceForwarder {
         }
     }
 
-    /// The replica with the fewest connections; equal ones take turns.
     fn choose(&self, service: &Arc<str>, listed: &[ListedReplica]) -> Option<ChosenReplica> {
-        let mut loads = locked(&self.0.loads);
-        let rank = |replica: &&ListedReplica| {
-            let (open, last) =
-                loads.by_replica.get(&(Arc::clone(service), replica.device)).copied().unwrap_or_default();
-            (open, replica.is_idle, last)
-        };
-        let key = (Arc::clone(service), listed.iter().min_by_key(rank)?.device);
-        loads.count += 1;
-        let count = loads.count;
-        let load = loads.by_replica.entry(key.clone()).or_default();
-        *load = (load.0 + 1, count);
+        let key = locked(&self.0.loads).open(service, listed)?;
         Some(ChosenReplica(self.clone(), key))
     }
 

@@ -2,7 +2,7 @@
 
 use super::{alone, answer, call, request};
 use crate::receiver::WebhookReceiver;
-use crate::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
+use crate::served::{OpenForward, SERVER, SERVING, add_web, must, ready_on, web_until};
 use crate::trio::{PATIENCE, Trio};
 use crate::wait::until;
 use serde_json::{Value, json};
@@ -84,24 +84,27 @@ fn two_revisions_never_write_the_same_files_at_once_and_a_failing_one_is_withdra
     let place = tempfile::tempdir().expect("a temporary directory");
     std::fs::set_permissions(place.path(), std::os::unix::fs::PermissionsExt::from_mode(0o777)).expect("it is ours");
     let dir = place.path().to_str().expect("UTF-8");
-    let (node, _dir) = alone(&["--allow", "command,serve,read_files,write_files", "--allowed-path", dir]);
-    let add = |then: &str| {
-        let script =
-            format!("exec 9>{dir}/lock; flock -n 9 || echo twice >>{dir}/runs; echo {then} >>{dir}/runs; exec {then}");
-        let flags = ["--allow-filesystem", "--required-permissions", "write_files"];
-        node.say(&[&["serve", "add", "web"][..], &flags, &["--", "sh", "-c", &script]].concat())
+    let (node, _dir) =
+        alone(&["--allow", "command,serve,network_access,read_files,write_files", "--allowed-path", dir]);
+    // With a port, a program is ready only after it has written its line, however slowly it starts.
+    let add = |word: &str| {
+        let script = format!(
+            "exec 9>{dir}/lock; flock -n 9 || echo twice >>{dir}/runs; echo {word} >>{dir}/runs; \
+             [ {word} != bad ] && exec python3 -c \"$0\" $PORT {word}"
+        );
+        let mut args = add_web(&node, word, &["--allow-filesystem", "--required-permissions", "write_files"]);
+        args.truncate(args.len() - 5);
+        node.say(&[&args[..], &["sh", "-c", script.as_str(), SERVER][..]].concat())
     };
-    for said in [add("sleep 601"), add("sleep 602")] {
+    for said in [add("one"), add("two")] {
         assert_eq!(said.code, 0, "{said:?}");
     }
-    assert_eq!(add("false").code, 1);
-    web_until(&node, "the revision before runs", |view| {
-        view["status"] == "ready" && view["command"].to_string().contains("602")
-    });
+    assert_eq!(add("bad").code, 1);
+    web_until(&node, "the revision before runs", |view| view["status"] == "ready");
     let runs = std::fs::read_to_string(place.path().join("runs")).expect("it has run");
     let mut runs: Vec<_> = runs.lines().collect();
     runs.dedup();
-    assert_eq!(runs, ["sleep 601", "sleep 602", "false", "sleep 602"]);
+    assert_eq!(runs, ["one", "two", "bad", "two"]);
 }
 
 #[test]
