@@ -9,7 +9,7 @@ use rc_node_model::handler::TaskContext;
 use rc_node_model::serve::ServeOptions;
 use rc_scheduler::DeviceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 
 use crate::forward::ReplicaLoads;
@@ -50,6 +50,26 @@ async fn a_broken_link_is_no_clean_end() {
     client.read_exact(&mut [0; 6]).await.unwrap();
     far.abort();
     assert_eq!(client.read(&mut [0]).await.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+}
+
+#[tokio::test]
+async fn a_broken_link_frees_the_window_although_the_program_does_not_read() {
+    let (listener, socket) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpSocket::new_v4().unwrap());
+    socket.set_send_buffer_size(4096).unwrap();
+    let inner = socket.connect(listener.local_addr().unwrap()).await.unwrap();
+    let (mut program, _) = listener.accept().await.unwrap();
+    let ((near, mut far), window) = (tokio::io::duplex(1 << 20), Arc::new(LinkWindow::default()));
+    let shared = Arc::clone(&window);
+    tokio::spawn(async move { tunnel::carry(inner, Box::new(near), &shared).await });
+    // Frames of 16 KiB: more than the sockets hold.
+    for _ in 0..15 {
+        far.write_all(&[0, 0, 0, 0x40, 0]).await.unwrap();
+        far.write_all(&vec![7; 16 << 10]).await.unwrap();
+    }
+    program.write_all(&vec![7; 20 << 10]).await.unwrap();
+    far.read_exact(&mut vec![0; 16 << 10]).await.unwrap();
+    drop(far);
+    tokio::time::timeout(Duration::from_mins(2), window.reserve(1)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
