@@ -5,7 +5,7 @@ use super::{READY_WORDS, ReplicaId, SERVICES_CAPABILITY, could_run, is_available
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
-use crate::task::TaskSpec;
+use crate::task::{ErrorClass, TaskSpec};
 use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, SchedulerView};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -56,6 +56,10 @@ pub struct ReplicaState<'a> {
     pub is_ending: bool,
     /// The error of its last attempt, until the next one begins.
     pub failure: Option<&'a str>,
+    /// The program is to blame for that error, and not its device.
+    is_own_failure: bool,
+    /// It has lost a device, on which it may have been ready.
+    has_moved: bool,
     spec: &'a TaskSpec,
 }
 
@@ -72,9 +76,13 @@ impl<'a> ReplicaState<'a> {
         // In the first attempt, a device that lacks the program only hands the task on.
         let is_first = state.lease.is_none_or(|lease| lease.attempt == 1);
         let failure = state.failure().filter(|(_, end)| !is_first || end.device_fault() != Some(DeviceFault::Unable));
+        let is_own_failure = failure
+            .is_some_and(|(_, end)| end.device_fault().is_none() && matches!(end.error, Some((ErrorClass::Task, _))));
+        let is_unheld = holder.is_none() && state.failure().is_none();
+        let has_moved = state.lease.is_some_and(|lease| lease.losses > 0 || is_unheld);
         let failure = failure.and_then(|(_, end)| Some(end.error.as_ref()?.1.as_str()));
         let is_ending = state.cancel_asked || state.settled.is_some();
-        Some(Self { task, id, holder, is_ready, is_ending, failure, spec })
+        Some(Self { task, id, holder, is_ready, is_ending, failure, is_own_failure, has_moved, spec })
     }
 
     fn is_draining(&self) -> bool {
@@ -135,7 +143,8 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
 
     let before = older.iter().rfind(|version| version.revision != newest.revision);
     let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
-    if is_short && ready == 0 && staying.iter().any(|it| it.failure.is_some()) {
+    let has_moved = staying.iter().any(|it| it.has_moved);
+    if is_short && ready == 0 && staying.iter().any(|it| it.is_own_failure || it.failure.is_some() && !has_moved) {
         // A replica has made room for a revision that fails, so the one before counts again.
         let withdrawn = versions.iter().filter(|version| version.revision == newest.revision);
         return withdrawn.map(|it| it.task).chain(staying.iter().map(|it| it.task)).map(KeeperStep::Cancel).collect();

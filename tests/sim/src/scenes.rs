@@ -390,6 +390,11 @@ pub const ALL: &[Scene] = &[
     Scene { name: "a-paused-schedule", about: "a paused schedule is added again", draw: schedules::a_paused_schedule },
     Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
     Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
+    Scene {
+        name: "service-half-updated",
+        about: "one device cannot run an update",
+        draw: services::one_device_cannot_update,
+    },
     Scene { name: "service-scaling", about: "a service grows, shrinks and is removed", draw: services::scaling },
     Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },
     Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },

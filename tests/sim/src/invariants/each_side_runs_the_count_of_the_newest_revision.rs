@@ -29,10 +29,17 @@ pub fn check(world: &SimWorld) -> CheckResult {
             script == 0 || side.iter().any(has)
         };
         let newest = world.definitions().rfind(|(script, it)| works(it.revision) && is_known(*script, it.task));
-        let able = side.iter().filter(|device| world.devices[**device].capacity.blocked.is_empty()).count();
+        let revision = newest.map(|(_, it)| it.revision);
+        let unable =
+            world.scripts.iter().find(|it| ReplicaId::of(&it.spec).is_some_and(|id| Some(id.revision) == revision));
+        let unable = unable.and_then(|script| script.fails_on);
+        let is_able = |device: &&usize| world.devices[**device].capacity.blocked.is_empty() && unable != Some(**device);
+        let able = side.iter().filter(is_able).count();
         let newest = newest.filter(|(script, _)| !world.is_removed(*script));
         let wanted = newest.map_or_else(Vec::new, |(_, it)| vec![it.revision; it.replicas.min(able)]);
-        let ready: Vec<_> = side.iter().flat_map(|device| world.ready_revisions(*device)).collect();
+        let mut ready: Vec<_> = side.iter().flat_map(|device| world.ready_revisions(*device)).collect();
+        // An old replica stays in place of one that cannot run.
+        ready.retain(|ready| unable.is_none() || Some(*ready) == revision);
         let on_blocked = |device: &usize| {
             !world.devices[*device].capacity.blocked.is_empty() && world.ready_revisions(*device).next().is_some()
         };

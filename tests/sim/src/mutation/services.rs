@@ -44,6 +44,10 @@ mutations! {
         "service/keeper.rs": "let is_outdated = online" => "let is_outdated = !MUTANT && online";
     }
 
+    "a device that cannot run a service takes back its update" breaks "33f" in Scene("service-half-updated") => {
+        "service/keeper.rs": "let has_moved = staying" => "let has_moved = !MUTANT && staying";
+    }
+
     "a service keeps a failing revision that it made room for" breaks "33f" in Scene("service-updates") => {
         "service/keeper.rs": "if is_short && ready == 0" => "if is_short && !MUTANT && ready == 0";
     }

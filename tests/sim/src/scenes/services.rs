@@ -86,6 +86,20 @@ pub(super) fn updates(seed: u64) -> Scenario {
     scenario
 }
 
+/// An update works on all devices but one, which is then alone for a while.
+pub(super) fn one_device_cannot_update(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::Blackout, 3, 3, 4);
+    let unable = rng.index(3);
+    let is_new = |script: &&mut TaskScript| ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 2);
+    scenario.scripts.values_mut().filter(is_new).for_each(|script| script.fails_on = Some(unable));
+    define(&mut scenario, step(1), rng.index(3), 2, 3);
+    for device in (0..3).filter(|device| *device != unable) {
+        put(&mut scenario, step(2), InjectedFault::PowerOff(device, 0));
+        put(&mut scenario, step(2) + 40 * SECOND, InjectedFault::Boot(device));
+    }
+    scenario
+}
+
 /// The service grows beyond the devices, shrinks, and is removed. One device has a version without services.
 pub(super) fn scaling(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::Gossip, 4, 2, 4);

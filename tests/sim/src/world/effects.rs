@@ -263,7 +263,9 @@ impl SimWorld {
         if let Some(speed) = self.devices[device].capacity.speed_permille {
             length = length * 1_000 / u64::from(speed);
         }
-        if is_unable || away.is_some() {
+        // A replica never ends otherwise.
+        let cannot_start = self.scripts[script].in_service.is_some() && self.scripts[script].fails_on == Some(device);
+        if is_unable || away.is_some() || cannot_start {
             length = MS;
         }
         let overrun = self.scripts[script].plot == AttemptPattern::Overrun;
