@@ -2,8 +2,10 @@
 
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use rc_node_model::api::{LogView, ServiceStatus, ServiceView};
+use rc_node_model::api::{LogView, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::routes::{LOGS, LogsQuery, SERVICE};
+use rc_node_model::serve::ReplicaPhase;
+use rc_scheduler::service::READY_WORDS;
 use std::time::{Duration, Instant};
 
 /// The pause between two looks is a tenth of the time so far, within these limits. A failure shows for a second.
@@ -16,7 +18,8 @@ const LAST_BYTES: usize = 4096;
 
 /// The devices of the replicas, for people.
 pub(super) fn devices(view: &ServiceView) -> String {
-    let mut names: Vec<_> = view.tasks.iter().filter(|it| it.revision == view.revision).collect();
+    let is_staying = |it: &ReplicaView| it.state.as_str().ne(ReplicaPhase::Stopping.word());
+    let mut names: Vec<_> = view.tasks.iter().filter(|it| it.revision == view.revision && is_staying(it)).collect();
     names = if names.iter().any(|it| it.device.is_some()) { names } else { view.tasks.iter().collect() };
     Vec::from_iter(names.iter().filter_map(|replica| replica.device.as_deref())).join(", ")
 }
@@ -25,7 +28,7 @@ pub(super) fn devices(view: &ServiceView) -> String {
 pub(in crate::command) fn summary(view: &ServiceView) -> String {
     let ServiceView { name, ready_replicas, replicas, .. } = view;
     match (view.status, &view.detail) {
-        (ServiceStatus::Stopped, _) => format!("{name} is stopped"),
+        (ServiceStatus::Stopped, _) => format!("{name} is stopped; `rc-node serve scale {name} 1` starts it"),
         (ServiceStatus::Partial, Some(why)) => {
             format!("{name} is ready on {}, with {ready_replicas} of {replicas} replicas: {why}", devices(view))
         }
@@ -48,7 +51,13 @@ pub(in crate::command) async fn wait(
         last_task = shown.or(own().next()).map(|replica| replica.task_id.clone()).or(last_task);
         steady = if steady.0 == view.status { steady } else { (view.status, Instant::now()) };
         let has_older = view.tasks.iter().any(|replica| replica.revision < view.revision && replica.device.is_some());
-        let stays = if has_older { "the earlier revision keeps running" } else { "it is tried again" };
+        let ready = own().filter(|replica| replica.detail.is_none() && READY_WORDS.contains(&replica.state.as_str()));
+        let ready = Vec::from_iter(ready.filter_map(|replica| replica.device.as_deref())).join(", ");
+        let stays = match (ready.is_empty(), has_older) {
+            (false, _) => format!("the new revision runs on {ready}, and is tried again elsewhere"),
+            (true, true) => "the earlier revision keeps running".to_owned(),
+            (true, false) => "it is tried again".to_owned(),
+        };
         let hint = format!("{stays}; add the service again to change it, or remove it: rc-node serve rm {name}");
         let why = view.detail.clone().unwrap_or_default();
         let failure = match view.status {

@@ -79,6 +79,10 @@ fn request(name: &str, json: &RawValue, options: &ServeOptions) -> Result<TaskRe
     let env = serde_json::from_str::<Option<JsonFields>>(payload.get("env").map_or("null", |env| env.get()));
     let mut env = env.map_err(no_object("payload.env"))?.unwrap_or_default();
     check(&task, &payload, &env)?;
+    // A script may have these characters for another reason.
+    if options.port.is_none() && payload.get("argv").is_some_and(|argv| argv.get().contains(r#""{port}""#)) {
+        return Err(InvalidRequest::new("payload.argv", "has `{port}`, but the service has no `port` (--port)"));
+    }
     let mut with_options = || {
         env.insert(OPTIONS_VARIABLE.to_owned(), to_raw_value(&serde_json::to_string(options)?)?);
         payload.insert("env".to_owned(), to_raw_value(&env)?);
