@@ -65,6 +65,8 @@ pub trait TaskLocator: Send + Sync {
 struct TerminalOffer {
     streams: mpsc::Sender<Box<dyn PeerStream>>,
     is_taken: bool,
+    /// A client has been heard. A new one is meant for the next attempt.
+    is_used: bool,
 }
 
 /// The terminals of a node; a cheap clone. An offer is found by its task and the hash of its key, because any member can
@@ -77,7 +79,7 @@ impl TerminalHub {
     #[cfg(any(unix, test))]
     pub(crate) fn offer(&self, task: &str, hash: &str) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<()>) {
         let ((near, far), (sender, mut streams)) = (tokio::io::duplex(NEAR_BYTES), mpsc::channel(1));
-        let offer = TerminalOffer { streams: sender, is_taken: false };
+        let offer = TerminalOffer { streams: sender, is_taken: false, is_used: false };
         self.0.send_modify(|offers| drop(offers.insert((task.to_owned(), hash.to_owned()), offer)));
         let hub = self.clone();
         let link = boxed::spawn(async move {
@@ -94,18 +96,26 @@ impl TerminalHub {
         (near, link)
     }
 
+    /// Keeps new clients from a terminal whose client has been heard.
+    #[cfg(any(unix, test))]
+    pub(crate) fn mark_used(&self, task: &str, hash: &str) {
+        let name = (task.to_owned(), hash.to_owned());
+        self.0.send_modify(|offers| offers.get_mut(&name).into_iter().for_each(|offer| offer.is_used = true));
+    }
+
     /// Answers a stream of another node, whose first byte has been read.
     pub async fn serve(self, mut stream: Box<dyn PeerStream>) {
         let answer = async {
             let request: AttachRequest = FrameFormat::Short.read_json(&mut stream).await?;
             let name = (request.task, key_hash(&request.key));
+            let fits = |offer: &TerminalOffer| if request.is_resumed { offer.is_taken } else { !offer.is_used };
             if !request.is_resumed {
                 let mut offers = self.0.subscribe();
-                drop(timeout(OFFER_TIME_MAX, offers.wait_for(|offers| offers.contains_key(&name))).await);
+                drop(timeout(OFFER_TIME_MAX, offers.wait_for(|offers| offers.get(&name).is_some_and(fits))).await);
             }
             let mut streams = None;
             self.0.send_modify(|offers| {
-                if let Some(offer) = offers.get_mut(&name).filter(|offer| offer.is_taken || !request.is_resumed) {
+                if let Some(offer) = offers.get_mut(&name).filter(|offer| fits(offer)) {
                     (offer.is_taken, streams) = (true, Some(offer.streams.clone()));
                 }
             });

@@ -34,6 +34,7 @@ impl TerminalSession {
         let (reader, mut writer) = tokio::io::split(stream);
         let mut input = FrameReader::new(reader);
         let TerminalFrame::Start(size, term) = input.next().await.ok()? else { return None };
+        hub.mark_used(task, hash);
         // A task of its own writes, so that no frame is cut off when another one is abandoned.
         let (output, mut frames) = mpsc::channel::<TerminalFrame>(1);
         boxed::spawn(async move {

@@ -151,3 +151,16 @@ fn the_escape_is_typed_at_the_beginning_of_a_line() {
         assert!(!escapes(reads), "{reads:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_client_waits_for_the_next_attempt_instead_of_joining_the_last() {
+    let (cluster, hash) = (Arc::new(TestCluster::default()), key_hash("key"));
+    let (mut last, _link) = cluster.holder.offer("task", &hash);
+    cluster.holder.mark_used("task", &hash);
+    last.write_u8(1).await.expect("room");
+    let (mut near, _relay) = client(&cluster, "task", "key");
+    assert!(timeout(RESUME_TIME / 3, near.read_u8()).await.is_err());
+    let (mut next, _link) = cluster.holder.offer("task", &hash);
+    next.write_u8(2).await.expect("room");
+    assert_eq!(near.read_u8().await.expect("a byte"), 2);
+}
