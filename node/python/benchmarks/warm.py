@@ -76,9 +76,9 @@ def ours(directory, expected):
     import rc_node
     from support import cluster
 
-    paths = {sys.prefix, sys.base_prefix, directory} - {"/usr"}
+    paths = {sys.prefix, sys.base_prefix} - {"/usr"}
     options = ["--allow", "command", *(word for path in paths for word in ("--software", path))]
-    common = {"initializer": load_model, "initargs": (directory,), "python": sys.executable}
+    common = {"initializer": load_model, "initargs": (directory,), "data": [directory], "python": sys.executable}
     with cluster(NODES, *options) as nodes, nodes[0].client() as client:
         with rc_node.Executor(client, warm="5m", **common) as warm:
             _, loads = measure("rc-node, warm", lambda text: warm.submit(embed, text).result(), expected)
