@@ -152,6 +152,8 @@ class Described(NodeCase):
                 # Where even the sample is refused, only a refusal that names the field counts.
                 is_usable = not self.refusal(method, filled, {}, {**base, **rest} if base and rest else base)
                 for name, bound, query, body, is_valid in requests:
+                    # Some fields of a service need a port.
+                    body = {"port": 80, **body} if body and path == "/v1/services" else body
                     said = self.refusal(method, filled, query, {**body, **rest} if body and rest else body)
                     # The number of devices to simulate also depends on the cluster.
                     is_refused = said and "to simulate" not in said if is_usable else f"{name}`" in said
