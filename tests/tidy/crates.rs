@@ -26,6 +26,7 @@ fn crates_depend_only_on_those_they_may() {
     let only_used_by: [(&str, &[&str]); _] = [
         ("cli", &[]),
         ("server", &[]),
+        ("doctor", &["cli"]),
         ("map", &["cli"]),
         ("mcp", &["cli"]),
         ("engine", &["server"]),

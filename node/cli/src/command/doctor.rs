@@ -1,31 +1,14 @@
 //! `doctor`: finds out, with the help of the other devices, why this one is not seen or gets no work.
-//!
-//! The submodules turn what is known into findings, without asking anybody.
-
-mod devices;
-mod facts;
-mod finding;
-mod here;
-mod network;
-mod notify;
-mod schedules;
-mod software;
-mod stores;
-#[cfg(test)]
-mod tests;
-mod work;
 
 use crate::args::DoctorArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle};
+use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-pub(super) use devices::{DUPLICATE, ONE_EACH};
-use facts::{DoctorInputs, FirewallKind};
-use finding::DoctorFinding;
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
-use rc_node_model::api::{ClusterView, PeerView};
+use rc_node_doctor::{DoctorFinding, DoctorInputs, FirewallKind, findings, firewall_hint, here};
+use rc_node_model::api::PeerView;
 use rc_node_model::routes::{CHECKUP, CLUSTER, NOTIFY_TARGETS, PEERS, SCHEDULES, SOFTWARE, STORES, StoresQuery};
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -68,24 +51,6 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
     Ok(if is_well { ExitKind::Ok } else { ExitKind::Failed }.code())
 }
 
-/// The findings about a running node, from it and from the other devices.
-fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
-    match devices::membership(facts) {
-        // Everything else follows from that.
-        Some(out) => vec![out],
-        None => [
-            network::check(facts),
-            stores::check(facts),
-            work::check(facts),
-            software::check(facts),
-            schedules::check(facts),
-            devices::check(facts),
-            notify::check(facts),
-        ]
-        .concat(),
-    }
-}
-
 async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let mut session = NodeSession::daemon(place).await?;
     let mut other = session.client.another();
@@ -123,7 +88,7 @@ fn alone(place: &NodePaths) -> Vec<DoctorFinding> {
         Ok(settings) => {
             let port =
                 settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
-            found.extend(network::firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
+            found.extend(firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
         }
         Err(error) => {
             found.push(DoctorFinding::problem(
@@ -147,7 +112,7 @@ fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFo
         OutputFormat::Table | OutputFormat::Wide => {}
     }
     let style = OutputStyle::of_stdout();
-    let mut text: String = found.iter().map(|finding| finding.text(&style)).collect();
+    let mut text: String = found.iter().map(|finding| describe(finding, &style)).collect();
     if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.problem)) {
         let online = facts.others().filter(|peer| peer.answers()).count();
         let devices = if online == 1 { "1 other device".to_owned() } else { format!("{online} other devices") };
@@ -161,20 +126,18 @@ fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFo
     output.prose(&text, 2)
 }
 
+/// The finding for people.
+fn describe(finding: &DoctorFinding, style: &OutputStyle) -> String {
+    let (word, paint) = if finding.problem { ("problem", ColourRole::Bad) } else { ("note", ColourRole::Busy) };
+    let advice = if finding.advice.is_empty() { String::new() } else { format!("  {}\n", finding.advice) };
+    // Names and errors may come from other devices.
+    let plain = |text: &str| text.replace(|c: char| c.is_control() && c != '\n', "");
+    format!("{}: {}\n{}", style.paint(word, paint), plain(&finding.cause), plain(&advice))
+}
+
 /// Points to `doctor` below a table on a terminal.
 pub(super) fn point(format: OutputFormat, is_wrong: bool) {
     if is_wrong && matches!(format, OutputFormat::Table | OutputFormat::Wide) && std::io::stdout().is_terminal() {
         ProgressReporter::terminal_only().notice("not all is well: `rc-node doctor` says why, and what to do");
     }
-}
-
-/// Whether the list shows a device that others do not reach, or that cannot work properly.
-pub(super) fn is_wrong_in(peers: &[PeerView]) -> bool {
-    let me = peers.iter().find(|peer| peer.me);
-    peers.iter().any(|peer| peer.twins || !peer.answers()) || me.is_some_and(|me| !me.blocked.is_empty())
-}
-
-/// Whether this device misses others, or accepts no work.
-pub(super) fn is_wrong(status: &ClusterView) -> bool {
-    status.peers_up < status.members || !status.blocked.is_empty() || !status.storage_healthy || status.disk_full
 }

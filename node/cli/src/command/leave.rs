@@ -1,12 +1,12 @@
 //! `leave`: takes this device out of its cluster, after the other devices have everything that it stores.
 
-use super::members::is_out;
 use crate::args::LeaveArgs;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_device::identity::{self, LeaveError};
+use rc_node_doctor::is_out;
 use rc_node_model::reports::LeaveProgress;
 use rc_node_model::routes::{LEAVE, LeaveQuery, PEERS, SHUTDOWN};
 use std::path::Path;

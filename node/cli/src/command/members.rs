@@ -81,11 +81,6 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
     Ok(code)
 }
 
-/// Whether a certified cluster has revoked this device.
-pub(super) fn is_out(peers: &[PeerView]) -> bool {
-    peers.iter().any(|peer| peer.me && peer.membership.is_none()) && peers.iter().any(|peer| peer.membership.is_some())
-}
-
 /// The devices that a revoked one had let in may be the thief's.
 fn ask_whom_to_keep(name: &str, let_in: &[&PeerView]) -> Result<Vec<String>, CliError> {
     let names: Vec<_> = let_in.iter().map(|peer| peer.shown_name()).collect();

@@ -1,6 +1,5 @@
 //! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
 
-use super::doctor::{DUPLICATE, ONE_EACH};
 use super::{doctor, members};
 use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
 use crate::client::ApiClient;
@@ -10,6 +9,7 @@ use crate::progress::ProgressReporter;
 use crate::screen::{self, RefreshPlan};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::parse_duration;
+use rc_node_doctor::{DUPLICATE, ONE_EACH, is_wrong_in};
 use rc_node_model::api::{PeerView, ReasonView};
 use rc_node_model::routes::{CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS};
 use rc_scheduler::{Blocked, shell_word};
@@ -43,7 +43,7 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
                 let (name, id) = (peer.shown_name(), &peer.id);
                 ProgressReporter::stderr().notice(&format!("{name} ({id}) has {DUPLICATE}; {ONE_EACH}"));
             }
-            doctor::point(args.output.output, doctor::is_wrong_in(&peers));
+            doctor::point(args.output.output, is_wrong_in(&peers));
             Ok(ExitKind::Ok.code())
         }
         Some(PeersVerb::Pause { device, duration }) => {

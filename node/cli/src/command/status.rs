@@ -14,6 +14,6 @@ pub(super) async fn status(place: &NodePaths, args: StatusArgs) -> Result<u8, Cl
     if matches!(args.output.output, OutputFormat::Table | OutputFormat::Wide) {
         members::warn_of_one_member(&mut session).await;
     }
-    doctor::point(args.output.output, doctor::is_wrong(&status));
+    doctor::point(args.output.output, rc_node_doctor::is_wrong(&status));
     Ok(ExitKind::Ok.code())
 }

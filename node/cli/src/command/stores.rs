@@ -6,6 +6,7 @@ use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableR
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
+use rc_node_doctor::kept_words;
 use rc_node_model::api::{HoldingView, RemoveRequest, StoreView, StoresView, UnreachedReason};
 use rc_node_model::routes::{PRUNE_STORES, PruneQuery, REMOVE_FILES, STORES, StoresQuery};
 use serde::Serialize;
@@ -108,15 +109,6 @@ pub(super) async fn list(place: &NodePaths, limit: Option<usize>, format: Output
 fn exit_code(view: &StoresView) -> u8 {
     let has_failed = view.unreached.iter().any(|store| store.reason == UnreachedReason::Failed);
     if has_failed { ExitKind::SomeFailed } else { ExitKind::Ok }.code()
-}
-
-/// The bytes that a store does not drop by itself, in words.
-pub(super) fn kept_words(store: &StoreView) -> String {
-    let parts =
-        [(store.results, "of results"), (store.kept().saturating_sub(store.results), "for open tasks and new uploads")];
-    let words =
-        parts.iter().filter(|(bytes, _)| *bytes > 0).map(|(bytes, what)| format!("{} {what}", show_size(*bytes)));
-    words.collect::<Vec<_>>().join(", ")
 }
 
 /// Prints a line for each device. `later` continues the notes of offline and of old devices.

@@ -1,8 +1,8 @@
 //! Each cause is named, with its way out; a cluster in good health has none.
 
-use super::facts::{DoctorInputs, FirewallKind};
-use super::finding::DoctorFinding;
 use super::{findings, here, is_wrong, is_wrong_in};
+use crate::facts::{DoctorInputs, FirewallKind};
+use crate::finding::DoctorFinding;
 use rc_node_model::api::{ClusterView, PeerView};
 use rc_node_model::routes::{CheckedView, CheckupView, HeardView, PortReachability};
 use std::collections::BTreeSet;

@@ -5,36 +5,39 @@ use rc_node_model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct DoctorInputs {
-    pub(super) status: ClusterView,
-    pub(super) peers: Vec<PeerView>,
-    pub(super) checkup: CheckupView,
-    pub(super) targets: Vec<NotifyTargetView>,
-    pub(super) stores: StoresView,
-    pub(super) software: SoftwareList,
-    pub(super) schedules: Vec<ScheduleView>,
+#[expect(missing_docs, reason = "the names explain themselves")]
+pub struct DoctorInputs {
+    pub status: ClusterView,
+    pub peers: Vec<PeerView>,
+    pub checkup: CheckupView,
+    pub targets: Vec<NotifyTargetView>,
+    pub stores: StoresView,
+    pub software: SoftwareList,
+    pub schedules: Vec<ScheduleView>,
     /// The firewall of this system, if it is one that is known.
-    pub(super) firewall: Option<FirewallKind>,
+    pub firewall: Option<FirewallKind>,
 }
 
 impl DoctorInputs {
-    pub(super) fn me(&self) -> Option<&PeerView> {
+    pub(crate) fn me(&self) -> Option<&PeerView> {
         self.peers.iter().find(|peer| peer.me)
     }
 
-    pub(super) fn others(&self) -> impl Iterator<Item = &PeerView> {
+    /// The other members, online or not.
+    pub fn others(&self) -> impl Iterator<Item = &PeerView> {
         self.peers.iter().filter(|peer| !peer.me)
     }
 
     /// The connected devices that have answered.
-    pub(super) fn answers(&self) -> impl Iterator<Item = &CheckedView> {
+    pub(crate) fn answers(&self) -> impl Iterator<Item = &CheckedView> {
         self.checkup.devices.iter().filter(|device| device.version.is_some())
     }
 }
 
 /// Programs that manage the firewall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FirewallKind {
+#[expect(missing_docs, reason = "the names explain themselves")]
+pub enum FirewallKind {
     Ufw,
     Firewalld,
     Nftables,
@@ -44,7 +47,7 @@ pub(super) enum FirewallKind {
 
 impl FirewallKind {
     /// The one of this system.
-    pub(super) fn find() -> Option<Self> {
+    pub fn find() -> Option<Self> {
         if cfg!(windows) {
             return Some(Self::Windows);
         }
@@ -61,7 +64,7 @@ impl FirewallKind {
     }
 
     /// How to open a TCP port.
-    pub(super) fn open(self, port: u16) -> String {
+    pub(crate) fn open(self, port: u16) -> String {
         match self {
             Self::Ufw => format!("`sudo ufw allow {port}/tcp`"),
             Self::Firewalld => {

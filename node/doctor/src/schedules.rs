@@ -1,10 +1,10 @@
 //! The schedules that are in trouble.
 
-use super::facts::DoctorInputs;
-use super::finding::DoctorFinding;
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
 use rc_scheduler::shell_word;
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let troubled = facts.schedules.iter().filter_map(|schedule| Some((&schedule.name, schedule.trouble.as_ref()?)));
     troubled
         .map(|(name, trouble)| {

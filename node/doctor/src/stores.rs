@@ -1,14 +1,13 @@
 //! The blob stores of all devices: those that are full of data that they do not drop by themselves.
 
-use super::super::stores::kept_words;
-use super::facts::DoctorInputs;
-use super::finding::DoctorFinding;
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
 use rc_node_base::units::show_size;
 use rc_node_model::api::StoreView;
 
 const FREE_RESULTS: &str = "`rc-node blob ls --all` shows the files and their tasks, and `rc-node rm TASK` frees them";
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let finding = |store: &StoreView| {
         let is_me = store.device_id == facts.status.id;
         let (who, there) = if is_me { ("this device", "") } else { (store.device.as_str(), " there") };
@@ -26,4 +25,13 @@ pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         Some(DoctorFinding { problem: is_me, ..DoctorFinding::note("store", cause, advice) })
     };
     facts.stores.devices.iter().filter_map(finding).collect()
+}
+
+/// The bytes that a store does not drop by itself, in words.
+pub fn kept_words(store: &StoreView) -> String {
+    let parts =
+        [(store.results, "of results"), (store.kept().saturating_sub(store.results), "for open tasks and new uploads")];
+    let words =
+        parts.iter().filter(|(bytes, _)| *bytes > 0).map(|(bytes, what)| format!("{} {what}", show_size(*bytes)));
+    words.collect::<Vec<_>>().join(", ")
 }

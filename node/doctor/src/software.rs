@@ -1,11 +1,11 @@
 //! Whether this device can get the software that tasks name. Says nothing in a cluster that allows none.
 
-use super::facts::DoctorInputs;
-use super::finding::DoctorFinding;
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
 
 const CHECK: &str = "software";
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let (all, mut found) = (&facts.software.devices, Vec::new());
     let Some(me) = facts.me().filter(|_| !all.is_empty()) else { return found };
     let Some(own) = all.iter().find(|device| device.device_id == me.id) else {

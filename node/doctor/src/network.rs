@@ -1,7 +1,7 @@
 //! Whether this device and the others can find and reach each other.
 
-use super::facts::{DoctorInputs, FirewallKind};
-use super::finding::{DoctorFinding, names};
+use crate::facts::{DoctorInputs, FirewallKind};
+use crate::finding::{DoctorFinding, names};
 use rc_node_model::api::PeerView;
 use rc_node_model::routes::PortReachability;
 use std::net::SocketAddr;
@@ -11,12 +11,15 @@ const HEARD_AFTER_S: u64 = 60;
 /// A device that was connected until then may be off: its last announcement is valid for some minutes.
 const ANNOUNCED_MS_MAX: u64 = 300_000;
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     [listens(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)].into_iter().flatten().collect()
 }
 
 fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
-    facts.status.listening.iter().filter_map(|address| crate::output::address(address).parse().ok())
+    facts.status.listening.iter().filter_map(|address| match address.split('/').collect::<Vec<_>>()[..] {
+        ["", "ip4" | "ip6", ip, "tcp", port] => Some(SocketAddr::new(ip.parse().ok()?, port.parse().ok()?)),
+        _ => None,
+    })
 }
 
 /// It has an address at which others can reach it.
@@ -172,7 +175,7 @@ fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
 }
 
 /// The advice for a device without a running node, which nobody can try to connect.
-pub(super) fn firewall_hint(firewall: Option<FirewallKind>, port: Option<u16>) -> Option<DoctorFinding> {
+pub fn firewall_hint(firewall: Option<FirewallKind>, port: Option<u16>) -> Option<DoctorFinding> {
     let (firewall, port) = (firewall?, port?);
     let cause = format!("other devices will connect to TCP port {port} of this device");
     Some(DoctorFinding::note("firewall", cause, format!("if a firewall is on, open it: {}", firewall.open(port))))

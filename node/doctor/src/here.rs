@@ -1,6 +1,6 @@
 //! Checks that need no node: the disk, and what an installed node will need.
 
-use super::finding::DoctorFinding;
+use crate::finding::DoctorFinding;
 use rc_node_base::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_size;
@@ -12,7 +12,7 @@ use std::path::Path;
 const TRIAL_FILE: &str = "doctor";
 
 /// Tries to write to the data directory, as the node does.
-pub(super) fn write(data_dir: &Path) -> io::Result<()> {
+pub fn write(data_dir: &Path) -> io::Result<()> {
     if !data_dir.exists() {
         return Ok(());
     }
@@ -24,13 +24,14 @@ pub(super) fn write(data_dir: &Path) -> io::Result<()> {
     written
 }
 
-pub(super) fn free_bytes(data_dir: &Path) -> Option<u64> {
+/// The free space of the disk that has, or will have, the data directory.
+pub fn free_bytes(data_dir: &Path) -> Option<u64> {
     let existing = data_dir.ancestors().find(|dir| dir.exists())?;
     file_system_space(existing).map(|(_, available)| available)
 }
 
 /// The disk takes new files, and has room.
-pub(super) fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) -> Option<DoctorFinding> {
+pub fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) -> Option<DoctorFinding> {
     let dir = data_dir.display();
     if let Err(error) = written {
         let cause = format!("the node cannot write to {dir}: {}", strip_os_error_code(&error));

@@ -1,13 +1,13 @@
 //! The targets of notifications: those that do not take their messages.
 
-use super::facts::DoctorInputs;
-use super::finding::DoctorFinding;
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
 use rc_node_model::api::NotifyTargetView;
 
 const ADVICE: &str =
     "its messages wait; `rc-node notify test` tries now, and `rc-node notify add URL --name NAME` corrects it";
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let finding = |NotifyTargetView { name, address, error, .. }: &NotifyTargetView| {
         let cause = format!("notifications do not reach {name} at {address}: {}", error.as_ref()?);
         Some(DoctorFinding::problem("notify", cause, ADVICE))

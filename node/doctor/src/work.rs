@@ -1,13 +1,13 @@
 //! Whether this device accepts work, and what limits the work that it gets.
 
-use super::facts::DoctorInputs;
-use super::finding::DoctorFinding;
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
 use rc_scheduler::{Blocked, shell_word};
 
 /// The strongest level of the sandbox.
 const LEVEL_MAX: u8 = 2;
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found: Vec<_> = blocked(facts).collect();
     found.extend([role(facts), commands(facts), damage(facts)].into_iter().flatten());
     found

@@ -1,42 +1,34 @@
 //! A finding of `doctor`: what is wrong, and what to do about it.
 
-use crate::output::{ColourRole, OutputStyle};
 use serde::Serialize;
 
 /// One cause, with the way out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct DoctorFinding {
+pub struct DoctorFinding {
     /// The area, as a word that stays the same: `firewall`, `clock`, …
-    pub(super) check: &'static str,
+    pub check: &'static str,
     /// Whether it keeps this device from being seen or from getting work, or a job from being done. Otherwise it is only worth knowing.
-    pub(super) problem: bool,
+    pub problem: bool,
     /// The cause, in words.
-    pub(super) cause: String,
+    pub cause: String,
     /// The way out.
-    pub(super) advice: String,
+    pub advice: String,
 }
 
 impl DoctorFinding {
-    pub(super) fn problem(check: &'static str, cause: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// A finding that makes `doctor` fail.
+    pub fn problem(check: &'static str, cause: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { check, problem: true, cause: cause.into(), advice: advice.into() }
     }
 
-    pub(super) fn note(check: &'static str, cause: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// A finding that is only worth knowing.
+    pub fn note(check: &'static str, cause: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { problem: false, ..Self::problem(check, cause, advice) }
-    }
-
-    /// The finding for people.
-    pub(super) fn text(&self, style: &OutputStyle) -> String {
-        let (word, paint) = if self.problem { ("problem", ColourRole::Bad) } else { ("note", ColourRole::Busy) };
-        let advice = if self.advice.is_empty() { String::new() } else { format!("  {}\n", self.advice) };
-        // Names and errors may come from other devices.
-        let plain = |text: &str| text.replace(|c: char| c.is_control() && c != '\n', "");
-        format!("{}: {}\n{}", style.paint(word, paint), plain(&self.cause), plain(&advice))
     }
 }
 
 /// `attic`, `attic and pixel`, `attic, pixel and 3 more`.
-pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     const SHOWN_MAX: usize = 4;
     let names: Vec<_> = names.into_iter().collect();
     match &names[..] {

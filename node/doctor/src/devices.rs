@@ -1,8 +1,7 @@
 //! The devices of the cluster: clocks, versions, names, identities, membership, and those that are offline.
 
-use super::super::members::is_out;
-use super::facts::DoctorInputs;
-use super::finding::{DoctorFinding, names};
+use crate::facts::DoctorInputs;
+use crate::finding::{DoctorFinding, names};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::PeerView;
 use rc_scheduler::shell_word;
@@ -12,13 +11,13 @@ use std::time::Duration;
 /// Clocks that differ by less do no harm.
 const CLOCK_SECONDS_MAX: f64 = 60.0;
 /// The fault of a device that has the identity of another one, and its cause.
-pub(in crate::command) const DUPLICATE: &str =
+pub const DUPLICATE: &str =
     "a duplicate identity: two devices have copies of one data directory, or an older copy of it was restored";
 /// The way out of that.
-pub(in crate::command) const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
+pub const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
     stop the node, delete its data directory and join again";
 
-pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found = clocks(facts);
     found.extend([approval(facts), offline(facts), versions(facts)].into_iter().flatten());
     found.extend(twins(facts));
@@ -59,7 +58,7 @@ fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
 }
 
 /// This device still belongs to its certified cluster.
-pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
+pub(crate) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let me = facts.me()?;
     match me.membership {
         Some(_) if me.awaits_approval() => {
@@ -77,6 +76,11 @@ pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
         }
         _ => None,
     }
+}
+
+/// Whether a certified cluster has revoked this device.
+pub fn is_out(peers: &[PeerView]) -> bool {
+    peers.iter().any(|peer| peer.me && peer.membership.is_none()) && peers.iter().any(|peer| peer.membership.is_some())
 }
 
 fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {

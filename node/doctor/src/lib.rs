@@ -1,0 +1,53 @@
+//! The rules of `rc-node doctor`: turns the answers of a node into findings. Asks nobody, and prints nothing.
+
+#![forbid(unsafe_code)]
+
+mod devices;
+mod facts;
+mod finding;
+pub mod here;
+mod network;
+mod notify;
+mod schedules;
+mod software;
+mod stores;
+#[cfg(test)]
+mod tests;
+mod work;
+
+pub use devices::{DUPLICATE, ONE_EACH, is_out};
+pub use facts::{DoctorInputs, FirewallKind};
+pub use finding::DoctorFinding;
+pub use network::firewall_hint;
+pub use stores::kept_words;
+
+use rc_node_model::api::{ClusterView, PeerView};
+
+/// The findings about a running node, from it and from the other devices.
+pub fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    match devices::membership(facts) {
+        // Everything else follows from that.
+        Some(out) => vec![out],
+        None => [
+            network::check(facts),
+            stores::check(facts),
+            work::check(facts),
+            software::check(facts),
+            schedules::check(facts),
+            devices::check(facts),
+            notify::check(facts),
+        ]
+        .concat(),
+    }
+}
+
+/// Whether the list shows a device that others do not reach, or that cannot work properly.
+pub fn is_wrong_in(peers: &[PeerView]) -> bool {
+    let me = peers.iter().find(|peer| peer.me);
+    peers.iter().any(|peer| peer.twins || !peer.answers()) || me.is_some_and(|me| !me.blocked.is_empty())
+}
+
+/// Whether this device misses others, or accepts no work.
+pub fn is_wrong(status: &ClusterView) -> bool {
+    status.peers_up < status.members || !status.blocked.is_empty() || !status.storage_healthy || status.disk_full
+}
