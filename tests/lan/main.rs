@@ -19,6 +19,7 @@ mod failover;
 mod failure;
 mod flow;
 mod hardware;
+mod home;
 mod host;
 mod hosts;
 mod lan;

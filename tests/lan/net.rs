@@ -73,6 +73,11 @@ pub struct Net {
     wires: HashMap<usize, Wire>,
 }
 
+/// A new name for a namespace. It tells `sweep` which process made it, and ends with a number.
+pub fn unique_name() -> String {
+    format!("rc{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
+}
+
 /// Why this machine cannot make a LAN; `None` if it can.
 pub fn missing() -> Option<String> {
     if !cfg!(target_os = "linux") {
@@ -87,8 +92,7 @@ pub fn missing() -> Option<String> {
             return Some(format!("needs the program `{program}` (Debian: {package})"));
         }
     }
-    let count = COUNT.fetch_add(1, Ordering::Relaxed);
-    let probe = format!("rc{}-{count}-probe", std::process::id());
+    let probe = unique_name();
     let made = Command::new("ip").args(["netns", "add", &probe]).output();
     let _ = Command::new("ip").args(["netns", "del", &probe]).output();
     match made {
@@ -136,7 +140,7 @@ fn feed(program: &str, args: &[&str], input: &str) {
 }
 
 /// Runs one `ip` command, given as words separated by blanks.
-fn ip(line: &str) {
+pub fn ip(line: &str) {
     feed("ip", &line.split_whitespace().collect::<Vec<_>>(), "");
 }
 
@@ -149,9 +153,8 @@ impl Net {
     /// `hosts` hosts on one bridge.
     pub fn new(hosts: usize, family: Family) -> Self {
         sweep();
-        let count = COUNT.fetch_add(1, Ordering::Relaxed);
         // Created first, so that dropping it removes whatever was made if a later step fails.
-        let net = Self { tag: format!("rc{}-{count}", std::process::id()), hosts, family, wires: HashMap::new() };
+        let net = Self { tag: unique_name(), hosts, family, wires: HashMap::new() };
         let switch = net.switch();
         ip(&format!("netns add {switch}"));
         ip(&format!("-n {switch} link add br0 type bridge mcast_snooping 0"));
