@@ -1,4 +1,4 @@
-//! Tests that the promises listed in PROTOCOL.md and the files that check them are the same.
+//! Tests that the promises of the protocol and the files that check them are the same, and that its index has every rule.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,17 +8,18 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The number and file of each promise listed in PROTOCOL.md.
+fn page(name: &str) -> String {
+    fs::read_to_string(root().join("../../scheduler").join(name)).expect(name)
+}
+
+/// The number and file of each promise.
 fn promised() -> Vec<(String, String)> {
-    let text =
-        fs::read_to_string(root().join("../../scheduler/PROTOCOL.md")).expect("PROTOCOL.md is part of the repository");
-    let begin = text.find("## What it promises").expect("the chapter is there");
-    let chapter = text[begin + 3..].split("\n## ").next().expect("a split has a first part");
+    let text = page("protocol/promises.md");
     let promise = |line: &str| {
         let (number, rest) = line.strip_prefix("- **")?.split_once("** `")?;
         Some((number.to_owned(), rest.split('`').next()?.to_owned()))
     };
-    let lines: Vec<_> = chapter.lines().filter(|line| line.starts_with("- ")).collect();
+    let lines: Vec<_> = text.lines().filter(|line| line.starts_with("- ")).collect();
     let promised: Vec<_> = lines.iter().filter_map(|line| promise(line)).collect();
     assert_eq!(promised.len(), lines.len(), "a promise names no file: {lines:#?}");
     promised
@@ -48,4 +49,19 @@ fn every_promise_is_looked_at_in_some_run() {
         // Once where the module is declared, and once where it is called.
         assert!(sources.matches(&file).count() > 1, "{number}: nobody looks at {file}");
     }
+}
+
+#[test]
+fn the_index_leads_to_every_rule_and_no_number_is_used_twice() {
+    let (index, mut numbers) = (page("PROTOCOL.md"), BTreeSet::new());
+    for entry in fs::read_dir(root().join("../../scheduler/protocol")).unwrap() {
+        let name = format!("protocol/{}", entry.unwrap().file_name().to_str().unwrap());
+        assert!(index.contains(&format!("]({name})")), "PROTOCOL.md does not name {name}");
+        for (number, title) in page(&name).lines().filter_map(|line| line.strip_prefix("## ")?.split_once(". ")) {
+            let link = format!("[{number} {title}]({name}#{number}-");
+            assert!(index.contains(&link), "PROTOCOL.md lacks {link}");
+            assert!(numbers.insert(number.to_owned()), "two rules have the number {number}");
+        }
+    }
+    assert!(numbers.len() > 80, "only {numbers:?} were found");
 }

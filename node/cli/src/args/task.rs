@@ -151,7 +151,7 @@ pub(crate) struct TaskFlags {
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Retries")]
     pub(crate) max_delay: Option<Duration>,
     /// Retry only after these errors, separated by commas: network_error, timeout_error, resource_exhausted,
-    /// device_lost, preempted, task_error or others that `rc-node help tasks` lists [default: errors that may be temporary]
+    /// device_lost, preempted, task_error or others that `rc-node help retries` lists [default: errors that may be temporary]
     #[arg(long, value_name = "CLASS", value_delimiter = ',', help_heading = "Retries")]
     pub(crate) retry_on: Vec<String>,
     /// Start a copy on another device if an attempt takes far longer than others of its type; the first result counts.

@@ -22,7 +22,8 @@ fn read(path: &Path) -> String {
 
 /// The pages below `node/docs`, and the others that people read.
 fn documents() -> Vec<(PathBuf, String)> {
-    let docs = fs::read_dir(root().join("node/docs")).expect("the manual").flatten().map(|entry| entry.path());
+    let dirs = ["node/docs", "scheduler/protocol"].map(|dir| fs::read_dir(root().join(dir)).expect(dir));
+    let docs = dirs.into_iter().flatten().flatten().map(|entry| entry.path());
     let others = ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md"].map(|name| root().join(name));
     let mut all: Vec<_> = docs.chain(others).map(|path| (path.clone(), read(&path))).collect();
     all.sort();
