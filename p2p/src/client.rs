@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     sync::{Arc, PoisonError, RwLock},
 };
 
@@ -14,11 +15,12 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use crate::{
     command::NetworkCommand,
     config::NetworkLimits,
-    discovery::MulticastStatus,
+    discovery::{MulticastStatus, addresses},
     error::{CommandError, GossipError, OpenStreamError, SendError},
     exchange,
     link::SendQueue,
     membership::{JoinRequests, LocalMembership},
+    paths::LocalPaths,
     relay::{self, PeerPredicate},
     stats::{NetworkCounters, NetworkStats},
 };
@@ -29,10 +31,14 @@ const OPENING_MAX: usize = 64;
 /// Addresses kept of nodes that rejected this one.
 const REJECTED_MAX: usize = 8;
 
+/// Paths that are probed on request.
+const PROBED_MAX: usize = 16;
+
 /// State shared by the handles and the network task.
 pub(crate) struct NetworkShared {
     links: RwLock<BTreeMap<PeerId, (SendQueue, Multiaddr)>>,
     pub(crate) counters: NetworkCounters,
+    pub(crate) paths: Arc<LocalPaths>,
     pub(crate) multicast: RwLock<MulticastStatus>,
     /// Addresses of nodes that do not let this one in, until a node does.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
@@ -44,8 +50,9 @@ pub(crate) struct NetworkShared {
 }
 
 impl NetworkShared {
-    pub(crate) fn new(limits: &NetworkLimits, multicast: MulticastStatus) -> Self {
+    pub(crate) fn new(limits: &NetworkLimits, multicast: MulticastStatus, paths: Arc<LocalPaths>) -> Self {
         Self {
+            paths,
             links: RwLock::default(),
             counters: NetworkCounters::default(),
             multicast: RwLock::new(multicast),
@@ -291,6 +298,34 @@ impl NetworkClient {
         let turn = Arc::clone(&self.opening).acquire_owned().await.map_err(|_| OpenStreamError::Closed)?;
         self.commands.send(NetworkCommand::Open(peer, answer, turn)).await.map_err(|_| OpenStreamError::Closed)?;
         answered.await.unwrap_or(Err(OpenStreamError::NotConnected))
+    }
+
+    /// Keeps the connection of the peer's link open, should the link move to a better path, until the result is dropped.
+    /// For streams that cannot be resumed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hold(&self, peer: &PeerId) -> Option<Arc<()>> {
+        self.shared.links.read().unwrap_or_else(PoisonError::into_inner).get(peer).map(|(queue, _)| queue.holds.clone())
+    }
+
+    /// Whether the path to a linked peer is known to drop large packets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn drops_large_packets(&self, peer: &PeerId) -> bool {
+        let host = self.address(peer).as_ref().and_then(addresses::ip);
+        host.is_some_and(|host| self.shared.paths.narrow.segment_bytes(host).is_some())
+    }
+
+    /// Probes the paths to linked peers, and returns all hosts to which large packets are lost. Takes up to 6 s.
+    #[doc(hidden)]
+    pub async fn probe_paths(&self) -> BTreeSet<IpAddr> {
+        let (answer, answered) = oneshot::channel();
+        // A failure drops the sender.
+        let _ = self.command(NetworkCommand::Ports(answer));
+        let (ports, narrow) = (answered.await.unwrap_or_default(), &self.shared.paths.narrow);
+        let remote = ports.into_iter().filter(|port| !port.ip().is_loopback());
+        futures::future::join_all(remote.take(PROBED_MAX).map(|port| narrow.check(port))).await;
+        narrow.hosts()
     }
 
     /// The streams that peers open. Only the first caller gets them; while nobody has taken them, they are refused.

@@ -14,6 +14,8 @@ pub(crate) enum NetworkCommand {
     Open(PeerId, exchange::StreamReplySender, OwnedSemaphorePermit),
     Dial(Multiaddr),
     Relay(PeerId, PeerPredicate),
+    /// Asks for the ports of the peers with a direct link.
+    Ports(oneshot::Sender<Vec<std::net::SocketAddr>>),
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),

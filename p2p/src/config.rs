@@ -18,9 +18,11 @@ pub struct NetworkConfig {
     pub secret: ClusterSecret,
     /// TCP addresses to listen on. Default: all interfaces, IPv4 and IPv6, a free port.
     pub listen: Vec<Multiaddr>,
-    /// Addresses to start from (`--peer`), with or without `/p2p/<id>`; IP addresses only.
+    /// Addresses to start from (`--peer`), with or without `/p2p/<id>`. A name (`/dns/…`) is looked up for each
+    /// attempt.
     pub peers: Vec<Multiaddr>,
-    /// Members known from an earlier run, most useful address first.
+    /// Members known from an earlier run, most useful address first. An entry for this node has its own former
+    /// addresses, where members are looked for, too.
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
     /// Expelled members: refused like outsiders. At most [`NetworkLimits::revoked_max`] are kept.
     pub revoked: Vec<PeerId>,

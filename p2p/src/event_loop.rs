@@ -26,6 +26,7 @@ use crate::{
     event::NetworkEvent,
     exchange, gossip,
     inbox::EventSender,
+    interfaces::LocalAddress,
     link::{
         self,
         task::{LinkActivity, LinkEnded, LinkStopMode},
@@ -42,6 +43,7 @@ mod dials;
 mod discovered;
 mod gossiping;
 mod links;
+mod paths;
 mod streams;
 
 /// Events waiting for room in the inbox. The limit is only reached when the caller does not read at all.
@@ -57,6 +59,8 @@ enum DialPurpose {
     Address(Multiaddr),
     /// A connection to replace a silent link.
     Renewal,
+    /// A connection on a better path than the link's.
+    Move,
 }
 
 pub(crate) struct EventLoop {
@@ -74,6 +78,8 @@ pub(crate) struct EventLoop {
     heard: mpsc::Receiver<LinkActivity>,
     heard_sender: mpsc::Sender<LinkActivity>,
     renewals: ConnectionRenewals,
+    paths: paths::LinkPaths,
+    interfaces_changed: watch::Receiver<Vec<LocalAddress>>,
     reachability: ReachabilityTable,
     bootstrap: BootstrapAddresses,
     dials: HashMap<ConnectionId, DialPurpose>,
@@ -98,6 +104,7 @@ enum LoopInput {
     Heard(LinkActivity),
     Relay(relay::RelayQuery),
     Members,
+    Interfaces,
     EventSent,
     Time,
     CallerGone,
@@ -120,13 +127,16 @@ impl EventLoop {
     ) -> Self {
         let me = membership.me();
         let members_changed = membership.changes();
+        let mut interfaces_changed = shared.paths.interfaces.subscribe();
+        interfaces_changed.mark_changed();
         let (ended_sender, ended) = mpsc::channel(ENDED_MAX);
         let (heard_sender, heard) = mpsc::channel(HEARD_MAX);
         let mut reachability = ReachabilityTable::new(me, config.limits.clone());
         for (peer, saved) in &config.known {
             reachability.expect(*peer, now);
             // Loopback addresses are accepted here: one that was saved belongs to a peer on this host.
-            for address in saved.iter().filter_map(|address| addresses::usable(address, true)) {
+            let names = saved.iter().filter(|address| addresses::is_name(address)).cloned();
+            for address in saved.iter().filter_map(|address| addresses::usable(address, true)).chain(names) {
                 reachability.learn(*peer, address, AddressSource::Saved, now);
             }
         }
@@ -151,6 +161,8 @@ impl EventLoop {
             heard,
             heard_sender,
             renewals: ConnectionRenewals::default(),
+            paths: paths::LinkPaths::new(config.known.clone()),
+            interfaces_changed,
             reachability,
             bootstrap,
             dials: HashMap::new(),
@@ -189,6 +201,7 @@ impl EventLoop {
                 LoopInput::Heard(heard) => self.on_heard(&heard, now),
                 LoopInput::Relay(ask) => self.on_relay_ask(ask, now),
                 LoopInput::Members => self.judge_members(now),
+                LoopInput::Interfaces => self.on_interfaces(now),
                 LoopInput::EventSent | LoopInput::Time => {}
                 LoopInput::Command(Some(NetworkCommand::Shutdown(done))) => {
                     self.shut_down().await;
@@ -204,7 +217,7 @@ impl EventLoop {
 
     async fn next(&mut self) -> LoopInput {
         let deadline = self.deadline();
-        let Self { swarm, commands, ended, heard, inbox, events, asks, members_changed, .. } = self;
+        let Self { swarm, commands, ended, heard, inbox, events, asks, members_changed, interfaces_changed, .. } = self;
         let timer = async {
             match deadline {
                 Some(deadline) => sleep_until(deadline.into()).await,
@@ -218,6 +231,7 @@ impl EventLoop {
             command = commands.recv() => LoopInput::Command(command),
             Some(ask) = asks.recv() => LoopInput::Relay(ask),
             Ok(()) = members_changed.changed() => LoopInput::Members,
+            Ok(()) = interfaces_changed.changed() => LoopInput::Interfaces,
             slot = inbox.slot(), if !events.is_empty() => match (slot, events.pop_front()) {
                 (Ok(slot), Some(event)) => {
                     slot.send(event);
@@ -235,6 +249,7 @@ impl EventLoop {
     fn act(&mut self, now: Instant) {
         self.listen(now);
         self.dial(now);
+        self.tend_paths(now);
         self.look_up(now);
         self.switch_mdns();
         self.publish(now);
@@ -245,7 +260,7 @@ impl EventLoop {
         dials
             .into_iter()
             .chain([self.listeners.deadline(), self.lookups.deadline(), self.gossip.deadline()])
-            .chain([self.renewals.deadline()])
+            .chain([self.renewals.deadline(), self.paths.deadline()])
             .flatten()
             .min()
     }

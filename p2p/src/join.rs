@@ -11,8 +11,8 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered}
 use libp2p::{
     Multiaddr, PeerId, Swarm, Transport as _,
     core::{
-        Endpoint, UpgradeInfo,
-        transport::{DialOpts, PortUse, dummy::DummyTransport},
+        UpgradeInfo,
+        transport::dummy::DummyTransport,
         upgrade::{OutboundConnectionUpgrade, Version},
     },
     identity::Keypair,
@@ -26,6 +26,7 @@ use crate::{
     config::NetworkLimits,
     discovery,
     membership::{JoinCredentials, words},
+    paths::LocalPaths,
 };
 
 /// Most devices that are asked.
@@ -171,9 +172,9 @@ fn ask(
     address: Multiaddr,
 ) -> BoxFuture<'static, io::Result<Option<JoinCredentials>>> {
     async move {
-        let mut tcp = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true));
-        let opts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
-        let stream = tcp.dial(address, opts).map_err(io::Error::other)?.await?;
+        let paths = LocalPaths::default();
+        paths.refresh(None);
+        let stream = tcp::tokio::TcpStream(paths.connect(&address).await?);
         let (protocol, stream) = multistream_select::dialer_select_proto(stream, noise.protocol_info(), Version::V1)
             .await
             .map_err(io::Error::other)?;

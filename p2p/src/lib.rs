@@ -22,12 +22,14 @@ mod exchange;
 mod gossip;
 pub mod identity;
 mod inbox;
+mod interfaces;
 mod join;
 mod link;
 mod listeners;
 mod membership;
 #[doc(hidden)]
 pub mod parsers;
+mod paths;
 mod reachability;
 mod relay;
 mod stats;
@@ -44,6 +46,7 @@ pub use error::{CommandError, GossipError, OpenStreamError, SendError, StartErro
 pub use event::{NetworkEvent, RejectReason};
 pub use exchange::IncomingStreams;
 pub use inbox::EventReceiver;
+pub use interfaces::ticket_addresses;
 pub use join::{InviterSearch, SearchError, search};
 pub use libp2p::{Multiaddr, PeerId, Stream, identity::Keypair, multiaddr};
 pub use membership::{

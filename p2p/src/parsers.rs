@@ -20,6 +20,7 @@ pub const ALL: &[(&str, NetworkFuzzTarget)] = &[
     ("invitation", fuzz::invitation),
     ("statements", fuzz::signed_statements),
     ("typed_words", fuzz::typed_words),
+    ("name_answer", crate::paths::names::fuzz),
     ("relay", crate::relay::wire::fuzz),
     ("ticket", ticket),
 ];

@@ -27,6 +27,7 @@ use crate::{
     link,
     listeners::ListenerSet,
     membership::{self, LocalMembership},
+    paths::{DialTarget, LocalPaths, new_socket},
     reachability::outcome::is_taken,
     relay, transport,
 };
@@ -60,8 +61,11 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let (asker, asks) = relay::channel();
     let (relay_transport, arrivals) = relay::transport::RelayTransport::new(asker.clone());
     let relays = relay::service::RelayService::new(me, asker, arrivals);
-    let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport)?;
-    // Checked last: another program could take the port unnoticed between this check and the listener.
+    let paths = Arc::new(LocalPaths::default());
+    let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
+    for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {
+        tracing::warn!(%address, "this --peer address has no effect: only a host with a TCP port can be dialled");
+    }
     for address in &config.listen {
         wait_for_port(address).await?;
     }
@@ -76,7 +80,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let bytes_max = limits.inbox_bytes_max.max(limits.frame_bytes_max);
     let (inbox, events) = EventSender::new(limits.inbox_events_max, bytes_max);
     let (commands, commands_receiver) = mpsc::channel(COMMANDS_MAX);
-    let shared = Arc::new(NetworkShared::new(limits, multicast));
+    let shared = Arc::new(NetworkShared::new(limits, multicast, paths));
     let (incoming, incoming_slot) = exchange::channel();
     let client = NetworkClient::new(me, commands, Arc::clone(&shared), incoming_slot, Arc::clone(&membership));
     let mut event_loop = EventLoop::new(
@@ -102,8 +106,9 @@ fn build(
     config: &NetworkConfig,
     membership: &Arc<LocalMembership>,
     relays: relay::transport::RelayTransport,
+    paths: Arc<LocalPaths>,
 ) -> Result<(Swarm<NodeBehaviour>, Option<io::Error>), StartError> {
-    let transport = transport::build(&config.keypair, Arc::clone(membership), &config.limits, relays)?;
+    let transport = transport::build(&config.keypair, Arc::clone(membership), &config.limits, relays, paths)?;
     let (behaviour, mdns_problem) = behaviour(config)?;
     let swarm_config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok((Swarm::new(transport, behaviour, config.keypair.public().to_peer_id(), swarm_config), mdns_problem))
@@ -181,9 +186,6 @@ fn into_io(error: TransportError<io::Error>) -> io::Error {
 }
 
 /// Waits until no other program listens on the port.
-///
-/// libp2p opens listeners so that several programs may share a port, and the system would spread incoming connections
-/// among them. Opening a plain listener for a moment detects that.
 async fn wait_for_port(address: &Multiaddr) -> Result<(), StartError> {
     let Some((ip, port)) = addresses::tcp(address) else {
         return Ok(());
@@ -201,15 +203,8 @@ async fn wait_for_port(address: &Multiaddr) -> Result<(), StartError> {
     Err(StartError::AddressInUse(address.clone()))
 }
 
-/// Skips the IPv6 wildcard: the standard library's plain listener would also claim the IPv4 port, which this node
-/// already uses.
 fn probe(address: SocketAddr) -> io::Result<()> {
-    let socket = match address {
-        SocketAddr::V4(_) => tokio::net::TcpSocket::new_v4()?,
-        SocketAddr::V6(_) if address.ip().is_unspecified() => return Ok(()),
-        SocketAddr::V6(_) => tokio::net::TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
+    let socket = new_socket(address)?;
     socket.bind(address)?;
     socket.listen(1).map(drop)
 }
@@ -227,7 +222,7 @@ mod tests {
         let me = config.keypair.public().to_peer_id();
         let membership = Arc::new(LocalMembership::new(&config.secret, me, [], config.limits.revoked_max));
         let (relay_transport, _arrivals) = relay::transport::RelayTransport::new(relay::channel().0);
-        let (mut swarm, _) = build(&config, &membership, relay_transport).unwrap();
+        let (mut swarm, _) = build(&config, &membership, relay_transport, Arc::default()).unwrap();
         let error = listen(&mut swarm, std::slice::from_ref(&address), Instant::now()).err();
         assert!(matches!(&error, Some(StartError::AddressInUse(taken)) if *taken == address), "{error:?}");
     }

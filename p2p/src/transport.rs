@@ -9,32 +9,29 @@ use libp2p::{
     PeerId, Transport as _,
     core::{muxing::StreamMuxerBox, transport::Boxed, upgrade::Version},
     identity::Keypair,
-    noise, tcp,
+    noise,
 };
 
 use crate::{
     config::NetworkLimits,
     membership::{AdmissionUpgrade, LocalMembership},
+    paths::LocalPaths,
     relay::transport::RelayTransport,
 };
 
 mod base;
 mod closing;
 mod multiplexer;
-// On other systems libp2p lists the interfaces without netlink.
-#[cfg(target_os = "linux")]
-mod unlisted;
+mod sockets;
 
 pub(crate) fn build(
     keypair: &Keypair,
     membership: Arc<LocalMembership>,
     limits: &NetworkLimits,
     relays: RelayTransport,
+    paths: Arc<LocalPaths>,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, noise::Error> {
-    let tcp = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true));
-    #[cfg(target_os = "linux")]
-    let tcp = unlisted::UnlistedTransport::new(tcp);
-    Ok(base::BaseTransport::new(tcp, relays)
+    Ok(base::BaseTransport::new(sockets::TcpTransport::new(paths), relays)
         .upgrade(Version::V1)
         .authenticate(AdmissionUpgrade::new(noise::Config::new(keypair)?, membership))
         .multiplex(multiplexer::MuxerUpgrade::new())

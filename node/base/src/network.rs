@@ -2,11 +2,13 @@
 //! proven members can open streams. Does not know what a stream carries.
 
 use async_trait::async_trait;
-use rc_p2p::{NetworkClient, PeerId};
+use rc_p2p::{NetworkClient, PeerId, Stream};
 use rc_scheduler::DeviceId;
 use std::io;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
+use tokio_util::io::InspectReader;
 
 /// A stream to or from another device.
 pub trait PeerStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -29,11 +31,39 @@ impl PeerNetwork for NetworkClient {
     }
 
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
-        let peer = Self::linked(self).into_iter().find(|peer| device_id(peer) == device);
-        let peer = peer.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "not connected"))?;
-        let stream = Self::open(self, peer).await.map_err(io::Error::other)?;
-        Ok(Box::new(stream.compat()))
+        let (peer, stream) = open(self, device).await?;
+        Ok(Box::new(holding(stream.compat(), self.hold(&peer))))
     }
+}
+
+/// The network for transfers that resume by themselves. Their streams end when a link moves to a better path, so that
+/// they go on there.
+#[doc(hidden)]
+pub struct ResumingNetwork(pub NetworkClient);
+
+#[async_trait]
+impl PeerNetwork for ResumingNetwork {
+    fn linked(&self) -> Vec<DeviceId> {
+        PeerNetwork::linked(&self.0)
+    }
+
+    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
+        Ok(Box::new(open(&self.0, device).await?.1.compat()))
+    }
+}
+
+async fn open(client: &NetworkClient, device: DeviceId) -> io::Result<(PeerId, Stream)> {
+    let peer = client.linked().into_iter().find(|peer| device_id(peer) == device);
+    let peer = peer.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "not connected"))?;
+    Ok((peer, client.open(peer).await.map_err(io::Error::other)?))
+}
+
+/// A stream that owns the result of [`NetworkClient::hold`].
+#[doc(hidden)]
+pub fn holding(stream: impl PeerStream, hold: Option<Arc<()>>) -> impl PeerStream {
+    InspectReader::new(stream, move |_: &[u8]| {
+        let _owned = &hold;
+    })
 }
 
 /// The id of a device in tasks and in the interface: the first 16 bytes of the hash of its peer id.

@@ -1,7 +1,7 @@
 //! The HTTP port, and who may open the web page there.
 
 use rc_node_base::switch::is_off;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const PORT_DEFAULT: u16 = 8081;
 
@@ -49,8 +49,9 @@ impl PageReach {
 
     /// The address of the HTTP port without `--http`.
     pub(super) fn default_address(self) -> SocketAddr {
-        let ip = if self == Self::Lan { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
-        SocketAddr::new(IpAddr::V4(ip), PORT_DEFAULT)
+        // The server takes `[::]` for all addresses, IPv4 included.
+        let ip = if self == Self::Lan { IpAddr::V6(Ipv6Addr::UNSPECIFIED) } else { IpAddr::V4(Ipv4Addr::LOCALHOST) };
+        SocketAddr::new(ip, PORT_DEFAULT)
     }
 }
 
@@ -90,8 +91,8 @@ mod tests {
         assert_eq!(address(None, PageReach::Device), "127.0.0.1:8081");
         assert_eq!(address(Some("9000"), PageReach::Device), "127.0.0.1:9000");
         assert_eq!(address(Some("localhost:9000"), PageReach::Off), "127.0.0.1:9000");
-        assert_eq!(address(None, PageReach::Lan), "0.0.0.0:8081");
-        assert_eq!(address(Some("9000"), PageReach::Lan), "0.0.0.0:9000");
+        assert_eq!(address(None, PageReach::Lan), "[::]:8081");
+        assert_eq!(address(Some("9000"), PageReach::Lan), "[::]:9000");
         assert_eq!(address(Some("192.168.1.7:80"), PageReach::Lan), "192.168.1.7:80");
         assert!(address(Some("127.0.0.1:80"), PageReach::Lan).contains("give --http only a port"));
     }

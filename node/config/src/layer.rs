@@ -104,7 +104,7 @@ settings! {
     listen: Vec<String> = "RC_NODE_LISTEN"
         => |to, texts| to.node.listen = values::multiaddrs("listen", texts)?,
 
-    /// The address of another device, as its `status` shows it; may be repeated
+    /// The address of another device, as its `status` shows it, or NAME:PORT; may be repeated
     #[arg(long = "peer", value_name = "ADDR", value_delimiter = ',')]
     peers: Vec<String> = "RC_NODE_PEERS"
         => |to, texts| to.node.peers = values::multiaddrs("peer", texts)?,

@@ -93,10 +93,24 @@ fn addresses_become_multiaddrs() {
         ..SettingsLayer::default()
     })
     .expect("valid");
-    assert_eq!(settings.listen, ["/ip4/0.0.0.0/tcp/4001", "/ip4/127.0.0.1/tcp/0", "/ip6/::1/tcp/5"]);
+    assert_eq!(
+        settings.listen,
+        ["/ip4/0.0.0.0/tcp/4001", "/ip6/::/tcp/4001", "/ip4/127.0.0.1/tcp/0", "/ip6/::1/tcp/5"]
+    );
     assert_eq!(settings.peers, ["/ip4/10.0.0.2/udp/4/quic-v1"]);
     let address = "127.0.0.1:9000".parse().expect("valid");
     assert_eq!(settings.http, HttpSetting::On { address, chosen: true });
+}
+
+#[test]
+fn a_peer_may_have_a_name_or_an_interface() {
+    let read = |setting, text: &str| crate::multiaddrs(setting, &[text.to_owned()]).ok().map(|all| all[0].to_string());
+    assert_eq!(read("peer", "nas.local:4001").expect("valid"), "/dns/nas.local/tcp/4001");
+    assert_eq!(read("peer", "[fe80::1%eth0]:1").expect("valid"), "/ip6zone/eth0/ip6/fe80::1/tcp/1");
+    for text in ["nas.local", "nas:0", ":1", "a..b:1", "192.168.1.256:1", "fd00::1:1", "http://nas:1", "a/tcp/2:1"] {
+        assert_eq!(read("peer", text), None, "{text}");
+    }
+    assert_eq!(read("listen", "nas:1"), None);
 }
 
 #[test]

@@ -112,24 +112,53 @@ pub(super) fn paths(setting: &'static str, texts: &[String]) -> Result<Vec<PathB
     texts.iter().map(path).collect()
 }
 
-/// Reads the addresses of `listen` or `peer`: `ADDR:PORT`, a multiaddr, or for `listen` a port.
+/// Reads the addresses of `listen` or `peer`: `ADDR:PORT`, a multiaddr, for `peer` also `NAME:PORT`, and for `listen` a
+/// port, which stands for all IPv4 and IPv6 addresses.
 pub fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiaddr>, SettingsError> {
     at_most(setting, texts.len(), LIST_MAX)?;
-    let allowed = "write an IP address and a port, e.g. 192.168.1.7:4001, or a multiaddr; names are not looked up";
-    let read = |text: &String| {
-        let text = text.trim();
-        let spelt = if text.starts_with('/') && text.len() <= 512 {
-            text.to_owned()
-        } else if let ("listen", Ok(port)) = (setting, text.parse::<u16>()) {
-            format!("/ip4/0.0.0.0/tcp/{port}")
-        } else {
-            let address: SocketAddr = text.parse().map_err(|_| SettingsError::new(setting, text, allowed))?;
-            let family = if address.is_ipv4() { "ip4" } else { "ip6" };
-            format!("/{family}/{}/tcp/{}", address.ip(), address.port())
-        };
-        spelt.parse::<Multiaddr>().map_err(|error| SettingsError::new(setting, text, error.to_string()))
+    let is_listen = setting == "listen";
+    let allowed = if is_listen {
+        "write a port, an IP address and a port, e.g. 192.168.1.7:4001, or a multiaddr"
+    } else {
+        "write a host and a port, e.g. 192.168.1.7:4001, [fd00::7]:4001 or nas.local:4001, or a multiaddr"
     };
-    texts.iter().map(read).collect()
+    let mut all = Vec::new();
+    for text in texts.iter().map(|text| text.trim()) {
+        let spelt = match text.parse::<u16>() {
+            Ok(port) if is_listen => vec![format!("/ip4/0.0.0.0/tcp/{port}"), format!("/ip6/::/tcp/{port}")],
+            _ if text.starts_with('/') && text.len() <= 512 => vec![text.to_owned()],
+            _ => vec![spell_address(text, is_listen).ok_or_else(|| SettingsError::new(setting, text, allowed))?],
+        };
+        for address in spelt {
+            let address = address.parse::<Multiaddr>();
+            let address = address.map_err(|error| SettingsError::new(setting, text, error.to_string()))?;
+            if !all.contains(&address) {
+                all.push(address);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// `HOST:PORT` as a multiaddr. A listener takes neither a name nor an interface.
+fn spell_address(text: &str, is_listen: bool) -> Option<String> {
+    if let (Ok(address), false) = (text.parse::<SocketAddr>(), text.contains('%')) {
+        let family = if address.is_ipv4() { "ip4" } else { "ip6" };
+        return Some(format!("/{family}/{}/tcp/{}", address.ip(), address.port()));
+    }
+    let (host, port) = text.rsplit_once(':').filter(|_| !is_listen)?;
+    let port = port.parse::<std::num::NonZeroU16>().ok()?;
+    let is_label = |label: &str| {
+        (1..64).contains(&label.len()) && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+    };
+    if let Some((ip, zone)) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')?.split_once('%')) {
+        let ip = ip.parse::<std::net::Ipv6Addr>().ok().filter(|_| zone.split('.').all(is_label))?;
+        return Some(format!("/ip6zone/{zone}/ip6/{ip}/tcp/{port}"));
+    }
+    let name = host.strip_suffix('.').unwrap_or(host);
+    // A number at the end is a mistyped IP address.
+    let is_number = name.rsplit('.').next()?.chars().all(|c| c.is_ascii_digit());
+    (name.len() <= 253 && name.split('.').all(is_label) && !is_number).then(|| format!("/dns/{host}/tcp/{port}"))
 }
 
 pub(super) fn forward(texts: &[String]) -> Result<Vec<ForwardRule>, SettingsError> {

@@ -8,6 +8,7 @@ mod finding;
 pub mod here;
 mod network;
 mod notify;
+mod paths;
 mod schedules;
 mod software;
 mod stores;
@@ -30,6 +31,7 @@ pub fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         Some(out) => vec![out],
         None => [
             network::check(facts),
+            paths::check(facts),
             stores::check(facts),
             work::check(facts),
             software::check(facts),

@@ -130,6 +130,8 @@ pub struct PeerReport {
     pub version: Option<String>,
     /// Duplicate identity: two hosts run with its data directory, or an older copy of the directory was restored.
     pub twins: bool,
+    /// The path to it drops large packets, so smaller ones are sent.
+    pub drops_large_packets: bool,
 }
 
 impl PeerReport {

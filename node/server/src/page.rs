@@ -70,11 +70,7 @@ impl OpenPage {
 
     /// The port's address for browsers on this device.
     pub(super) fn on_device(&self) -> SocketAddr {
-        let ip = match self.address.ip() {
-            IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::from([127, 0, 0, 1]),
-            IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1]),
-            ip => ip,
-        };
+        let ip = if self.address.ip().is_unspecified() { IpAddr::from([127, 0, 0, 1]) } else { self.address.ip() };
         SocketAddr::new(ip, self.address.port())
     }
 
@@ -85,7 +81,8 @@ impl OpenPage {
             return Err(ApiProblem::new(ErrorCode::Forbidden, "the page is only for browsers on this device")
                 .hint("start the node with `--page lan`"));
         }
-        let found = if ip.is_unspecified() { listening.iter().find_map(|address| ip_of(address)) } else { Some(ip) };
+        let served = listening.iter().filter_map(|address| ip_of(address)).filter(|own| own.is_ipv4() || ip.is_ipv6());
+        let found = if ip.is_unspecified() { served.min_by_key(IpAddr::is_ipv6) } else { Some(ip) };
         found.map(|ip| SocketAddr::new(ip, self.address.port())).ok_or_else(|| {
             ApiProblem::new(ErrorCode::NoAnswer, "this device has no address in a network")
                 .hint("connect it to your Wi-Fi")
@@ -93,10 +90,11 @@ impl OpenPage {
     }
 }
 
-/// The IPv4 address in a multiaddr, unless it is only for this device.
+/// The IP address in a multiaddr, unless it is only for this device, or browsers cannot use it.
 fn ip_of(multiaddr: &str) -> Option<IpAddr> {
-    let ip: IpAddr = multiaddr.strip_prefix("/ip4/")?.split('/').next()?.parse().ok()?;
-    (!ip.is_loopback() && !ip.is_unspecified()).then_some(ip)
+    let ip: IpAddr = multiaddr.split('/').nth(2)?.parse().ok()?;
+    let needs_interface = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+    (!ip.is_loopback() && !ip.is_unspecified() && !needs_interface).then_some(ip)
 }
 
 #[cfg(test)]

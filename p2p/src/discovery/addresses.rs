@@ -1,6 +1,6 @@
 //! Decides which of the addresses reported for a peer are worth keeping.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
 
@@ -18,6 +18,23 @@ pub(crate) fn tcp(address: &Multiaddr) -> Option<(IpAddr, u16)> {
     Some((ip, port))
 }
 
+/// The plain TCP address of a socket.
+pub(crate) fn of(socket: SocketAddr) -> Multiaddr {
+    Multiaddr::from(socket.ip()).with(Protocol::Tcp(socket.port()))
+}
+
+/// Whether the host is given by its name.
+pub(crate) fn is_name(address: &Multiaddr) -> bool {
+    matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)))
+}
+
+pub(crate) fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    }
+}
+
 /// The host part.
 pub(crate) fn ip(address: &Multiaddr) -> Option<IpAddr> {
     tcp(address).map(|(ip, _)| ip)
@@ -28,12 +45,9 @@ pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
 }
 
 /// The address without the peer's id, if it can be dialled. Loopback addresses are only useful on the same host.
-/// Link-local IPv6 addresses are rejected because a multiaddr of this kind does not name the interface.
 pub(crate) fn usable(address: &Multiaddr, same_host: bool) -> Option<Multiaddr> {
     let (ip, port) = tcp(address)?;
-    let link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
-    let useless =
-        port == 0 || ip.is_unspecified() || ip.is_multicast() || link_local || (ip.is_loopback() && !same_host);
+    let useless = port == 0 || ip.is_unspecified() || ip.is_multicast() || (ip.is_loopback() && !same_host);
     let plain = crate::reachability::bootstrap::without_peer(address);
     (!useless && plain.iter().count() == 2).then_some(plain)
 }
@@ -52,7 +66,7 @@ mod tests {
             ("/ip4/0.0.0.0/tcp/4001", false, false),
             ("/ip4/10.0.0.1/tcp/0", false, false),
             ("/ip4/224.0.0.1/tcp/4001", false, false),
-            ("/ip6/fe80::1/tcp/4001", false, false),
+            ("/ip6/fe80::1/tcp/4001", true, true),
             ("/ip4/10.0.0.1/udp/4001", false, false),
             ("/dns4/example/tcp/4001", false, false),
             ("/ip4/10.0.0.1/tcp/4001/ws", false, false),

@@ -51,6 +51,10 @@ impl EventLoop {
                 self.membership.allow(&peer);
                 self.reachability.retry(&peer, now);
             }
+            NetworkCommand::Ports(answer) => {
+                let links = self.running.keys().filter_map(|peer| self.links.direct(peer));
+                drop(answer.send(links.filter_map(|link| self.port_behind(link)).collect()));
+            }
             NetworkCommand::Invited => self.switch_mdns(),
             // The event loop handles this command itself.
             NetworkCommand::Shutdown(_) => {}

@@ -18,10 +18,10 @@ impl EventLoop {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event, now),
             SwarmEvent::ConnectionEstablished { peer_id: peer, connection_id, endpoint, num_established, .. } => {
-                let address = endpoint.get_remote_address().clone();
+                let address = self.path_opened(peer, connection_id, &endpoint, now);
                 let dialled = endpoint.is_dialer().then(|| without_peer(&address));
                 if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection_id) {
-                    self.bootstrap.leads_to(&address, peer);
+                    self.bootstrap.leads_to(endpoint.get_remote_address(), peer);
                 }
                 if self.membership.is_refused(&peer) {
                     // Revoked during the handshake.
@@ -50,6 +50,7 @@ impl EventLoop {
                 } else {
                     self.subscribe_again(peer, connection_id, &endpoint);
                 }
+                self.paths.closed(&peer, connection_id, num_established == 0);
                 self.openings.closed(peer, connection_id);
                 self.relay_openings.closed(peer, connection_id);
                 let actions = self.links.closed(peer, connection_id);

@@ -12,6 +12,7 @@ use libp2p::{
 
 use super::{DialPurpose, EventLoop};
 use crate::{
+    discovery::addresses,
     event::{NetworkEvent, RejectReason},
     reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::peer_behind},
     stats::count,
@@ -46,7 +47,7 @@ impl EventLoop {
         }
     }
 
-    fn start(&mut self, dial: DialPurpose, opts: DialOpts, now: Instant) {
+    pub(super) fn start(&mut self, dial: DialPurpose, opts: DialOpts, now: Instant) {
         let (id, peer) = (opts.connection_id(), opts.get_peer_id());
         self.dials.insert(id, dial);
         if let Err(error) = self.swarm.dial(opts) {
@@ -66,6 +67,7 @@ impl EventLoop {
         if outcome == DialFailure::NotAMember {
             count(&self.shared.counters.not_members);
         }
+        self.path_failed(error, &outcome, now);
         match self.dials.remove(&id) {
             Some(DialPurpose::Peer(peer)) => {
                 if outcome == DialFailure::NotAMember {
@@ -79,7 +81,7 @@ impl EventLoop {
                 }
             }
             Some(DialPurpose::Address(address)) => self.on_address_failed(address, &outcome, error, now),
-            Some(DialPurpose::Renewal) => {}
+            Some(DialPurpose::Renewal | DialPurpose::Move) => {}
             // A Kademlia lookup dialled this peer itself.
             None => {
                 if let (DialFailure::NotAMember, Some(peer)) = (outcome, peer) {
@@ -91,7 +93,8 @@ impl EventLoop {
 
     fn on_address_failed(&mut self, address: Multiaddr, outcome: &DialFailure, error: &DialError, now: Instant) {
         let no_members = self.links.len() == 0;
-        if matches!(error, DialError::LocalPeerId { .. }) {
+        // A name may lead to another device later.
+        if matches!(error, DialError::LocalPeerId { .. }) && !addresses::is_name(&address) {
             self.bootstrap.is_ours(&address);
             return;
         }

@@ -68,7 +68,12 @@ impl EventLoop {
         now: Instant,
     ) {
         let same_host = addresses::is_loopback(from);
-        for address in claimed.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host)) {
+        let mut usable: Vec<_> =
+            claimed.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host)).collect();
+        // The last ones stay if there are too many, and a device may have a dozen temporary IPv6 addresses.
+        usable.sort_by_key(|address| addresses::ip(address).map(|ip| (!addresses::is_link_local(ip), ip.is_ipv4())));
+        self.paths.review(peer, now);
+        for address in usable {
             // The peer listens on the host it connected from, so a refused connection to this port later proves that
             // its process is gone.
             let proven = addresses::ip(&address) == addresses::ip(from);

@@ -40,6 +40,7 @@ impl EventLoop {
 
     pub(super) fn on_heard(&mut self, heard: &LinkActivity, now: Instant) {
         self.links.heard(&heard.peer, heard.again);
+        self.path_heard(heard.peer, heard.again, now);
         if heard.again {
             self.renewals.end(&heard.peer);
         } else if self.links.direct(&heard.peer).is_some() {
@@ -52,9 +53,7 @@ impl EventLoop {
         for action in actions {
             match action {
                 LinkAction::Open { peer, connection } => self.swarm.behaviour_mut().links.open(peer, connection),
-                LinkAction::Close { connection } => {
-                    self.swarm.close_connection(connection);
-                }
+                LinkAction::Close { connection } => self.close_or_retire(connection, now),
                 LinkAction::Start { peer, connection, address, stream } => {
                     self.start_link(peer, connection, address, stream, now)
                 }
@@ -98,6 +97,7 @@ impl EventLoop {
             stop,
             ended: self.ended_sender.clone(),
         };
+        self.paths.linked(connection, queue.holds.clone(), now);
         // Registered before the task announces the link, so that a caller can send as soon as it sees `Up`.
         self.shared.link(peer, queue, address);
         self.running.insert(peer, stop_sender);

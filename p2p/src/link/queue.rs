@@ -15,6 +15,8 @@ pub(crate) struct SendQueue {
     frames: mpsc::Sender<Bytes>,
     bytes_max: usize,
     pub(crate) counters: std::sync::Arc<LinkCounters>,
+    /// Cloned for each stream that needs the link's connection.
+    pub(crate) holds: std::sync::Arc<()>,
 }
 
 /// Traffic counters of one link.
@@ -60,7 +62,7 @@ impl ReplyExpectation {
 impl SendQueue {
     pub(crate) fn new(frames_max: usize, bytes_max: usize) -> (Self, mpsc::Receiver<Bytes>) {
         let (frames, receiver) = mpsc::channel(frames_max.max(1));
-        (Self { frames, bytes_max, counters: Default::default() }, receiver)
+        (Self { frames, bytes_max, counters: Default::default(), holds: Default::default() }, receiver)
     }
 
     /// Queues the frame, or fails without changing anything.

@@ -150,6 +150,15 @@ impl<S> LinkTable<S> {
         }
     }
 
+    /// The connection that is established next is on a better path, and replaces the link.
+    pub(crate) fn replace_next(&mut self, peer: &PeerId) {
+        self.heard(peer, false);
+    }
+
+    pub(crate) fn is_connected(&self, peer: &PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|entry| !entry.connections.is_empty())
+    }
+
     pub(crate) fn closed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
         let opens = self.opens(&peer);
         let Some(entry) = self.peers.get_mut(&peer) else {

@@ -49,8 +49,10 @@ fn member(certified: bool) -> LocalMembership {
 /// The handle of device 1 in that cluster, without any network.
 #[must_use]
 pub fn client() -> NetworkClient {
-    let (shared, (_, incoming)) =
-        (NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default()), exchange::channel());
+    let (shared, (_, incoming)) = (
+        NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default(), Arc::default()),
+        exchange::channel(),
+    );
     NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(true)))
 }
 

@@ -1,9 +1,6 @@
-//! TCP, and streams through relays, with two corrections: dials never reuse the listening port, and the error of a
-//! failed connect stays accessible.
+//! TCP, and streams through relays.
 //!
-//! Two nodes that dial each other from their listening ports at the same moment would cause a TCP simultaneous open,
-//! in which both act as the dialler and the negotiation fails; a separate port for each dial avoids that. The generic
-//! error wrappers above hide the innermost error from `source()` unless it is one layer deeper, hence
+//! The generic error wrappers above hide the innermost error from `source()` unless it is one layer deeper, hence
 //! [`ConnectError`].
 
 use std::{
@@ -19,7 +16,7 @@ use futures::{
 };
 use libp2p::{
     Multiaddr, Stream, Transport,
-    core::transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent},
+    core::transport::{DialOpts, ListenerId, TransportError, TransportEvent},
 };
 
 use crate::relay::transport::RelayTransport;
@@ -67,7 +64,6 @@ where
         if let Some(dial) = self.relays.dial(&address) {
             return Ok(dial.map_ok(Either::Right).map_err(ConnectError).boxed());
         }
-        let opts = DialOpts { port_use: PortUse::New, ..opts };
         let dial = self.inner.dial(address, opts).map_err(|error| error.map(ConnectError))?;
         Ok(dial.map_ok(Either::Left).map_err(ConnectError).boxed())
     }

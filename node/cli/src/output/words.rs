@@ -30,7 +30,7 @@ pub(crate) fn error_line(error: &ErrorView) -> String {
 /// The address of a device as people write it and `--peer` takes it, `192.168.1.7:4001`; others stay as they are.
 pub(crate) fn address(multiaddr: &str) -> String {
     match multiaddr.split('/').collect::<Vec<_>>()[..] {
-        ["", "ip4", ip, "tcp", port] => format!("{ip}:{port}"),
+        ["", "ip4" | "dns" | "dns4" | "dns6", ip, "tcp", port] => format!("{ip}:{port}"),
         ["", "ip6", ip, "tcp", port] => format!("[{ip}]:{port}"),
         _ => multiaddr.to_owned(),
     }

@@ -104,6 +104,9 @@ impl PeerLinks {
         if std::mem::take(&mut self.has_seeds) {
             disk.delete_cell(SEEDS_CELL);
         }
+        if let Some(value) = self.ports.met_member(&self.listening.borrow()) {
+            disk.put_cell(PORTS_CELL, &value);
+        }
         self.peers.up(peer, address)
     }
 

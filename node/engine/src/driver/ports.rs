@@ -1,4 +1,4 @@
-//! Remembers chosen free ports, because other devices save this device's address.
+//! Remembers chosen free ports, because other devices save this device's address, and the addresses that they saved.
 
 use rc_p2p::{Multiaddr, multiaddr::Protocol};
 use std::collections::BTreeMap;
@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 /// Cell: the chosen ports as JSON, by configured address.
 pub(crate) const PORTS_CELL: &str = "ports";
+/// Prefix of the cell's keys that are addresses which this device had when it last met a member.
+const USED: &str = "used ";
 
 /// The configured listen addresses, and the free ports chosen for them.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +33,20 @@ impl ListenPorts {
             _ => address.clone(),
         };
         self.asked.iter().map(with_port).collect()
+    }
+
+    /// The addresses of [`Self::met_member`].
+    pub(crate) fn used(&self) -> Vec<Multiaddr> {
+        self.chosen.keys().filter_map(|key| key.strip_prefix(USED)?.parse().ok()).collect()
+    }
+
+    /// Records the IPv4 addresses, which DHCP may give to a member later. Returns the cell to save if it has changed.
+    pub(crate) fn met_member(&mut self, listening: &[Multiaddr]) -> Option<Vec<u8>> {
+        let before = self.chosen.clone();
+        self.chosen.retain(|key, _| !key.starts_with(USED));
+        let leased = |address| parts(address).filter(|(ip, _)| ip.is_ipv4() && !ip.is_loopback());
+        self.chosen.extend(listening.iter().filter_map(|at| Some((format!("{USED}{at}"), leased(at)?.1))));
+        serde_json::to_vec(&self.chosen).ok().filter(|_| self.chosen != before)
     }
 
     /// Records where the node listens. Returns the cell to save if it has changed.

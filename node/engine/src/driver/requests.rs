@@ -68,7 +68,13 @@ impl Driver {
 
     /// The members of the cluster, starting with this device.
     pub(super) fn peers(&self) -> Vec<PeerReport> {
-        report::peers(self.core.view(), clock::now().mono, self.links.peers(), |device| self.membership.waits(device))
+        let waits = |device| self.membership.waits(device);
+        let mut peers = report::peers(self.core.view(), clock::now().mono, self.links.peers(), waits);
+        for report in &mut peers {
+            let peer = self.links.peers().name(report.id);
+            report.drops_large_packets = peer.is_some_and(|peer| self.links.client().drops_large_packets(&peer));
+        }
+        peers
     }
 
     /// Cancels tasks that have not started in time.

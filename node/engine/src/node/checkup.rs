@@ -146,6 +146,11 @@ impl Checkup {
         report
     }
 
+    /// The hosts to which large packets are lost.
+    pub(crate) async fn probe_paths(&self) -> BTreeSet<String> {
+        self.client.probe_paths().await.iter().map(ToString::to_string).collect()
+    }
+
     async fn ask(&self, peer: PeerId, question: &CheckupRequest) -> Option<PeerCheckup> {
         match PROTOCOL.ask(&self.client, device_id(&peer), question).await {
             Ok(CheckupReply { version, wall_ms, hears, ports, twins }) => {
@@ -175,6 +180,8 @@ impl Checkup {
     async fn answer(&self, peer: PeerId, question: CheckupRequest) -> CheckupReply {
         // Without a direct connection, the address of its host is not certain, so nothing is tried.
         let host = self.client.address(&peer).as_ref().and_then(socket).map(|address| address.ip());
+        // A link-local address does not name its interface.
+        let host = host.filter(|host| !matches!(host, IpAddr::V6(host) if host.is_unicast_link_local()));
         let tried =
             host.into_iter().flat_map(|host| question.ports.iter().take(PORTS_MAX).map(move |port| (host, *port)));
         let ports = join_all(tried.map(|(host, port)| async move { (port, connect(host, port).await) })).await;

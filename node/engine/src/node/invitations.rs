@@ -7,10 +7,9 @@ use crate::node::membership::{MembershipError, MembershipRegistrar};
 use rc_node_base::{boxed, clock};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::InvitationReport;
-use rc_p2p::multiaddr::{Multiaddr, Protocol};
 use rc_p2p::{
-    ClusterSecret, JoinCredentials, JoinRequest, JoinRequests, JoinTicket, NetworkClient, PeerId, RecoveryPhrase,
-    WordsTicket, random_words,
+    ClusterSecret, JoinCredentials, JoinRequest, JoinRequests, JoinTicket, Multiaddr, NetworkClient, PeerId,
+    RecoveryPhrase, WordsTicket, random_words, ticket_addresses,
 };
 use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::BTreeSet;
@@ -60,7 +59,7 @@ impl InvitationService {
     /// A ticket for this cluster, with this node's addresses.
     #[must_use]
     pub fn ticket(&self) -> JoinTicket {
-        JoinTicket::new(self.secret.clone(), inviting(&self.listening.borrow()))
+        JoinTicket::new(self.secret.clone(), ticket_addresses(&self.listening.borrow()))
     }
 
     /// Invites this many devices for this long, which ends the invitation before. An invitation that needs the recovery
@@ -123,7 +122,7 @@ impl InvitationService {
 
     fn report(&self, open: &OpenInvitation) -> InvitationReport {
         let is_certified = self.registrar.is_certified();
-        let short = WordsTicket::new(&open.words, self.client.me(), inviting(&self.listening.borrow()));
+        let short = WordsTicket::new(&open.words, self.client.me(), ticket_addresses(&self.listening.borrow()));
         InvitationReport {
             words: open.words.clone(),
             ticket: match short.filter(|_| is_certified) {
@@ -161,15 +160,4 @@ impl InvitationService {
             tracing::warn!(%peer, "a device knows the words, but the invitation was for {} only", open.devices);
         }
     }
-}
-
-/// The addresses that other hosts can reach; if there are none, those reachable on this host.
-fn inviting(listening: &[Multiaddr]) -> Vec<Multiaddr> {
-    let reach = |address: &&Multiaddr| match address.iter().next() {
-        Some(Protocol::Ip4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
-        Some(Protocol::Ip6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),
-        _ => false,
-    };
-    let elsewhere: Vec<_> = listening.iter().filter(reach).cloned().collect();
-    if elsewhere.is_empty() { listening.to_vec() } else { elsewhere }
 }

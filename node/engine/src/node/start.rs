@@ -23,7 +23,7 @@ use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
-use rc_node_base::network::{PeerNetwork, device_id};
+use rc_node_base::network::{PeerNetwork, ResumingNetwork, device_id};
 use rc_node_base::{boxed, clock};
 use rc_node_checkpoint::{CheckpointService, NoteShelf};
 use rc_node_config::NodeConfig;
@@ -101,11 +101,11 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     useless.retain(|(name, end)| !notifier.restore_end(name, end));
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
     let telemetry = DriverTelemetry::new(stored.core.view(), spans, notifier);
-    let incoming = network.client.take_incoming();
+    let (incoming, client) = (network.client.take_incoming(), network.client.clone());
     let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
     let (driver, handle) = DriverLoop::new(driver, sources, services.clone());
     if let Some(incoming) = incoming {
-        boxed::spawn(streams::serve(incoming, services, handle.detached()));
+        boxed::spawn(streams::serve(incoming, client, services, handle.detached()));
     }
     let node = handle.detached();
     boxed::spawn(async move {
@@ -142,6 +142,7 @@ async fn start_network(
     let has_members = !network.peers.is_empty() || !network.known.is_empty();
     network.limits.silence_max = Some(SILENCE_MAX);
     let ports = ListenPorts::new(network.listen.clone(), stored.ports.take());
+    network.known.push((network.keypair.public().to_peer_id(), ports.used()));
     let statements = network.statements.clone();
     let (client, events) = listen(network, &ports).await?;
     let listening = watch::Sender::new(Vec::new());
@@ -229,7 +230,7 @@ async fn blobs(
     tasks: Vec<(TaskId, TaskBlobs)>,
 ) -> Result<BlobService, NodeError> {
     let dir = config.data_dir.join(identity::BLOBS_DIR);
-    let (limits, network) = (config.blobs, Arc::new(client.clone()));
+    let (limits, network) = (config.blobs, Arc::new(ResumingNetwork(client.clone())));
     let runtime = tokio::runtime::Handle::current();
     let opened = tokio::task::spawn_blocking(move || {
         let _within = runtime.enter();

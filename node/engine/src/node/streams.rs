@@ -3,12 +3,12 @@
 use super::membership;
 use super::subsystems::NodeServices;
 use crate::driver::NodeHandle;
-use rc_node_base::network::device_id;
+use rc_node_base::network::{device_id, holding};
 use rc_node_base::side_protocol::{StreamKind, within};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::serve_order;
 use rc_node_model::member_role::MembershipRole;
-use rc_p2p::{IncomingStreams, PeerId, Stream};
+use rc_p2p::{IncomingStreams, NetworkClient, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -18,20 +18,27 @@ use tokio_util::compat::FuturesAsyncReadCompatExt;
 const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Passes each stream to its service, until the network ends.
-pub(crate) async fn serve(mut incoming: IncomingStreams, services: NodeServices, node: NodeHandle) {
+pub(crate) async fn serve(
+    mut incoming: IncomingStreams,
+    client: NetworkClient,
+    services: NodeServices,
+    node: NodeHandle,
+) {
     while let Some((peer, stream)) = incoming.next().await {
-        boxed::spawn(hand_over(peer, stream, services.clone(), node.clone()));
+        boxed::spawn(hand_over(peer, stream, client.clone(), services.clone(), node.clone()));
     }
 }
 
-async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: NodeHandle) {
+async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, services: NodeServices, node: NodeHandle) {
     let mut stream = stream.compat();
     let first = match within(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {
         Ok(first) => first,
         Err(error) => return tracing::debug!(%peer, %error, "a stream failed before its first byte"),
     };
     let device = device_id(&peer);
-    match StreamKind::from_byte(first) {
+    let kind = StreamKind::from_byte(first);
+    let stream = holding(stream, client.hold(&peer).filter(|_| kind != Some(StreamKind::Blobs)));
+    match kind {
         Some(StreamKind::LiveOutput) => services.live.serve_stream(device, Box::new(stream)),
         Some(StreamKind::PolicyOrder) => serve_order(services.policy, device, Box::new(stream)).await,
         Some(StreamKind::Stats) => services.counter.serve(device, Box::new(stream)).await,

@@ -58,8 +58,8 @@ impl<N: NodeApi> ClusterService<N> {
     pub async fn check_up(&self) -> Result<CheckupView, ApiProblem> {
         let checkup =
             self.node().checkup().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no network"))?;
-        let CheckupReport { multicast, multicast_problem, heard, rejected_by, relayed, silent, checked } =
-            checkup.run().await;
+        let (report, drops_large_packets) = tokio::join!(checkup.run(), checkup.probe_paths());
+        let CheckupReport { multicast, multicast_problem, heard, rejected_by, relayed, silent, checked } = report;
         let names = self.names().await;
         let device = |device: DeviceId| CheckedView {
             device: names.name(device),
@@ -82,6 +82,7 @@ impl<N: NodeApi> ClusterService<N> {
             multicast_problem,
             heard: heard.collect(),
             rejected_by,
+            drops_large_packets,
             devices: checked.into_iter().map(answered).chain(silent.iter().map(|id| device(*id))).collect(),
         })
     }

@@ -87,6 +87,9 @@ pub struct PeerView {
     /// Whether it has a duplicate identity: two hosts use its data directory, or an older copy of it was restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twins: bool,
+    /// Whether the path to it drops large packets, so that smaller ones are sent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drops_large_packets: bool,
 }
 
 /// The state of this node and its view of the cluster.
@@ -245,6 +248,7 @@ impl PeerView {
             address: report.address.clone(),
             version: report.version.clone(),
             twins: report.twins,
+            drops_large_packets: report.drops_large_packets,
             ..Self::default()
         };
         let Some(record) = &report.record else {

@@ -26,6 +26,7 @@ fn device(number: u8, slots: u32) -> PeerReport {
         address: None,
         version: None,
         twins: false,
+        drops_large_packets: false,
     }
 }
 

@@ -50,6 +50,9 @@ pub struct CheckupView {
     pub rejected_by: BTreeSet<String>,
     /// The connected devices.
     pub devices: Vec<CheckedView>,
+    /// IP addresses of devices to which large packets are lost.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub drops_large_packets: BTreeSet<String>,
 }
 
 /// A device whose announcements arrive.

@@ -66,7 +66,7 @@ pub async fn serve_https<N: NodeApi>(
     stopped: watch::Receiver<bool>,
     certificate: Option<TlsCertificate>,
 ) -> io::Result<HttpServer> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = bind(address).await?;
     let address = listener.local_addr()?;
     let connections = ListenerContext::new(api, stopped, CONNECTIONS_MAX);
     let task = boxed::spawn(async move {
@@ -94,6 +94,25 @@ pub async fn serve_https<N: NodeApi>(
         }
     });
     Ok(HttpServer { address, task })
+}
+
+/// Listens. `[::]` stands for all addresses of both families, also on a system that has no IPv6.
+async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    if !(address.is_ipv6() && address.ip().is_unspecified()) {
+        return TcpListener::bind(address).await;
+    }
+    let both = tokio::net::TcpSocket::new_v6().and_then(|socket| {
+        socket2::SockRef::from(&socket).set_only_v6(false)?;
+        socket.set_reuseaddr(cfg!(unix))?;
+        socket.bind(address)?;
+        socket.listen(1024)
+    });
+    match both {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            TcpListener::bind(SocketAddr::from(([0; 4], address.port()))).await
+        }
+        both => both,
+    }
 }
 
 /// Returns the stream if it starts like HTTP or HTTPS; otherwise answers with an error and closes it.

@@ -25,5 +25,6 @@ pub(super) fn peer(id: DeviceId, name: &str, me: bool) -> PeerReport {
         address: None,
         version: None,
         twins: false,
+        drops_large_packets: false,
     }
 }

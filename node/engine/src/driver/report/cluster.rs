@@ -24,6 +24,7 @@ pub(in crate::driver) fn peers(
         address: None,
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         twins: false,
+        drops_large_packets: false,
     };
     let other = |peer: PeerSnapshot<'_>| PeerReport {
         id: peer.device,
@@ -45,6 +46,7 @@ pub(in crate::driver) fn peers(
         address: network.address(peer.device).map(ToString::to_string),
         version: network.version(peer.device).cloned(),
         twins: peer.duplicate_identity,
+        drops_large_packets: false,
     };
     let left = |device| view.members().has_left(device);
     // A device that has left is shown as long as it is online, because tasks may run there.

@@ -14,7 +14,7 @@ use super::MembershipRegistrar;
 use rc_node_base::boxed;
 use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_p2p::statements::{StatementSet, VerificationKey};
-use rc_p2p::{NetworkClient, PeerId, Stream};
+use rc_p2p::{NetworkClient, PeerId};
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -74,7 +74,7 @@ pub(super) async fn sign_out(client: &NetworkClient, peer: PeerId) -> bool {
 }
 
 /// Answers one request of a device; the kind has already been read.
-pub(crate) async fn serve(registrar: MembershipRegistrar, peer: PeerId, stream: tokio_util::compat::Compat<Stream>) {
+pub(crate) async fn serve(registrar: MembershipRegistrar, peer: PeerId, stream: impl AsyncRead + AsyncWrite + Unpin) {
     in_time(answer(&registrar, peer, stream)).await;
 }
 

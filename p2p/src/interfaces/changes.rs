@@ -1,0 +1,47 @@
+//! Tells when interfaces, addresses or routes may have changed. Does not know what has changed.
+
+use std::{io, time::Duration};
+
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+
+/// How often to look where the system reports no changes, as Android does not to apps.
+const LOOK_PAUSE: Duration = Duration::from_secs(30);
+
+/// A stream without an end.
+pub(crate) fn watch() -> BoxStream<'static, ()> {
+    let reported = reported().unwrap_or_else(|error| {
+        tracing::info!(%error, "the system does not report changes of its network; looking for them now and then");
+        stream::empty().boxed()
+    });
+    reported.chain(stream::repeat(()).then(|()| tokio::time::sleep(LOOK_PAUSE))).boxed()
+}
+
+/// Listens to netlink, because `if-watch` reports neither a pulled cable nor a new route.
+#[cfg(target_os = "linux")]
+fn reported() -> io::Result<BoxStream<'static, ()>> {
+    use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, netlink::SocketAddrNetlink, socket_with};
+    /// `RTMGRP_LINK`, `_IPV4_IFADDR`, `_IPV4_ROUTE`, `_IPV6_IFADDR` and `_IPV6_ROUTE` of rtnetlink(7).
+    const GROUPS: u32 = 0x1 | 0x10 | 0x40 | 0x100 | 0x400;
+    let socket =
+        socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
+    bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
+    // Only its `recv` is used, which works on any datagram socket.
+    let socket = tokio::net::UdpSocket::from_std(socket.into())?;
+    let changes = stream::unfold(socket, |socket| async {
+        // Each read discards one message. `NOBUFS` says that some were lost, which is a change, too.
+        let is_lost = |error: &io::Error| rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::NOBUFS);
+        let is_open = socket.recv(&mut [0; 1]).await.err().is_none_or(|error| is_lost(&error));
+        while socket.try_recv(&mut [0; 1]).is_ok() {}
+        is_open.then_some(((), socket))
+    });
+    Ok(changes.boxed())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn reported() -> io::Result<BoxStream<'static, ()>> {
+    let changes = if_watch::tokio::IfWatcher::new()?;
+    Ok(changes.take_while(|change| std::future::ready(change.is_ok())).map(drop).boxed())
+}
