@@ -8,6 +8,8 @@ use crate::host::Host;
 use crate::lan::{Lan, PATIENCE};
 use crate::net::{self, Family};
 use crate::wait::until;
+use rustix::process::Signal;
+use serde_json::Value;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
@@ -106,10 +108,12 @@ impl Namespace {
         ));
     }
 
-    /// Makes a router hide its networks behind the address of `outside`. Only the `forwarded` TCP ports, each with an
+    /// Makes a router hide its networks behind the address of `outside`. Only the `forwarded` ports, each with an
     /// inner `address:port`, can be connected to from there.
     pub fn nat(&self, outside: &str, forwarded: &[(u16, &str)]) {
-        let rule = |(port, to): &(u16, &str)| format!("iifname {outside} tcp dport {port} dnat to {to};");
+        let rule = |(port, to): &(u16, &str)| {
+            format!("iifname {outside} meta l4proto {{ tcp, udp }} th dport {port} dnat to {to};")
+        };
         let rules = forwarded.iter().map(rule).collect::<Vec<_>>().join(" ");
         self.run(&format!(
             "nft 'table ip nat {{ chain pre {{ type nat hook prerouting priority -100; {rules} }}; \
@@ -126,6 +130,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
+        net::signal_all(&self.name, Signal::KILL);
         // It may not have been made.
         let _ = Command::new("ip").args(["netns", "delete", &self.name]).output();
     }
@@ -160,6 +165,39 @@ impl HomeDevice {
         self.node.flags = flags.iter().map(ToString::to_string).collect();
         self.node.start();
     }
+
+    /// Sets the lines of `/etc/hosts`, which becomes the only source of names.
+    pub fn set_names(&self, lines: &str) {
+        self.host.run_as_root(&format!(
+            "cd /var/tmp; echo '{lines}' > hosts; echo 'hosts: files' > nsswitch.conf; chmod 644 hosts nsswitch.conf; \
+             for file in hosts nsswitch.conf; do mount --bind $file /etc/$file; done"
+        ));
+    }
+
+    /// The row of another device in `peers`.
+    pub fn row(&self, name: &str) -> Result<Value, String> {
+        let peers = self.node.get("/v1/peers")?;
+        peers.as_array().into_iter().flatten().find(|row| row["name"] == name).cloned().ok_or_else(|| peers.to_string())
+    }
+
+    /// Waits until the address of the link to another device contains `part`.
+    pub fn linked_at(&self, name: &str, part: &str) {
+        until(&format!("{} reaches {name} at {part}", self.node.name), PATIENCE, || {
+            let address = self.row(name)?["address"].to_string();
+            if address.contains(part) { Ok(()) } else { Err(address) }
+        });
+    }
+}
+
+/// Starts the first device, joins the others with its ticket, and waits until all see each other.
+pub fn cluster(devices: &mut [HomeDevice], flags: &[&str]) {
+    devices[0].start(flags);
+    let ticket = devices[0].node.ticket();
+    for device in &mut devices[1..] {
+        device.node.join(&ticket);
+        device.start(flags);
+    }
+    meet(&devices.iter().collect::<Vec<_>>());
 }
 
 /// Waits until each of these devices sees all of them.

@@ -3,8 +3,10 @@
 //! command line and the API, no code of the project.
 
 mod acceptor;
+mod addresses;
 #[path = "../rig/api.rs"]
 mod api;
+mod away;
 mod cancel;
 #[path = "../rig/channel.rs"]
 mod channel;
@@ -29,6 +31,7 @@ mod net;
 mod outage;
 #[path = "../rig/pace.rs"]
 mod pace;
+mod paths;
 mod public_sources;
 mod readme;
 mod relay;

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tempfile::TempDir;
 
 /// The programs that a LAN needs, each with its Debian package.
-const PROGRAMS: [(&str, &str); 7] = [
+const PROGRAMS: [(&str, &str); 9] = [
     ("ip", "iproute2"),
     ("tc", "iproute2"),
     ("nft", "nftables"),
@@ -24,6 +24,8 @@ const PROGRAMS: [(&str, &str); 7] = [
     ("ping", "iputils-ping"),
     ("vde_switch", "vde-switch"),
     ("wirefilter", "vde-wirefilter"),
+    ("wg-quick", "wireguard-tools"),
+    ("wireguard-go", "wireguard-go"),
 ];
 
 /// Tells the LANs of one process apart.
@@ -103,7 +105,7 @@ pub fn missing() -> Option<String> {
 }
 
 /// Sends a signal to every process in a namespace.
-fn signal_all(namespace: &str, signal: Signal) {
+pub fn signal_all(namespace: &str, signal: Signal) {
     let output = Command::new("ip").args(["netns", "pids", namespace]).output().expect("it ran before");
     for process in String::from_utf8_lossy(&output.stdout).split_whitespace() {
         let process = process.parse().ok().and_then(Pid::from_raw).expect("the number of a process");

@@ -55,6 +55,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "getting-started"
     "configuration"
     "phone"
+    "away-from-home"
     "tasks"
     "running-commands"
     "retries"

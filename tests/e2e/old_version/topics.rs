@@ -55,3 +55,22 @@ fn a_failure_is_told_once_beside_a_device_that_knows_no_targets() {
 fn an_old_device_stores_a_service_and_runs_no_replica() {
     crate::serve::beside_release(&release().0);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_is_reached_by_its_name() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let [mut old, mut new] = ["old", "new"].map(|name| crate::trio::device(&dir, name, &[]));
+    old.program = release().0;
+    old.flags[2] = "127.0.0.2:0".to_owned();
+    old.start();
+    new.join(&old.ticket());
+    old.kill();
+    old.flags[2] = "127.0.0.1:0".to_owned();
+    old.start();
+    let name = format!("localhost:{}", crate::trio::address(&old).rsplit('/').next().expect("a port"));
+    new.flags.extend(["--peer".to_owned(), name]);
+    new.start();
+    let id = new.submit(&["echo", "--only-device", &old.name]);
+    assert_eq!(new.result(&id, crate::trio::PATIENCE)["status"], "completed");
+}
