@@ -154,6 +154,27 @@ async fn large_input_output_and_files_belong_to_one_task() {
 }
 
 #[tokio::test]
+async fn an_output_with_a_plain_name_belongs_to_one_task() {
+    for rig in WarmRig::all().await {
+        let cases = [
+            (":", None),
+            ("echo >out", Some("out")),
+            (":", None),
+            ("mkdir out; echo >out/a", Some("out/a")),
+            (":", None),
+        ];
+        for (line, path) in cases {
+            let mut task = rig.task(&format!("mkdir -p d; echo >d/out; {line}; echo"));
+            task.payload["out"] = json!(["out"]);
+            let done = rig.run(task).await.unwrap();
+            let paths =
+                Vec::from_iter(done["files"].as_array().unwrap().iter().map(|file| file["path"].as_str().unwrap()));
+            assert_eq!(paths, path.as_slice(), "{line}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_process_that_exits_ends_its_task_like_any_command() {
     for rig in WarmRig::all().await {
         let first = rig.say(NAME).await;

@@ -109,6 +109,10 @@ impl DataCache {
             let hash =
                 input.blob.ok_or_else(|| unsupported("a `url` in `data` was not downloaded before the start"))?;
             let name = input.path.file_name().unwrap_or_default().to_owned();
+            if let Some(view) = self.ready_view(hash, input.kind, &name) {
+                views.push((input.path.clone(), view));
+                continue;
+            }
             // A task of its own, which finishes the view for later commands if this one is stopped.
             let view = tokio::spawn(Arc::clone(self).view(ctx.clone(), store.clone(), hash, input.kind, name));
             let view = ctx.cancel_token().run_until_cancelled(view).await.ok_or_else(TaskError::stopped)?;
@@ -121,6 +125,12 @@ impl DataCache {
             views.push((input.path.clone(), view));
         }
         Ok(TaskData { views, _pin: Some(pin) })
+    }
+
+    /// Returns a view if that needs no waiting, which is the usual case for the tasks of a warm process.
+    fn ready_view(&self, hash: BlobHash, kind: DataKind, name: &OsString) -> Option<Arc<DataView>> {
+        let views = self.views_of(hash).try_lock_owned().ok()?;
+        views.iter().find(|view| view.kind == kind && view.name == *name && view.is_plainly_intact()).cloned()
     }
 
     async fn view(
@@ -203,7 +213,7 @@ impl TaskData {
 
     /// Passes on the end of the command, unless its data has changed meanwhile: then its result may be wrong.
     pub(super) async fn checked(self, done: Result<Value, TaskError>) -> Result<Value, TaskError> {
-        if self.views.is_empty() {
+        if self.views.iter().all(|(_, view)| view.is_plainly_intact()) {
             return done;
         }
         let changed = move || {

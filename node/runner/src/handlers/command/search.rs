@@ -102,6 +102,17 @@ fn open_parent(root: &OwnedFd, path: &Path) -> io::Result<Option<OwnedFd>> {
     Ok(dir)
 }
 
+/// Whether a pattern matches only one name, at the top of the work directory.
+fn is_plain(glob: &str) -> bool {
+    glob.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+/// Whether it is clear without a search that nothing matches `globs`.
+pub(super) fn are_absent(inputs: &WorkDirSnapshot, globs: &[String]) -> bool {
+    let is_absent = |name| rustix::fs::lstat(inputs.work.join(name)).err() == Some(rustix::io::Errno::NOENT);
+    globs.iter().all(|glob| is_plain(glob) && is_absent(glob))
+}
+
 /// Removes the new files that match `globs`. Returns `false` if others remain that match and are not as they came.
 pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<bool> {
     let (root, found) = search(inputs, globs)?;
@@ -182,7 +193,6 @@ impl OutputSearch<'_> {
 
     /// Whether a pattern may match a directory at the top, or something in it.
     fn may_match_below(&self, name: &OsStr) -> bool {
-        let is_plain = |glob: &String| glob.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         self.globs.iter().any(|glob| !is_plain(glob) || name == glob.as_str())
     }
 

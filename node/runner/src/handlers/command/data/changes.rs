@@ -11,6 +11,8 @@ use super::DataExposure;
 
 /// Most files that are looked at for each task, if the kernel reports changes.
 const LOOKS_MAX: usize = 128;
+/// Looking at so many files takes less time than waking another thread.
+const QUICK_LOOKS_MAX: usize = 16;
 
 /// The state of a view, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,6 +107,10 @@ impl ChangeDetector {
 
     pub(super) const fn is_large(&self) -> bool {
         self.entries > LOOKS_MAX
+    }
+
+    pub(super) const fn is_small(&self) -> bool {
+        self.entries <= QUICK_LOOKS_MAX
     }
 
     /// The disk space of all but the hard links.

@@ -46,6 +46,7 @@ pub(super) struct DataView {
     /// The disk space that it takes besides the store's files.
     pub(super) bytes: u64,
     is_large: bool,
+    is_small: bool,
     changes: Mutex<ChangeDetector>,
     dir: OwnedDirectory,
 }
@@ -63,6 +64,11 @@ impl DataView {
     /// Compares it with what was made. Blocks.
     pub(super) fn state(&self) -> ViewState {
         locked(&self.changes).state(self.dir())
+    }
+
+    /// Whether it is intact, and has so few files that the answer does not block.
+    pub(super) fn is_plainly_intact(&self) -> bool {
+        self.is_small && self.state() == ViewState::Intact
     }
 
     /// Gives up its watch until it is used again. Blocks.
@@ -122,8 +128,8 @@ impl ViewOrder<'_> {
         let view = blocking(move || {
             fs::set_permissions(&dir.0, Permissions::from_mode(RUNNABLE))?;
             let changes = ChangeDetector::new(&dir.0, exposure)?;
-            let (bytes, is_large) = (changes.own_bytes(), changes.is_large());
-            Ok(DataView { kind, name, bytes, is_large, changes: Mutex::new(changes), dir })
+            let (bytes, is_large, is_small) = (changes.own_bytes(), changes.is_large(), changes.is_small());
+            Ok(DataView { kind, name, bytes, is_large, is_small, changes: Mutex::new(changes), dir })
         });
         let view = view.await?;
         self.reserve(view.bytes).await?;

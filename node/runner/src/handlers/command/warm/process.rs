@@ -62,12 +62,14 @@ impl WarmProcess {
         let json: serde_json::Value = own.map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let json = json.to_string();
         self.task_file.write_all_at(json.as_bytes(), 0)?;
-        self.task_file.set_len(json.len() as u64)
+        // Truncating waits for the file system's journal, even if the length stays.
+        let bytes = json.len() as u64;
+        if self.task_file.metadata()?.len() == bytes { Ok(()) } else { self.task_file.set_len(bytes) }
     }
 
     /// Removes the files that a task has returned. Returns `false` if the next task would return one of them again.
     pub(super) async fn remove_outputs(&self, globs: Vec<String>) -> bool {
-        if globs.is_empty() {
+        if search::are_absent(&self.inputs, &globs) {
             return true;
         }
         let inputs = Arc::clone(&self.inputs);
