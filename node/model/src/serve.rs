@@ -145,6 +145,11 @@ impl ReplicaPhase {
         }
     }
 
+    /// The state with this word.
+    pub fn from_word(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|phase| phase.word() == word)
+    }
+
     /// Whether new connections go to the replica.
     pub const fn takes_connections(self) -> bool {
         matches!(self, Self::Ready | Self::Idle)
@@ -170,7 +175,7 @@ impl<'a> ReplicaNote<'a> {
     pub fn decode(text: &'a str) -> Option<Self> {
         let mut words = text.split(' ');
         let (word, task) = (words.next()?, words.next()?);
-        Some(Self { phase: ReplicaPhase::ALL.into_iter().find(|phase| phase.word() == word)?, task })
+        Some(Self { phase: ReplicaPhase::from_word(word)?, task })
     }
 }
 

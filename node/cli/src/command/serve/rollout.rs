@@ -18,7 +18,7 @@ const LAST_BYTES: usize = 4096;
 
 /// The devices of the replicas, for people.
 pub(super) fn devices(view: &ServiceView) -> String {
-    let is_staying = |it: &ReplicaView| it.state.as_str().ne(ReplicaPhase::Stopping.word());
+    let is_staying = |it: &ReplicaView| ReplicaPhase::from_word(&it.state) != Some(ReplicaPhase::Stopping);
     let mut names: Vec<_> = view.tasks.iter().filter(|it| it.revision == view.revision && is_staying(it)).collect();
     names = if names.iter().any(|it| it.device.is_some()) { names } else { view.tasks.iter().collect() };
     Vec::from_iter(names.iter().filter_map(|replica| replica.device.as_deref())).join(", ")
