@@ -14,6 +14,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("blob_stream", blob_stream),
     ("device_order", device_order),
     ("checkup", checkup),
+    ("roster", roster),
     ("attempt_frames", attempt_frames),
     ("stats_share", stats_share),
     ("alias_search", alias_search),
@@ -73,6 +74,11 @@ fn device_order(bytes: &[u8]) {
 
 fn checkup(bytes: &[u8]) {
     let done = rc_node_engine::node::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn roster(bytes: &[u8]) {
+    let done = rc_node_engine::driver::roster::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

@@ -54,10 +54,12 @@ pub enum StreamKind {
     Secrets = 21,
     /// Carries a connection to a replica of a service.
     Forward = 22,
+    /// Asks about other members: their records, and the numbers of their tasks.
+    Roster = 25,
 }
 
 impl StreamKind {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -76,6 +78,7 @@ impl StreamKind {
         Self::Notifications,
         Self::Secrets,
         Self::Forward,
+        Self::Roster,
     ];
 
     /// The byte on the wire.
@@ -261,7 +264,7 @@ mod tests {
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
-             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward"
+             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster"
         );
     }
 

@@ -45,6 +45,8 @@ mod queries;
 mod report;
 mod request;
 mod requests;
+mod revoked_work;
+pub mod roster;
 mod run;
 mod schedules;
 mod services;

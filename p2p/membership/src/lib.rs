@@ -8,6 +8,7 @@
 
 #![forbid(unsafe_code)]
 
+mod cutoff;
 mod deprecated;
 mod rules;
 mod statement;

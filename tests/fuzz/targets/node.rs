@@ -215,6 +215,11 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let answer = r#"{"version":"1","wall_ms":1800000000000,"hears":true,"ports":{"4001":"open"}}"#;
             vec![[framed(r#"{"ports":[4001]}"#), framed(answer)].concat()]
         },
+        "roster" => || {
+            let (query, reply) = (r#"{"records_of":[],"numbers_of":[]}"#, r#"{"records":["oA=="],"numbers":[]}"#);
+            let lengths = ((query.len() as u16).to_be_bytes(), (reply.len() as u32).to_be_bytes());
+            vec![[&lengths.0[..], query.as_bytes(), &lengths.1, reply.as_bytes()].concat()]
+        },
         "attempt_frames" => || {
             let piece = |kind: u8, at: u64| {
                 [&[kind][..], &at.to_be_bytes(), &at.to_be_bytes(), &3_u32.to_be_bytes(), b"abc"].concat()

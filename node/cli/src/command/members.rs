@@ -20,7 +20,7 @@ pub(super) async fn certify(session: &mut NodeSession, certify: &CertifyRequest)
         let what = format!(
             "All devices but phones{except} become full members, which may invite and revoke others. This cannot be undone."
         );
-        if !is_yes(&format!("{what} CertifyRequest the cluster?"))? {
+        if !is_yes(&format!("{what} Certify the cluster?"))? {
             return Err(CliError::new(ExitKind::Failed, "nothing was changed", "", ""));
         }
     }
@@ -66,7 +66,8 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
             .await?;
     // The device is revoked already, so an error here must not change the exit code.
     if !session.client.call(SCHEDULES.call()).await.unwrap_or_default().is_empty() {
-        let notice = "schedules go on, also those that were added on that device; to see them: rc-node schedule ls";
+        let notice =
+            "schedules go on, also those that were added on that device until now; to see them: rc-node schedule ls";
         ProgressReporter::stderr().notice(notice);
     }
     let was_guest =

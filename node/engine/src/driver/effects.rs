@@ -27,6 +27,9 @@ impl Driver {
             Effect::Load { task } => self.disk.load(task),
             Effect::Send { to, message } => self.links.send(to, &message),
             Effect::Gossip(record) => self.links.gossip(&record),
+            Effect::Start(start) if self.tasks.revoked.bars(view, start.task) => {
+                self.attempts.refuse(&start, self.core.fed_at().mono, "it was queued by a device after its revocation");
+            }
             Effect::Start(start) => self.attempts.start(start, self.core.fed_at().mono, view, capacity),
             Effect::Stop { task, epoch, why } => self.attempts.stop(task, epoch, why, view),
             Effect::Suspend { task, epoch } => self.attempts.suspend(task, epoch, view),
@@ -83,6 +86,7 @@ impl Driver {
                 task_blobs::note_end(self.attempts.blobs(), task, view);
                 self.requests.answer_waiters(task, view);
             }
+            SchedulerEvent::PeerHeard { .. } => self.membership.peer_heard(),
             SchedulerEvent::PeerLost { device, .. } => self.links.reset(device),
             SchedulerEvent::HeardThrough { device, by } => self.links.connect_through(device, by),
             _ => {}

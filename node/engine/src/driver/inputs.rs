@@ -147,7 +147,7 @@ impl Driver {
 
     /// Handles a device record from another device. Its lasting parts are saved, so that they are known after a restart
     /// even if that device is offline.
-    fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
+    pub(super) fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
         let lasting =
             |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
         let before = lasting(self);
@@ -167,6 +167,7 @@ impl Driver {
         let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
             return;
         };
+        self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.feed(SchedulerInput::Belongs(belongs));
         self.attempts.blobs().set_departed(super::blob_replicas::departed(self.core.view()));
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {

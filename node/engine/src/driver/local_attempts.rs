@@ -110,6 +110,13 @@ impl LocalAttempts {
         }
     }
 
+    /// Fails an attempt that must not start on any device.
+    pub(super) fn refuse(&mut self, start: &StartAttempt, now: MonoTime, why: &str) {
+        self.started_at.insert((start.task, start.epoch), now);
+        let outcome = failed(ErrorClass::PermissionDenied, format!("not started: {why}"));
+        self.staging.end(start.task, start.epoch, outcome.with_own_limit());
+    }
+
     fn start_if_ready(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
         if let Some(attempt) = self.staging.take_ready(task, epoch) {
             self.execute(attempt, view, capacity);

@@ -13,6 +13,7 @@ use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet, Verifica
 use rc_p2p::{NetworkClient, PeerId, key_of};
 use rc_scheduler::{Blocked, Capacity, ClusterMember, DeviceId, MemberRights, SchedulerView};
 use std::collections::BTreeMap;
+use tokio::sync::watch;
 
 /// Why a device that was revoked accepts no work.
 const REVOKED: &str =
@@ -33,12 +34,31 @@ pub(crate) struct OwnMembership {
     /// Why this device does not belong to the cluster.
     out: Option<&'static str>,
     is_leaving: bool,
+    /// Signals a new link, or a change to the members.
+    changes: watch::Sender<()>,
 }
 
 impl OwnMembership {
     /// Starts with the statements that were read from disk.
-    pub(crate) const fn new(registrar: MembershipRegistrar, statements: Option<StatementSet>) -> Self {
-        Self { registrar, statements, out: None, is_leaving: false }
+    pub(crate) fn new(registrar: MembershipRegistrar, statements: Option<StatementSet>) -> Self {
+        Self { registrar, statements, out: None, is_leaving: false, changes: watch::Sender::default() }
+    }
+
+    /// Signals when this device may have learned of a member, or of one that knows others.
+    pub(super) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// The number of the last task that counts, for each revoked device. None while this device is out itself: a thief
+    /// may have revoked it, and the recovery phrase may undo that.
+    pub(super) fn cutoffs(&self, me: DeviceId) -> BTreeMap<DeviceId, u64> {
+        let all = self.statements.iter().filter(|all| belongs(all).contains_key(&me)).flat_map(StatementSet::cutoffs);
+        all.map(|(device, number)| (DeviceId(device.0), number)).collect()
+    }
+
+    /// A device is online.
+    pub(super) fn peer_heard(&self) {
+        self.changes.send_replace(());
     }
 
     /// Whether a device waits for approval.
@@ -67,6 +87,7 @@ impl OwnMembership {
 
     /// Handles a change to the members.
     pub(super) fn member_changed(&self, member: &ClusterMember, view: SchedulerView<'_>) {
+        self.changes.send_replace(());
         if !(member.retired || member.revoked) {
             return;
         }

@@ -34,7 +34,7 @@ pub type BatchList = (Vec<(BatchId, u32)>, Vec<DeviceId>);
 
 impl NodeHandle {
     /// Gives the scheduler a command, and returns what `read` makes of its reply.
-    async fn command<T: Send + 'static>(
+    pub(super) async fn command<T: Send + 'static>(
         &self,
         command: UserCommand,
         read: impl FnOnce(SchedulerView<'_>, CommandReply) -> Result<T, DriverError> + Send + 'static,

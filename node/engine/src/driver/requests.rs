@@ -89,6 +89,15 @@ impl Driver {
         }
     }
 
+    /// Cancels the tasks that devices queued after they were revoked.
+    pub(super) fn cancel_barred(&mut self) {
+        for task in self.tasks.revoked.take_barred(self.core.view()) {
+            let trace_id = trace_id(self.core.view(), task);
+            tracing::warn!(%task, %trace_id, "cancelling: it was queued by a device after its revocation");
+            self.feed_command(UserCommand::Cancel(task), PendingCommand::Other(Box::new(|_, _| {})));
+        }
+    }
+
     /// Marks a device as one that has left, here and at all others.
     pub(super) fn remove_member(&mut self, device: DeviceId) {
         self.change_member(device, |member| ClusterMember { retired: true, ..member });

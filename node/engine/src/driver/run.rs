@@ -83,6 +83,8 @@ impl DriverLoop {
             Some(event) = sources.disk.recv() => driver.handle_disk(event),
             Some(event) = sources.executor.recv() => driver.handle_executor(event),
             Some(event) = sources.staging.recv() => driver.handle_staging(event),
+            // Before the network, so that a revocation counts for all that its bearer sends.
+            Ok(()) = sources.statements.changed() => driver.statements_changed(),
             event = sources.network.next() => match event {
                 Some(event) => driver.handle_network(event),
                 None => {
@@ -98,9 +100,9 @@ impl DriverLoop {
                     driver.begin_stop(None);
                 }
             },
-            Ok(()) = sources.statements.changed() => driver.statements_changed(),
             () = alarm.ring() => {}
         }
+        driver.cancel_barred();
     }
 
     /// Handles further events that have arrived meanwhile, so that one wake-up serves many inputs.
@@ -115,7 +117,13 @@ impl DriverLoop {
         }
         for _ in 0..TURN_MAX {
             let Some(event) = self.sources.network.try_next() else { break };
+            if self.sources.statements.has_changed().unwrap_or(false) {
+                self.sources.statements.mark_unchanged();
+                self.driver.statements_changed();
+                self.driver.cancel_barred();
+            }
             self.driver.handle_network(event);
+            self.driver.cancel_barred();
         }
         for _ in 0..TURN_MAX {
             let Ok(request) = self.requests.try_recv() else { break };
@@ -127,6 +135,7 @@ impl DriverLoop {
 impl Driver {
     /// Gives the restored scheduler its first inputs.
     fn begin(&mut self) {
+        self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.drain();
         self.feed(self.capacity.input());
         if self.core.view().members().present().any(|device| device == self.core.view().me()) {
@@ -137,6 +146,7 @@ impl Driver {
         }
         // The network may have heard something since it was started.
         self.statements_changed();
+        self.cancel_barred();
     }
 
     /// Does what is due.

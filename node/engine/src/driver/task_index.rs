@@ -3,6 +3,7 @@
 
 use super::answer::ReplySender;
 use super::overdue::StartDeadlines;
+use super::revoked_work::RevokedWork;
 use super::schedules::{LocalSchedules, ScheduleWatch};
 use super::services::ServiceIndex;
 use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
@@ -20,6 +21,7 @@ pub(crate) struct TaskIndex {
     schedule_watch: ScheduleWatch,
     software: Arc<SoftwareSignals>,
     pub(super) services: ServiceIndex,
+    pub(super) revoked: RevokedWork,
     last_accepted: Option<TaskId>,
 }
 
@@ -38,6 +40,7 @@ impl TaskIndex {
             schedule_watch: ScheduleWatch::default(),
             software,
             services,
+            revoked: RevokedWork::default(),
             last_accepted: newest_of_user(view),
         }
     }
@@ -47,6 +50,7 @@ impl TaskIndex {
         self.aliases.index().note(task, fact);
         self.overdue.note(task, fact, view);
         self.services.note(task, fact, view);
+        self.revoked.note(task, fact);
         let may_need_software = match fact {
             Fact::Submitted(submitted) => mentions(&submitted.spec, Capacity::SOFTWARE_PREFIX.as_bytes()),
             fact => matches!(fact, Fact::Reopened(_)),
@@ -89,7 +93,7 @@ impl TaskIndex {
     /// Whether an event is about a task that only stores something. Notes such a task if it is new.
     pub(super) fn is_about_system_task(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>) -> bool {
         let Some(task) = task_of(event) else { return false };
-        if self.system_tasks.note(view, task) {
+        if self.system_tasks.note(view, task) && !self.revoked.bars(view, task) {
             self.schedule_watch.system_task_arrived(view, &self.system_tasks);
         }
         self.system_tasks.contains(task)

@@ -233,9 +233,24 @@ impl MembershipRegistrar {
         keeps: &BTreeSet<DeviceId>,
         phrase: Option<&RecoveryPhrase>,
     ) -> Result<PropagationStatus, MembershipError> {
+        self.revoke_after(target, keeps, phrase, &BTreeMap::new()).await
+    }
+
+    /// The same, with the number of the last task that counts for the device and for those that it had let in. The
+    /// number of an earlier revocation stays.
+    pub(crate) async fn revoke_after(
+        &self,
+        target: DeviceId,
+        keeps: &BTreeSet<DeviceId>,
+        phrase: Option<&RecoveryPhrase>,
+        last_numbers: &BTreeMap<DeviceId, u64>,
+    ) -> Result<PropagationStatus, MembershipError> {
         let all = self.statements()?;
         let key = all.key_of(device(target)).ok_or(MembershipError::Unknown)?;
-        let kept = keeps.iter().copied().map(device);
+        let earlier = all.cutoffs();
+        let mark =
+            |(of, number): (&DeviceId, &u64)| device(*of).cutoff_mark(*earlier.get(&device(*of)).unwrap_or(number));
+        let kept: Vec<_> = last_numbers.iter().map(mark).chain(keeps.iter().copied().map(device)).collect();
         let signed = match phrase {
             Some(phrase) => {
                 let root = self.root(&all, phrase)?;
@@ -251,6 +266,14 @@ impl MembershipRegistrar {
         };
         self.0.client.add_statements(signed);
         Ok(self.tell_all().await)
+    }
+
+    /// A device, and those that it has let in.
+    pub(crate) fn with_guests(&self, target: DeviceId) -> Vec<DeviceId> {
+        let all = self.0.client.statements();
+        let signed = all.iter().flat_map(StatementSet::iter).map(SignedStatement::statement);
+        let let_in = signed.filter(|it| matches!(it, MembershipStatement::Certificate { by, .. } if id(*by) == target));
+        let_in.map(|it| id(it.device())).chain([target]).collect()
     }
 
     /// Lets a device in that waits, because the device that had let it in was revoked.

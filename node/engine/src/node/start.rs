@@ -107,6 +107,9 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     if let Some(incoming) = incoming {
         boxed::spawn(streams::serve(incoming, client, services, handle.detached()));
     }
+    let names = handle.detached().keep_names();
+    // An error means that the node has stopped.
+    boxed::spawn(async move { drop(names.await) });
     let node = handle.detached();
     boxed::spawn(async move {
         for (name, _) in useless {

@@ -63,6 +63,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, services
                 services.forwarder.serve(device, Box::new(stream)).await;
             }
         }
+        Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {

@@ -35,7 +35,13 @@ impl ListedDevices {
             [peer] => Ok(peer),
             [] => {
                 let why = format!("no device's name is {text:?}, and no device's id starts with it");
-                Err(ApiProblem::new(ErrorCode::NoDevice, why).hint("`rc-node peers` lists the devices"))
+                let hint = match self.peers.iter().find(|peer| peer.record.is_none()) {
+                    Some(peer) => {
+                        format!("`rc-node peers` lists the devices; some only by their ids, like {}", peer.id)
+                    }
+                    None => "`rc-node peers` lists the devices".to_owned(),
+                };
+                Err(ApiProblem::new(ErrorCode::NoDevice, why).hint(&hint))
             }
             _ => Err(ApiProblem {
                 matches: found.iter().map(|peer| format!("{}  {}", peer.id, self.name(peer.id))).collect(),

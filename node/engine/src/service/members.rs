@@ -19,7 +19,7 @@ use rc_node_model::states::DeviceState;
 use rc_p2p::{PhraseError, RecoveryPhrase};
 use rc_scheduler::{DeviceId, Role, shell_word};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const INVITATION_TIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
@@ -129,6 +129,10 @@ impl<N: NodeApi> ClusterService<N> {
         change: MemberChange,
         request: MemberChangeRequest,
     ) -> Result<MembershipUpdate, ApiProblem> {
+        let node = self.node().driver_handle();
+        if let Some(node) = node.filter(|_| device.parse::<DeviceId>().is_err()) {
+            node.fetch_names(0, usize::MAX).await?;
+        }
         let devices = ListedDevices::of(self).await?;
         // A device that was revoked is not listed any more, but has an id.
         let id = match device.parse() {
@@ -138,7 +142,15 @@ impl<N: NodeApi> ClusterService<N> {
         let phrase = read_phrase(request.phrase.as_deref())?;
         let registrar = self.registrar()?;
         let told = match change {
-            MemberChange::Revoke => registrar.revoke(id, &devices.ids(&request.keep)?, phrase.as_ref()).await,
+            MemberChange::Revoke => {
+                let (keeps, mut out) = (devices.ids(&request.keep)?, registrar.with_guests(id));
+                out.retain(|device| !keeps.contains(device));
+                let last_numbers = match node {
+                    Some(node) => node.last_numbers(out).await?,
+                    None => BTreeMap::new(),
+                };
+                registrar.revoke_after(id, &keeps, phrase.as_ref(), &last_numbers).await
+            }
             MemberChange::Approve => registrar.approve(id, phrase.as_ref()).await,
             MemberChange::SetRole => {
                 let role = request.role.ok_or_else(|| InvalidRequest::new("role", "must be given"))?;

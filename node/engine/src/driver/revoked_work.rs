@@ -1,0 +1,104 @@
+//! Finds the tasks that a device queued after it was revoked. They arrive through devices that had not heard of the
+//! revocation, and are cancelled instead of dropped: their owner sees them, and can retry one that was honest.
+
+use rc_node_model::catalog::{CatalogKind, SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS, ScheduleKind, ScheduleSpec};
+use rc_node_model::serve::ServiceSpec;
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_scheduler::service::ReplicaId;
+use rc_scheduler::{BatchId, DeviceId, Fact, SchedulerView, TaskId, TaskSpec};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The cutoffs of revoked devices, and the tasks that have not been compared with them.
+#[derive(Debug, Default)]
+pub(super) struct RevokedWork {
+    cutoffs: BTreeMap<DeviceId, u64>,
+    unchecked: BTreeSet<TaskId>,
+}
+
+/// Something for which any device submits tasks in its own name.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum TaskOrigin {
+    Schedule(String),
+    Service(String, u64),
+    LargeBatch(BatchId),
+}
+
+impl TaskOrigin {
+    /// The origin that a task stores.
+    fn stored_by(spec: &TaskSpec) -> Option<Self> {
+        if spec.task_type == ScheduleKind::TASK_TYPE {
+            return Some(Self::Schedule(TaskMetadata::of(spec).metadata.read_as::<ScheduleSpec>()?.id));
+        }
+        let service = ServiceSpec::of(spec).map(|(name, service)| Self::Service(name, service.revision));
+        service.or_else(|| spec.batch.map(|place| place.batch).filter(|id| id.part() == Some(0)).map(Self::LargeBatch))
+    }
+
+    /// The origin for which a task was submitted.
+    fn of(spec: &TaskSpec) -> Option<Self> {
+        let schedule = || spec.idempotency_key.as_deref()?.strip_prefix("schedule/")?.split_once('/');
+        let batch = || spec.batch.map(|place| place.batch).filter(|id| id.part().is_some());
+        (ReplicaId::of(spec).map(|id| Self::Service(id.service.to_owned(), id.revision)))
+            .or_else(|| Some(Self::Schedule(schedule()?.0.to_owned())))
+            .or_else(|| Some(Self::LargeBatch(batch()?.whole())))
+    }
+}
+
+fn is_open(view: SchedulerView<'_>, task: TaskId) -> bool {
+    view.record(task).map(|record| record.resolve()).is_some_and(|it| it.settled.is_none() && !it.cancel_asked)
+}
+
+impl RevokedWork {
+    /// Takes the number of the last task that counts for each revoked device.
+    pub(super) fn set_cutoffs(&mut self, cutoffs: BTreeMap<DeviceId, u64>, view: SchedulerView<'_>) {
+        if cutoffs != self.cutoffs {
+            self.cutoffs = cutoffs;
+            self.unchecked.extend(view.tasks());
+        }
+    }
+
+    /// A fact is about to be stored.
+    pub(super) fn note(&mut self, task: TaskId, fact: &Fact) {
+        let by = match fact {
+            Fact::Submitted(submitted) => submitted.by,
+            Fact::Reopened(reopened) => reopened.by,
+            _ => return,
+        };
+        if self.cutoffs.contains_key(&by) {
+            self.unchecked.insert(task);
+        }
+    }
+
+    /// Whether only revoked devices have asked for a task, after their cutoffs. A retry has no number, so a revoked
+    /// device's retry of its own task counts as late.
+    pub(super) fn bars(&self, view: SchedulerView<'_>, task: TaskId) -> bool {
+        if self.cutoffs.is_empty() {
+            return false;
+        }
+        let (Some(record), Some(spec)) = (view.record(task), view.spec(task)) else { return false };
+        // Logs start nothing, and secrets have their own rule. The later parts of a large batch may be anybody's.
+        if [SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS].contains(&spec.task_type.as_str())
+            || spec.batch.is_some_and(|place| place.batch.part() > Some(1))
+        {
+            return false;
+        }
+        let round = record.resolve().round;
+        record.facts().all(|fact| match fact {
+            Fact::Submitted(it) => self.cutoffs.get(&it.by).is_some_and(|last| it.number > *last || round > 0),
+            Fact::Reopened(it) => it.round != round || self.cutoffs.contains_key(&it.by),
+            _ => true,
+        })
+    }
+
+    /// Takes out the open tasks that are barred, with those that any device has submitted for a barred schedule,
+    /// service or large batch.
+    pub(super) fn take_barred(&mut self, view: SchedulerView<'_>) -> BTreeSet<TaskId> {
+        let mut barred = std::mem::take(&mut self.unchecked);
+        barred.retain(|task| self.bars(view, *task) && is_open(view, *task));
+        let origins: BTreeSet<_> = barred.iter().filter_map(|task| TaskOrigin::stored_by(view.spec(*task)?)).collect();
+        if !origins.is_empty() {
+            let follows = |task| view.spec(task).and_then(TaskOrigin::of).is_some_and(|it| origins.contains(&it));
+            barred.extend(view.tasks().filter(|task| follows(*task) && is_open(view, *task)));
+        }
+        barred
+    }
+}
