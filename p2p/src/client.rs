@@ -42,6 +42,8 @@ pub(crate) struct NetworkShared {
     pub(crate) multicast: RwLock<MulticastStatus>,
     /// Addresses of nodes that do not let this one in, until a node does.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
+    /// The peers with which the proof of membership failed, whichever side dialled, until they are linked.
+    outsiders: RwLock<BTreeSet<PeerId>>,
     /// The version that each member named last.
     versions: RwLock<BTreeMap<PeerId, String>>,
     peers_max: usize,
@@ -57,6 +59,7 @@ impl NetworkShared {
             counters: NetworkCounters::default(),
             multicast: RwLock::new(multicast),
             rejected_by: RwLock::default(),
+            outsiders: RwLock::default(),
             versions: RwLock::default(),
             peers_max: limits.peers_max,
             frame_bytes_max: limits.frame_bytes_max,
@@ -71,6 +74,14 @@ impl NetworkShared {
         }
     }
 
+    pub(crate) fn met_outsider(&self, peer: PeerId) {
+        let mut all = self.outsiders.write().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= self.peers_max {
+            all.pop_first();
+        }
+        all.insert(peer);
+    }
+
     /// Notes a member's version. Returns whether it is news.
     pub(crate) fn identified(&self, peer: PeerId, version: String) -> bool {
         let mut all = self.versions.write().unwrap_or_else(PoisonError::into_inner);
@@ -82,6 +93,7 @@ impl NetworkShared {
 
     pub(crate) fn link(&self, peer: PeerId, queue: SendQueue, address: Multiaddr) {
         self.rejected_by.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.outsiders.write().unwrap_or_else(PoisonError::into_inner).remove(&peer);
         self.links.write().unwrap_or_else(PoisonError::into_inner).insert(peer, (queue, address));
     }
 
@@ -352,6 +364,13 @@ impl NetworkClient {
     #[must_use]
     pub fn rejected_by(&self) -> BTreeSet<Multiaddr> {
         self.shared.rejected_by.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The peers that are known not to be in one cluster with this node: a connection was made, and the proof failed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outsiders(&self) -> BTreeSet<PeerId> {
+        self.shared.outsiders.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Sends what is queued (for up to half a second), says goodbye and ends the network.

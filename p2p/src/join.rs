@@ -68,6 +68,17 @@ pub enum SearchError {
     Identity(#[from] noise::Error),
 }
 
+/// The devices that a search has asked, each by one of its addresses.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct AskedDevices {
+    /// These have no open invitation with the words.
+    pub refused: BTreeSet<Multiaddr>,
+    /// These gave no answer, so one of them may have it.
+    pub unreached: BTreeSet<Multiaddr>,
+}
+
 /// Finds devices, and does nothing else.
 #[derive(NetworkBehaviour)]
 struct DiscoveryBehaviour {
@@ -114,6 +125,12 @@ impl SearchQueue {
 /// # Errors
 /// See [`SearchError`].
 pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchError> {
+    search_and_list(search, &mut AskedDevices::default()).await
+}
+
+/// Like [`search`], and lists the devices that it has asked.
+#[doc(hidden)]
+pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> Result<JoinCredentials, SearchError> {
     let me = search.keypair.public().to_peer_id();
     let noise = noise::Config::new(&search.keypair)?;
     let found = discovery::protocols::mdns(me, search.mdns, &NetworkLimits::default());
@@ -122,46 +139,54 @@ pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchErro
     let mut plan = SearchQueue::default();
     search.peers.iter().for_each(|address| plan.add(None, crate::reachability::bootstrap::without_peer(address)));
     let mut asked = FuturesUnordered::new();
-    let mut refused = 0;
+    let mut first_addresses = BTreeMap::new();
     let began = Instant::now();
     let mut time = std::pin::pin!(tokio::time::sleep(search.time_max));
     loop {
         while let Some((device, address)) = plan.next() {
+            let shown = match device {
+                Some(peer) => first_addresses.entry(peer).or_insert_with(|| address.clone()).clone(),
+                None => address.clone(),
+            };
+            list.unreached.insert(shown.clone());
             let ask = ask(noise.clone(), (me, search.inviter), search.words.clone(), address.clone());
-            asked.push(async move { (device, address, timeout(ASK_TIME_MAX, ask).await) });
+            asked.push(async move { (device, (address, shown), timeout(ASK_TIME_MAX, ask).await) });
         }
         // All named devices have answered, or the search has found all that are there.
-        let settled = refused > 0 && (!search.peers.is_empty() || began.elapsed() > SETTLE_TIME);
+        let settled = !list.refused.is_empty() && (!search.peers.is_empty() || began.elapsed() > SETTLE_TIME);
         if asked.is_empty() && (!search.mdns || settled) {
             break;
         }
         tokio::select! {
-            event = finder.select_next_some() => {
-                let SwarmEvent::Behaviour(event) = event else { continue };
-                let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
-                if let mdns::Event::Discovered(list) = event {
-                    let is_asked = |peer: &PeerId| search.inviter.is_none_or(|inviter| inviter == *peer);
-                    for (peer, address) in list.into_iter().filter(|(peer, _)| is_asked(peer)) {
-                        if let Some(address) = discovery::addresses::usable(&address, true) {
-                            plan.add(Some(peer), address);
-                        }
-                    }
-                }
-            }
-            Some((device, address, answer)) = asked.next() => match answer {
-                Ok(Ok(Some(welcome))) => return Ok(welcome),
-                Ok(Ok(None)) => refused += 1,
-                Ok(Err(error)) => {
-                    tracing::debug!(%address, %error, "cannot ask this device");
-                    plan.failed(&device);
-                }
-                Err(_) => plan.failed(&device),
-            },
-            () = tokio::time::sleep(LOOK_EVERY) => {}
-            () = &mut time => break,
+                   event = finder.select_next_some() => {
+                       let SwarmEvent::Behaviour(event) = event else { continue };
+                       let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
+                       if let mdns::Event::Discovered(seen) = event {
+                           let is_asked = |peer: &PeerId| search.inviter.is_none_or(|inviter| inviter == *peer);
+                           for (peer, address) in seen.into_iter().filter(|(peer, _)| is_asked(peer)) {
+                               if let Some(address) = discovery::addresses::usable(&address, true) {
+                                   plan.add(Some(peer), address);
+                               }
+                           }
+                       }
+                   }
+                   Some((device, (address, shown), answer)) = asked.next() => match answer {
+                       Ok(Ok(Some(welcome))) => return Ok(welcome),
+                       Ok(Ok(None)) => {
+        list.unreached.remove(&shown);
+        list.refused.insert(address);
         }
+                       Ok(Err(error)) => {
+                           tracing::debug!(%address, %error, "cannot ask this device");
+                           plan.failed(&device);
+                       }
+                       Err(_) => plan.failed(&device),
+                   },
+                   () = tokio::time::sleep(LOOK_EVERY) => {}
+                   () = &mut time => break,
+               }
     }
-    Err(if refused > 0 { SearchError::WrongWords(refused) } else { SearchError::Nobody })
+    Err(if list.refused.is_empty() { SearchError::Nobody } else { SearchError::WrongWords(list.refused.len()) })
 }
 
 /// Asks the device at this address, unless it is not the inviter.

@@ -47,7 +47,7 @@ pub use event::{NetworkEvent, RejectReason};
 pub use exchange::IncomingStreams;
 pub use inbox::EventReceiver;
 pub use interfaces::ticket_addresses;
-pub use join::{InviterSearch, SearchError, search};
+pub use join::{AskedDevices, InviterSearch, SearchError, search, search_and_list};
 pub use libp2p::{Multiaddr, PeerId, Stream, identity::Keypair, multiaddr};
 pub use membership::{
     ClusterSecret, JoinCredentials, JoinRequest, JoinRequests, PhraseError, RecoveryPhrase, is_word, key_of, peer_of,

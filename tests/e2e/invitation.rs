@@ -17,12 +17,12 @@ fn a_device_joins_with_three_words() {
     let (mut guest, peer) = (device(&dir, "barn", &[]), address(host));
     let join = |words: &[&str]| guest.say(&[&["join"], words, &["--peer", &peer]].concat());
     let wrong = join(&["zoo", "zoo", "zoo"]);
-    assert_snapshot!(wrong.masking(r"\d+ device\(s\)", "[N] device(s)"), @"
+    assert_snapshot!(wrong, @"
     exit code 1
     --- stderr
     looking for the device that gives this invitation
     error: found no device that gives this invitation
-      why: [N] device(s) answered, and none has an open invitation with these words
+      why: the device answered, and has no open invitation with these words
       try: the words are wrong, too old, or used up: they let in one device, unless `rc-node invite` was given --devices; run `rc-node invite` again on the other device
     ");
     let typo = join(&["canal", "ozone", "lizzard"]);

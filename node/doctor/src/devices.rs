@@ -99,7 +99,7 @@ fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {
 
 /// Some devices are offline. If all are, that is a matter of the network.
 fn offline(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let offline: Vec<_> = facts.others().filter(|peer| !peer.answers()).collect();
+    let offline: Vec<_> = facts.others().filter(|peer| !peer.answers() && !peer.twins).collect();
     let first = offline.first().filter(|_| offline.len() < facts.others().count())?;
     let cause = format!("offline: {}", shown(offline.iter().copied()));
     let advice = format!(
@@ -125,7 +125,7 @@ fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
 }
 
 fn twins(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
-    let is_told = facts.answers().any(|device| device.twins);
+    let is_told = facts.has_twin();
     facts.peers.iter().filter(move |peer| peer.twins || (peer.me && is_told)).map(|peer| {
         let who = if peer.me { "this device" } else { peer.shown_name() };
         DoctorFinding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)

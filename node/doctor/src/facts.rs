@@ -28,6 +28,11 @@ impl DoctorInputs {
         self.peers.iter().filter(|peer| !peer.me)
     }
 
+    /// Whether another host has the identity of this device.
+    pub(crate) fn has_twin(&self) -> bool {
+        self.checkup.twins || self.answers().any(|device| device.twins) || self.me().is_some_and(|me| me.twins)
+    }
+
     /// The connected devices that have answered.
     pub(crate) fn answers(&self) -> impl Iterator<Item = &CheckedView> {
         self.checkup.devices.iter().filter(|device| device.version.is_some())

@@ -1,4 +1,4 @@
-//! The rules of `rc-node doctor`: turns the answers of a node into findings. Asks nobody, and prints nothing.
+//! The diagnoses of `rc-node doctor` and `rc-node join`: turns answers into findings. Asks nobody, and prints nothing.
 
 #![forbid(unsafe_code)]
 
@@ -6,6 +6,7 @@ mod devices;
 mod facts;
 mod finding;
 pub mod here;
+mod join;
 mod network;
 mod notify;
 mod paths;
@@ -19,6 +20,7 @@ mod work;
 pub use devices::{DUPLICATE, ONE_EACH, is_out};
 pub use facts::{DoctorInputs, FirewallKind};
 pub use finding::DoctorFinding;
+pub use join::{FailedSearch, InviterGiven};
 pub use network::firewall_hint;
 pub use stores::kept_words;
 

@@ -3,8 +3,9 @@
 use crate::facts::{DoctorInputs, FirewallKind};
 use crate::finding::{DoctorFinding, names};
 use rc_node_model::api::PeerView;
-use rc_node_model::routes::PortReachability;
-use std::net::SocketAddr;
+use rc_node_model::routes::{CheckedView, PortReachability};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 
 /// Devices announce themselves every 20 s, so a node that has just started may not have heard the others yet.
 const HEARD_AFTER_S: u64 = 60;
@@ -12,7 +13,12 @@ const HEARD_AFTER_S: u64 = 60;
 const ANNOUNCED_MS_MAX: u64 = 300_000;
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
-    [listens(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)].into_iter().flatten().collect()
+    // The others take two hosts for one, so neither their answers nor their silence says anything about the network.
+    if facts.has_twin() {
+        return Vec::new();
+    }
+    let all = [listens(facts), translated(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)];
+    all.into_iter().flatten().collect()
 }
 
 fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
@@ -41,19 +47,51 @@ fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     })
 }
 
+fn reaches(device: &CheckedView) -> bool {
+    device.ports.values().any(|reached| *reached == PortReachability::Open)
+}
+
+/// Others have tried the ports of a router, and not those of this device.
+fn translated(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let outside: Vec<_> = facts.answers().filter(|device| device.translated && !reaches(device)).collect();
+    let address = outside.first()?.seen_as.as_deref()?;
+    let who = names(outside.iter().map(|device| device.device.as_str()));
+    let cause = format!("this device is behind a router that translates addresses (NAT): for {who}, it is {address}");
+    let advice = "they are connected, so nothing needs to change";
+    Some(DoctorFinding::note("nat", cause, advice))
+}
+
 /// Others can connect to its ports.
 fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let tried = facts.answers().filter(|device| !device.ports.is_empty());
-    let (reach, fail): (Vec<_>, Vec<_>) =
-        tried.partition(|device| device.ports.values().any(|reached| *reached == PortReachability::Open));
-    let (port, how) = fail.first()?.ports.iter().next()?;
+    let tried = facts.answers().filter(|device| !device.ports.is_empty() && !device.translated);
+    let (reach, fail): (Vec<_>, Vec<_>) = tried.partition(|device| reaches(device));
+    let first = fail.first()?;
+    let (port, how) = first.ports.iter().next()?;
+    // A node may have a port for each family of addresses.
+    let seen_as = first.seen_as.as_ref().and_then(|address| address.parse::<IpAddr>().ok());
+    let own = sockets(facts).find(|own| Some(own.ip()) == seen_as).map(|own| own.port());
+    let (port, how) = own.and_then(|port| first.ports.get_key_value(&port)).unwrap_or((port, how));
     let who = names(fail.iter().map(|device| device.device.as_str()));
+    if let (Some(address), None) = (seen_as, own) {
+        let cause =
+            format!("{} cannot connect to this device at {address}: the node does not listen there", first.device);
+        let advice = "start the node with a --listen that names only a port";
+        let problem = sockets(facts).all(|own| own.ip().is_loopback());
+        return Some(DoctorFinding { problem, ..DoctorFinding::note("listening", cause, advice) });
+    }
     let how = if *how == PortReachability::Silent { "and nothing came back" } else { "and it was refused" };
     if reach.is_empty() {
-        let cause = format!("a firewall on this device blocks TCP port {port}: {who} tried to connect, {how}");
+        // Announcements pass no router.
+        let is_near = fail.iter().any(|device| device.hears == Some(true));
+        let (what, problem) = match (is_near, seen_as) {
+            (true, _) => ("a firewall on this device", true),
+            (false, Some(_)) => ("a firewall on this device, or on a router before it,", true),
+            (false, None) => ("a firewall, or a router that translates addresses (NAT),", false),
+        };
+        let cause = format!("{what} blocks TCP port {port}: {who} tried to connect, {how}");
         let rule = || format!("it needs a rule that accepts TCP port {port}");
         let advice = format!("open the port: {}", facts.firewall.map_or_else(rule, |firewall| firewall.open(*port)));
-        return Some(DoctorFinding::problem("firewall", cause, advice));
+        return Some(DoctorFinding { problem, ..DoctorFinding::note("firewall", cause, advice) });
     }
     let cause = format!("{who} cannot connect to this device: it tried TCP port {port}, {how}");
     let reach = names(reach.iter().map(|device| device.device.as_str()));
@@ -68,7 +106,8 @@ fn relayed(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let who = names(relayed.iter().copied());
     (!relayed.is_empty()).then(|| {
         let cause = format!("this device reaches {who} only through another device, which is slower");
-        DoctorFinding::note("direct", cause, blocked_between(facts, &who))
+        let advice = format!("in separate networks, that is normal; otherwise {}", blocked_between(facts, &who));
+        DoctorFinding::note("direct", cause, advice)
     })
 }
 
@@ -83,36 +122,27 @@ fn blocked_between(facts: &DoctorInputs, who: &str) -> String {
 
 /// Other members are online; if none is, says why.
 fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    // A device that waits for approval is not let in, whatever the network does.
-    let others = || facts.others().filter(|peer| !peer.awaits_approval());
+    if facts.others().next().is_none() {
+        return Some(facts.checkup.unreached.as_ref().map_or_else(|| alone(facts), |given| unreached(facts, given)));
+    }
+    // A device that waits for approval is not let in, and two with one identity disturb each other, in any network.
+    let others = || facts.others().filter(|peer| !peer.awaits_approval() && !peer.twins);
     let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
-    // A neighbour's cluster lets nobody in, and says nothing about the own one.
-    let is_foreign = |address: &str| {
-        let mut heard = facts.checkup.heard.iter().filter(|heard| heard.addresses.iter().any(|own| own == address));
-        facts.others().next().is_some() && heard.any(|heard| facts.others().all(|peer| peer.id != heard.device_id))
-    };
-    let mut rejected_by =
-        facts.checkup.rejected_by.iter().map(String::as_str).filter(|address| !is_foreign(address)).peekable();
-    if offline.len() == others().count() && rejected_by.peek().is_some() {
-        let who = names(rejected_by);
-        let cause = format!(
-            "this device is not let in by {who}: that is another cluster, or one that removed this device, or that was certified after this device got its ticket"
-        );
-        let advice = "if it belongs there, run `rc-node invite` there, and `rc-node leave` (if it refuses: `--force`) and `rc-node join` here";
-        return Some(DoctorFinding::problem("rejected", cause, advice));
+    // Only a member's refusal counts: a neighbour's cluster lets nobody in, and may have a member's old address.
+    let is_outsider = |peer: &PeerView| facts.checkup.outsiders.contains(&peer.id);
+    let rejecting: Vec<_> = offline.iter().filter(|peer| is_outsider(peer)).map(|peer| peer.shown_name()).collect();
+    if offline.len() == others().count() && !rejecting.is_empty() {
+        return Some(rejected(&names(rejecting)));
     }
     let is_heard = |peer: &PeerView| {
         let is_gone = peer.heard_ms_ago.is_some_and(|ms| ms < ANNOUNCED_MS_MAX);
-        !is_gone && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
+        !is_gone && !is_outsider(peer) && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
     };
     let isolated: Vec<_> = offline.iter().filter(|peer| is_heard(peer)).map(|peer| peer.shown_name()).collect();
     if !isolated.is_empty() {
         let who = names(isolated);
         let cause = format!("the announcements of {who} arrive here, but no connection is possible");
         return Some(DoctorFinding::problem("isolation", cause, blocked_between(facts, &who)));
-    }
-    if facts.others().next().is_none() {
-        return Some(alone(facts));
     }
     (!offline.is_empty() && offline.len() == others().count()).then(|| {
         let who = names(offline.iter().map(|peer| peer.shown_name()));
@@ -134,17 +164,59 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     })
 }
 
+fn rejected(who: &str) -> DoctorFinding {
+    let cause = format!(
+        "this device is not let in by {who}: that is another cluster, or one that removed this device, or that was certified after this device got its ticket"
+    );
+    let advice = "if it belongs there, run `rc-node invite` there, and `rc-node leave` (if it refuses: `--force`) and `rc-node join` here";
+    DoctorFinding::problem("rejected", cause, advice)
+}
+
+/// The addresses of the devices whose announcements arrive: those that proved to be of another cluster, or the rest.
+fn heard(facts: &DoctorInputs, are_outsiders: bool) -> Option<String> {
+    let checkup = &facts.checkup;
+    let heard = checkup.heard.iter().filter(|heard| checkup.outsiders.contains(&heard.device_id) == are_outsiders);
+    Some(names(heard.filter_map(|heard| heard.addresses.first()).map(String::as_str))).filter(|all| !all.is_empty())
+}
+
+/// Devices are heard and cannot be connected, so their cluster is not known.
+fn only_heard(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let who = heard(facts, false)?;
+    let cause = format!(
+        "this device has reached no other one: the announcements of {who} arrive here, but no connection has been possible"
+    );
+    Some(DoctorFinding::problem("isolation", cause, blocked_between(facts, &who)))
+}
+
+/// This device has a ticket or a `--peer`, and has never met a member.
+fn unreached(facts: &DoctorInputs, given: &BTreeMap<String, String>) -> DoctorFinding {
+    let rejecting: Vec<_> = given.keys().filter(|at| facts.checkup.rejected_by.contains(*at)).collect();
+    if !rejecting.is_empty() {
+        return rejected(&names(rejecting.into_iter().map(String::as_str)));
+    }
+    only_heard(facts).unwrap_or_else(|| {
+        let tried: Vec<_> = given.iter().map(|(address, result)| format!("{address} ({result})")).collect();
+        let tried = if tried.is_empty() { "its ticket has no address".to_owned() } else { format!("it tried {}", tried.join(", ")) };
+        let refusing = heard(facts, true).map_or_else(String::new, |who| format!("; it is not let in by {who}"));
+        let cause = format!("this device has not reached the cluster that it was told to join: {tried}{refusing}");
+        let advice = "the other device may be off, have another address, or be in another network; or a firewall or the \
+                      \"client isolation\" of a Wi-Fi is in the way. `rc-node status` shows its addresses there: \
+                      try one with `rc-node --peer ADDRESS:PORT`";
+        DoctorFinding::problem("connection", cause, advice)
+    })
+}
+
 /// This device is the only member. Others that it hears may have been meant to join.
 fn alone(facts: &DoctorInputs) -> DoctorFinding {
-    let addresses: Vec<_> = facts.checkup.heard.iter().filter_map(|heard| heard.addresses.first()).collect();
-    if addresses.is_empty() {
+    let foreign = heard(facts, true).map(|others| {
+        let cause = format!("this device is alone in its cluster, and there is a device of another cluster: {others}");
+        let advice = "if they belong together, run `rc-node invite` on one of them, and `rc-node join` on the other";
+        DoctorFinding::problem("alone", cause, advice)
+    });
+    only_heard(facts).or(foreign).unwrap_or_else(|| {
         let cause = "this device is the only one of its cluster";
-        return DoctorFinding::note("alone", cause, "to add another one, run `rc-node invite` and follow what it says");
-    }
-    let others = names(addresses.into_iter().map(String::as_str));
-    let cause = format!("this device is alone in its cluster, and there is a device of another cluster: {others}");
-    let advice = "if they belong together, run `rc-node invite` on one of them, and `rc-node join` on the other";
-    DoctorFinding::problem("alone", cause, advice)
+        DoctorFinding::note("alone", cause, "to add another one, run `rc-node invite` and follow what it says")
+    })
 }
 
 /// Multicast DNS works in both directions.
@@ -157,7 +229,7 @@ fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
             advice,
         ));
     }
-    let listening: Vec<_> = facts.answers().filter(|device| device.hears.is_some()).collect();
+    let listening: Vec<_> = facts.answers().filter(|device| device.hears.is_some() && !device.translated).collect();
     if !facts.checkup.multicast || listening.is_empty() || facts.status.uptime_s < HEARD_AFTER_S {
         return None;
     }
@@ -170,7 +242,7 @@ fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
         (false, true) => "the other devices do not hear the announcements of this one",
         (true, false) => "this device does not hear the announcements of the others",
     };
-    let why = "a Wi-Fi that isolates its devices does this, or a firewall that blocks UDP port 5353";
+    let why = "they are in separate networks, or the Wi-Fi or a firewall drops multicast (UDP port 5353)";
     Some(DoctorFinding::note("multicast", format!("{cause}: {why}"), advice))
 }
 

@@ -5,7 +5,6 @@ use crate::facts::{DoctorInputs, FirewallKind};
 use crate::finding::DoctorFinding;
 use rc_node_model::api::{ClusterView, PeerView};
 use rc_node_model::routes::{CheckedView, CheckupView, HeardView, PortReachability};
-use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
@@ -52,8 +51,8 @@ fn healthy() -> DoctorInputs {
             multicast: true,
             multicast_problem: None,
             heard: vec![heard("pixel"), heard("nas")],
-            rejected_by: BTreeSet::new(),
             devices: vec![answer("pixel"), answer("nas")],
+            ..CheckupView::default()
         },
         firewall: Some(FirewallKind::Ufw),
         ..DoctorInputs::default()
@@ -90,6 +89,12 @@ fn a_blocked_port_is_found_from_outside() {
     });
     leads_to("firewall", false, &["pixel cannot", "refused", "nas can"], |facts| {
         facts.checkup.devices[0].ports = [(PORT, PortReachability::Refused)].into();
+    });
+    // An earlier release does not say which address it has tried.
+    leads_to("firewall", false, &["or a router that translates"], |facts| {
+        facts.checkup.devices.truncate(1);
+        (facts.checkup.devices[0].hears, facts.checkup.devices[0].ports) =
+            (None, [(PORT, PortReachability::Silent)].into());
     });
     leads_to("direct", false, &["pixel only through", "client isolation"], |facts| {
         facts.checkup.devices[0].relayed = true;
@@ -159,10 +164,12 @@ fn a_device_in_a_cluster_of_its_own_is_told_to_join() {
     leads_to("alone", true, &["192.0.2.7:4001", "another cluster", "rc-node join"], |facts| {
         alone(facts);
         facts.checkup.heard.truncate(1);
+        facts.checkup.outsiders.insert("id-pixel".to_owned());
     });
     leads_to("rejected", true, &["192.0.2.8:4001", "certified", "rc-node leave"], |facts| {
         alone(facts);
         facts.checkup.rejected_by.insert("192.0.2.8:4001".to_owned());
+        facts.checkup.unreached = Some([("192.0.2.8:4001".to_owned(), String::new())].into());
     });
     leads_to("alone", false, &["only one", "rc-node invite"], |facts| {
         alone(facts);

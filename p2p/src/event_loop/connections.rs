@@ -98,6 +98,7 @@ impl EventLoop {
         match outsider {
             Some(peer) => {
                 count(&counters.not_members);
+                self.shared.met_outsider(peer);
                 tracing::debug!(%peer, %from, "connection refused: the peer is not a member of this cluster");
                 self.reachability.quarantine(peer, now);
             }

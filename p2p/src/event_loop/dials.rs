@@ -57,6 +57,7 @@ impl EventLoop {
 
     pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let mut outcome = DialFailure::from(error);
+        peer_behind(error).into_iter().for_each(|peer| self.shared.met_outsider(peer));
         tracing::debug!(?peer, ?outcome, %error, "could not connect");
         if outcome == DialFailure::NotAMember
             && peer_behind(error).is_some_and(|peer| self.membership.is_refused(&peer))

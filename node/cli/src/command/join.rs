@@ -2,16 +2,18 @@
 
 use crate::args::JoinArgs;
 use crate::error::{CliError, ExitKind};
+use crate::output::address;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::names::spaced;
 use rc_node_base::text::{decode, strip_os_error_code};
 use rc_node_config as config;
 use rc_node_device::identity::{self, JoinError};
+use rc_node_doctor::{FailedSearch, InviterGiven};
 use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet, VerificationKey};
 use rc_p2p::{
-    InviterSearch, JoinCredentials, JoinTicket, Multiaddr, PeerId, SearchError, TicketError, WordsTicket, is_word,
-    key_of, read_words, search,
+    AskedDevices, InviterSearch, JoinCredentials, JoinTicket, Multiaddr, PeerId, SearchError, TicketError, WordsTicket,
+    is_word, key_of, read_words, search_and_list,
 };
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::Path;
@@ -98,22 +100,20 @@ async fn by_words(
     let keypair = identity::load_or_create(&place.data_dir).map_err(|error| refused(error.into()))?;
     let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
-    let peers = peers.into_iter().chain(addresses).collect();
-    let found = search(InviterSearch { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX }).await;
+    let shown = |all: &mut dyn Iterator<Item = &Multiaddr>| all.map(|at| address(&at.to_string())).collect();
+    let given =
+        if inviter.is_some() { InviterGiven::ByTicket } else { InviterGiven::Addresses(shown(&mut peers.iter())) };
+    let (peers, mut asked) = (peers.into_iter().chain(addresses).collect(), AskedDevices::default());
+    let search = InviterSearch { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX };
+    let found = search_and_list(search, &mut asked).await;
     progress.clear();
     found.map_err(|error| {
-        let hint = match error {
-            SearchError::WrongWords(_) => {
-                "the words are wrong, too old, or used up: they let in one device, unless `rc-node invite` was given --devices; run `rc-node invite` again on the other device"
-            }
-            _ if inviter.is_some() => {
-                "check that the device that shows the ticket is on, and that this one can reach it"
-            }
-            _ => {
-                "check that both devices are in the same network, or name the other one's address, which `rc-node status` shows there, with --peer"
-            }
+        let (refused, unreached) = (shown(&mut asked.refused.iter()), shown(&mut asked.unreached.iter()));
+        let (why, hint) = match error {
+            SearchError::Identity(_) => (error.to_string(), String::new()),
+            _ => FailedSearch { given, refused, unreached }.explain(),
         };
-        CliError::new(ExitKind::Failed, "found no device that gives this invitation", error.to_string(), hint)
+        CliError::new(ExitKind::Failed, "found no device that gives this invitation", why, hint)
     })
 }
 

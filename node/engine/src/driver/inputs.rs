@@ -101,6 +101,7 @@ impl Driver {
                 self.attempts.blobs().peer_up(device);
                 self.attempts.secrets().peer_up();
                 self.membership.greet(peer);
+                self.checkup.peer_up(peer);
                 self.tasks.peer_up();
                 self.feed(SchedulerInput::PeerUp(device));
             }

@@ -11,6 +11,7 @@ use super::shutdown::ShutdownState;
 use super::task_index::TaskIndex;
 use super::telemetry::DriverTelemetry;
 use super::timed_scheduler::TimedScheduler;
+use crate::node::checkup::Checkup;
 
 /// The scheduler, and the parts that carry out its effects.
 pub(crate) struct Driver {
@@ -26,6 +27,8 @@ pub(crate) struct Driver {
     pub(crate) capacity: OwnCapacity,
     /// Whether this device belongs to the cluster.
     pub(crate) membership: OwnMembership,
+    /// Asks how the other devices see this one.
+    pub(crate) checkup: Checkup,
     /// Log messages, events, metrics, spans and alerts.
     pub(crate) telemetry: DriverTelemetry,
     /// The requests that have no answer yet.

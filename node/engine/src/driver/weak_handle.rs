@@ -5,7 +5,7 @@ use super::ended_tasks::ended_part;
 use super::report;
 use super::request::DriverRequest;
 use super::state::Driver;
-use crate::node::checkup::DuplicateDetector;
+use crate::node::checkup::MemberLookup;
 use crate::stats::EndedTasks;
 use async_trait::async_trait;
 use rc_node_base::boxed;
@@ -49,10 +49,14 @@ impl WeakHandle {
 }
 
 #[async_trait]
-impl DuplicateDetector for WeakHandle {
+impl MemberLookup for WeakHandle {
     async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
         let peers = self.call(|driver, to| answer(to, Ok(driver.peers()))).await.ok()?;
         Some(peers.iter().any(|peer| peer.id == device && peer.twins))
+    }
+
+    async fn has_met_member(&self) -> bool {
+        self.read(|view| view.members().iter().any(|member| member.device != view.me())).await.unwrap_or(true)
     }
 }
 

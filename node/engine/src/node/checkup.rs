@@ -5,9 +5,10 @@
 //! device connects only to the host that asks, so that no device can make another one connect to a third.
 
 use futures_util::future::join_all;
-use rc_node_base::clock;
 use rc_node_base::network::{PeerStream, device_id};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_base::text::strip_os_error_code;
+use rc_node_base::{boxed, clock};
 use rc_node_model::routes::PortReachability;
 use rc_p2p::multiaddr::Protocol;
 use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
@@ -15,8 +16,8 @@ use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, OnceLock};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
@@ -30,6 +31,9 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 const PORTS_MAX: usize = 4;
 /// Most devices that are asked: enough to tell a fault here from one there.
 const ASKED_MAX: usize = 16;
+/// Two hosts with one identity take the link from each other all the time, so neither can count on asking when its user
+/// does. A device that is linked again within this time is asked at once, and its answer counts for as long.
+const TWINS_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -48,6 +52,8 @@ struct CheckupReply {
     /// Whether it hears the announcements of the asking device; `None` if it does not listen for any.
     hears: Option<bool>,
     ports: BTreeMap<u16, PortReachability>,
+    /// The host at which it has tried the ports.
+    seen_as: Option<IpAddr>,
     twins: bool,
 }
 
@@ -64,6 +70,10 @@ pub struct PeerCheckup {
     pub hears: Option<bool>,
     /// Whether it could connect to the ports of this device.
     pub ports: BTreeMap<u16, PortReachability>,
+    /// The address at which it sees this device, if it says so.
+    pub seen_as: Option<IpAddr>,
+    /// That address is not this device's.
+    pub translated: bool,
     /// Whether it sees two hosts with the identity of this device, which neither of them can.
     pub twins: bool,
 }
@@ -79,6 +89,12 @@ pub struct CheckupReport {
     pub heard: BTreeMap<DeviceId, BTreeSet<String>>,
     /// Addresses of devices that do not let this one in.
     pub rejected_by: BTreeSet<String>,
+    /// The devices that are known not to be in one cluster with this one.
+    pub outsiders: BTreeSet<DeviceId>,
+    /// The addresses that this device was given, and what happens there, as long as it has met no member.
+    pub unreached: Option<BTreeMap<String, String>>,
+    /// Another device has lately seen two hosts with the identity of this one.
+    pub twins: bool,
     /// The devices that are connected only through another one.
     pub relayed: BTreeSet<DeviceId>,
     /// The devices that were asked and gave no answer, perhaps because their version is older.
@@ -87,11 +103,20 @@ pub struct CheckupReport {
     pub checked: Vec<PeerCheckup>,
 }
 
-/// The scheduler's view of the identities of other devices.
+/// The scheduler's view of the other devices.
 #[async_trait::async_trait]
-pub(crate) trait DuplicateDetector: Send + Sync {
+pub(crate) trait MemberLookup: Send + Sync {
     /// Whether two hosts use the identity of a device; `None` if the node is stopping.
     async fn is_duplicate(&self, device: DeviceId) -> Option<bool>;
+    /// Whether this device has ever met another member.
+    async fn has_met_member(&self) -> bool;
+}
+
+/// The recent past of the links.
+#[derive(Default)]
+struct LinkHistory {
+    linked_at: BTreeMap<PeerId, Instant>,
+    told_of_twins_at: Option<Instant>,
 }
 
 /// Asks the connected devices.
@@ -99,7 +124,10 @@ pub(crate) trait DuplicateDetector: Send + Sync {
 pub struct Checkup {
     client: NetworkClient,
     listening: watch::Receiver<Vec<Multiaddr>>,
-    driver: Arc<OnceLock<Box<dyn DuplicateDetector>>>,
+    driver: Arc<OnceLock<Box<dyn MemberLookup>>>,
+    /// The addresses of the ticket and of `--peer`; `None` without either.
+    given: Option<Arc<[Multiaddr]>>,
+    history: Arc<Mutex<LinkHistory>>,
 }
 
 impl std::fmt::Debug for Checkup {
@@ -109,12 +137,52 @@ impl std::fmt::Debug for Checkup {
 }
 
 impl Checkup {
-    pub(crate) fn new(client: NetworkClient, listening: watch::Receiver<Vec<Multiaddr>>) -> Self {
-        Self { client, listening, driver: Arc::default() }
+    pub(crate) fn new(
+        client: NetworkClient,
+        listening: watch::Receiver<Vec<Multiaddr>>,
+        given: Option<Arc<[Multiaddr]>>,
+    ) -> Self {
+        Self { client, listening, driver: Arc::default(), given, history: Arc::default() }
+    }
+
+    fn history(&self) -> MutexGuard<'_, LinkHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A link is up; see [`TWINS_TIME`].
+    pub(crate) fn peer_up(&self, peer: PeerId) {
+        let before = self.history().linked_at.insert(peer, Instant::now());
+        if before.is_some_and(|at| at.elapsed() < TWINS_TIME) {
+            let this = self.clone();
+            boxed::spawn(async move { drop(this.ask(peer, &CheckupRequest::default()).await) });
+        }
+    }
+
+    /// Tries the addresses that this device was given, unless it has met a member.
+    async fn try_given(&self) -> Option<BTreeMap<String, String>> {
+        let given = self.given.as_ref()?;
+        if self.driver.get()?.has_met_member().await {
+            return None;
+        }
+        let own: Vec<_> = self.listening.borrow().iter().filter_map(host_and_port).collect();
+        let others: Vec<_> = given.iter().filter_map(host_and_port).filter(|at| !own.contains(at)).collect();
+        // All devices may have the same settings, which name this one.
+        if others.is_empty() && given.iter().any(|at| host_and_port(at).is_some()) {
+            return None;
+        }
+        let attempt = |address: String| async move {
+            let result = match timeout(CONNECT_TIME_MAX, TcpStream::connect(address.as_str())).await {
+                Ok(Ok(_)) => "it accepts connections, but no member has answered".to_owned(),
+                Ok(Err(error)) => strip_os_error_code(&error).to_lowercase(),
+                Err(_) => "nothing came back".to_owned(),
+            };
+            (address, result)
+        };
+        Some(join_all(others.into_iter().map(attempt)).await.into_iter().collect())
     }
 
     /// Connects the driver, which is built later.
-    pub(crate) fn set_driver(&self, driver: Box<dyn DuplicateDetector>) {
+    pub(crate) fn set_driver(&self, driver: Box<dyn MemberLookup>) {
         self.driver.get_or_init(|| driver);
     }
 
@@ -133,11 +201,15 @@ impl Checkup {
                 .iter()
                 .map(|(peer, at)| (device_id(peer), at.iter().filter_map(socket).map(|at| at.to_string()).collect()))
                 .collect(),
-            rejected_by: self.client.rejected_by().iter().filter_map(socket).map(|at| at.to_string()).collect(),
+            rejected_by: self.client.rejected_by().iter().filter_map(host_and_port).collect(),
+            outsiders: self.client.outsiders().iter().map(device_id).collect(),
             relayed: linked.iter().filter(|peer| self.client.address(peer).is_none()).map(device_id).collect(),
             ..CheckupReport::default()
         };
-        for (device, answer) in join_all(asked).await {
+        let (answers, unreached) = tokio::join!(join_all(asked), self.try_given());
+        report.unreached = unreached;
+        report.twins = self.history().told_of_twins_at.is_some_and(|at| at.elapsed() < TWINS_TIME);
+        for (device, answer) in answers {
             match answer {
                 Some(answer) => report.checked.push(answer),
                 None => drop(report.silent.insert(device)),
@@ -153,7 +225,10 @@ impl Checkup {
 
     async fn ask(&self, peer: PeerId, question: &CheckupRequest) -> Option<PeerCheckup> {
         match PROTOCOL.ask(&self.client, device_id(&peer), question).await {
-            Ok(CheckupReply { version, wall_ms, hears, ports, twins }) => {
+            Ok(CheckupReply { version, wall_ms, hears, ports, seen_as, twins }) => {
+                if twins {
+                    self.history().told_of_twins_at = Some(Instant::now());
+                }
                 let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
                 Some(PeerCheckup {
                     device: device_id(&peer),
@@ -161,6 +236,8 @@ impl Checkup {
                     clock_ahead_ms: wall_ms.and_then(ahead),
                     hears,
                     ports,
+                    seen_as,
+                    translated: seen_as.is_some_and(is_foreign),
                     twins,
                 })
             }
@@ -191,6 +268,7 @@ impl Checkup {
             wall_ms: clock::known_ms(),
             hears: (multicast.is_on && multicast.problem.is_none()).then(|| multicast.heard.contains_key(&peer)),
             ports: ports.into_iter().collect(),
+            seen_as: host,
             twins: match self.driver.get() {
                 Some(driver) => driver.is_duplicate(device_id(&peer)).await == Some(true),
                 None => false,
@@ -208,6 +286,21 @@ async fn connect(host: IpAddr, port: u16) -> PortReachability {
         // A firewall may also reject with "unreachable", which comes at once.
         Ok(Err(_)) if began.elapsed() < CONNECT_TIME_MAX / 2 => PortReachability::Refused,
         _ => PortReachability::Silent,
+    }
+}
+
+/// Whether no interface of this device has an address.
+fn is_foreign(address: IpAddr) -> bool {
+    UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
+}
+
+/// An address as `--peer` takes it.
+fn host_and_port(address: &Multiaddr) -> Option<String> {
+    match (address.iter().next()?, address.iter().nth(1)?) {
+        (Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name), Protocol::Tcp(port)) => {
+            Some(format!("{name}:{port}"))
+        }
+        _ => socket(address).map(|socket| socket.to_string()),
     }
 }
 

@@ -193,6 +193,8 @@ async fn start_services(
     let software = SoftwareService::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
     let software = software.await?;
     let checkpoints = CheckpointService::new(id, notes, blobs.clone(), Arc::clone(&shared));
+    let is_invited = !config.peers.is_empty() || stored.storage.cell(identity::SEEDS_CELL).is_some();
+    let given = is_invited.then(|| config.peers.iter().chain(&stored.seeds).cloned().collect());
     Ok(NodeServices {
         checkpoints: device.checkpoints.get_or_init(|| checkpoints).clone(),
         software,
@@ -221,7 +223,7 @@ async fn start_services(
             registrar.clone(),
         ),
         registrar,
-        checkup: Checkup::new(client.clone(), listening),
+        checkup: Checkup::new(client.clone(), listening, given),
         name: device.name.clone(),
         sandbox: Arc::clone(&device.sandbox),
     })
@@ -282,6 +284,7 @@ fn build_driver(
         attempts: LocalAttempts::new(executor, staging, services.live.clone(), device.warm),
         capacity,
         membership: OwnMembership::new(services.registrar.clone(), network.statements),
+        checkup: services.checkup.clone(),
         telemetry,
         requests: PendingRequests::default(),
         tasks: TaskIndex::new(

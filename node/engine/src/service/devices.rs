@@ -59,7 +59,18 @@ impl<N: NodeApi> ClusterService<N> {
         let checkup =
             self.node().checkup().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no network"))?;
         let (report, drops_large_packets) = tokio::join!(checkup.run(), checkup.probe_paths());
-        let CheckupReport { multicast, multicast_problem, heard, rejected_by, relayed, silent, checked } = report;
+        let CheckupReport {
+            multicast,
+            multicast_problem,
+            heard,
+            rejected_by,
+            outsiders,
+            unreached,
+            twins,
+            relayed,
+            silent,
+            checked,
+        } = report;
         let names = self.names().await;
         let device = |device: DeviceId| CheckedView {
             device: names.name(device),
@@ -67,15 +78,25 @@ impl<N: NodeApi> ClusterService<N> {
             relayed: relayed.contains(&device),
             ..CheckedView::default()
         };
-        let answered =
-            |PeerCheckup { device: id, version, clock_ahead_ms, hears, ports, twins }: PeerCheckup| CheckedView {
-                version: Some(version),
-                clock_ahead_seconds: clock_ahead_ms.map(|ms| ms as f64 / 1_000.0),
-                hears,
-                ports,
-                twins,
-                ..device(id)
-            };
+        let answered = |PeerCheckup {
+                            device: id,
+                            version,
+                            clock_ahead_ms,
+                            hears,
+                            ports,
+                            seen_as,
+                            translated,
+                            twins,
+                        }: PeerCheckup| CheckedView {
+            version: Some(version),
+            clock_ahead_seconds: clock_ahead_ms.map(|ms| ms as f64 / 1_000.0),
+            hears,
+            ports,
+            seen_as: seen_as.map(|ip| ip.to_string()),
+            translated,
+            twins,
+            ..device(id)
+        };
         let heard = heard.into_iter().map(|(id, addresses)| HeardView { device_id: id.to_string(), addresses });
         Ok(CheckupView {
             multicast,
@@ -83,6 +104,9 @@ impl<N: NodeApi> ClusterService<N> {
             heard: heard.collect(),
             rejected_by,
             drops_large_packets,
+            outsiders: outsiders.iter().map(ToString::to_string).collect(),
+            unreached,
+            twins,
             devices: checked.into_iter().map(answered).chain(silent.iter().map(|id| device(*id))).collect(),
         })
     }

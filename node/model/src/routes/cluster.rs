@@ -48,6 +48,13 @@ pub struct CheckupView {
     pub heard: Vec<HeardView>,
     /// Addresses of devices that do not let this one in.
     pub rejected_by: BTreeSet<String>,
+    /// The ids of the devices that were reached, and are not in one cluster with this one.
+    pub outsiders: BTreeSet<String>,
+    /// The addresses of the ticket and of `--peer`, each with the result of a connection attempt in words; `null` if
+    /// this device was given neither, or has met a member.
+    pub unreached: Option<BTreeMap<String, String>>,
+    /// Whether a device has seen two hosts with the identity of this one within the last minute.
+    pub twins: bool,
     /// The connected devices.
     pub devices: Vec<CheckedView>,
     /// IP addresses of devices to which large packets are lost.
@@ -82,6 +89,10 @@ pub struct CheckedView {
     pub hears: Option<bool>,
     /// For each port of this device, whether that device could connect to it.
     pub ports: BTreeMap<u16, PortReachability>,
+    /// The IP address at which it sees this device and has tried these ports; `null` if it does not say.
+    pub seen_as: Option<String>,
+    /// That address is not this device's: a router between them translates addresses (NAT).
+    pub translated: bool,
     /// Whether it sees two hosts with the identity of this device.
     pub twins: bool,
 }
