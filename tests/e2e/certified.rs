@@ -143,3 +143,43 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
         other => Err(other.to_string()),
     });
 }
+
+/// `attic` is stolen and queues through `barn`; both run an earlier release.
+pub fn revoke_beside_release(old: &std::path::Path) {
+    let mut trio = Trio::start_with(&[], |node| {
+        if node.name != "cellar" {
+            node.program = old.to_owned();
+        }
+    });
+    assert_eq!(trio.nodes[2].say(&["peers", "certify"]).code, 0);
+    trio.complete();
+    let [attic, barn, cellar] = &mut trio.nodes[..] else { unreachable!("they are three") };
+    let queue = |node: &Device| node.submit(&["echo", "--required-tags", "late"]);
+    let has = |node: &Device, count: u64| {
+        until("it stores them", PATIENCE, || match node.get("/v1/cluster")? {
+            status if status["tasks_open"] == count => Ok(()),
+            status => Err(status.to_string()),
+        });
+    };
+    let before = queue(attic);
+    [&*barn, &*cellar].into_iter().for_each(|node| has(node, 1));
+    attic.kill();
+    barn.kill();
+    assert_eq!(cellar.say(&["peers", "revoke", "attic"]).code, 0);
+    // The write of a task follows that of the revocation.
+    cellar.submit(&["echo", "--wait"]);
+    cellar.kill();
+    attic.start();
+    barn.start();
+    sees(attic, 2);
+    let late = queue(attic);
+    has(barn, 2);
+    attic.kill();
+    cellar.flags.extend(["--tags", "late"].map(str::to_owned));
+    cellar.start();
+    assert_eq!(cellar.result(&before, PATIENCE)["status"], "completed");
+    until("the late task ends without a result", PATIENCE, || match barn.show(&late)? {
+        shown if shown["status"] == "cancelled" || shown["status"] == "failed" => Ok(()),
+        shown => Err(shown.to_string()),
+    });
+}

@@ -15,6 +15,7 @@ mod clock;
 mod copies;
 #[path = "../rig/device.rs"]
 mod device;
+mod diagnosis;
 mod discovery;
 mod examine;
 mod failover;
@@ -44,6 +45,7 @@ mod silence;
 mod soak;
 mod software;
 mod split;
+mod stolen;
 mod transfer;
 mod user_files;
 #[path = "../rig/wait.rs"]

@@ -65,3 +65,21 @@ impl FailedSearch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_that_no_device_has_seen_are_not_called_wrong() {
+        let at = || vec!["192.0.2.1:4001".to_owned()];
+        for (given, unreached) in [
+            (InviterGiven::ByTicket, at()),
+            (InviterGiven::Addresses(at()), at()),
+            (InviterGiven::Addresses(vec![]), vec![]),
+        ] {
+            let (why, hint) = FailedSearch { given, refused: Vec::new(), unreached }.explain();
+            assert!(why.ends_with("the words were not checked") && !hint.contains("wrong"), "{why}: {hint}");
+        }
+    }
+}

@@ -135,6 +135,14 @@ impl CatalogKind for TemplateKind {
 /// Schedules, with the task or flow of their runs.
 pub struct ScheduleKind;
 
+impl ScheduleKind {
+    /// The schedule in a task of this kind.
+    #[doc(hidden)]
+    pub fn stored_by(spec: &TaskSpec) -> Option<ScheduleSpec> {
+        TaskMetadata::of(spec).metadata.read_as()
+    }
+}
+
 impl CatalogKind for ScheduleKind {
     const TASK_TYPE: &'static str = SCHEDULE_KEPT_AS;
     const NOUN: &'static str = "schedule";

@@ -74,3 +74,12 @@ fn an_old_device_is_reached_by_its_name() {
     let id = new.submit(&["echo", "--only-device", &old.name]);
     assert_eq!(new.result(&id, crate::trio::PATIENCE)["status"], "completed");
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_cannot_have_the_late_task_of_a_revoked_one_run() {
+    let (old, version) = release();
+    if version != super::FIRST {
+        crate::certified::revoke_beside_release(&old);
+    }
+}

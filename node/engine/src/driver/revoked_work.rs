@@ -1,9 +1,10 @@
 //! Finds the tasks that a device queued after it was revoked. They arrive through devices that had not heard of the
 //! revocation, and are cancelled instead of dropped: their owner sees them, and can retry one that was honest.
 
-use rc_node_model::catalog::{CatalogKind, SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS, ScheduleKind, ScheduleSpec};
+use rc_node_model::catalog::{
+    LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS, ScheduleKind, ScheduleSpec,
+};
 use rc_node_model::serve::ServiceSpec;
-use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::service::ReplicaId;
 use rc_scheduler::{BatchId, DeviceId, Fact, SchedulerView, TaskId, TaskSpec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct RevokedWork {
     cutoffs: BTreeMap<DeviceId, u64>,
     unchecked: BTreeSet<TaskId>,
+    /// The large batches that were barred as a whole.
+    batches: BTreeSet<BatchId>,
 }
 
 /// Something for which any device submits tasks in its own name.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum TaskOrigin {
-    Schedule(String),
+    Schedule(Box<ScheduleSpec>),
     Service(String, u64),
     LargeBatch(BatchId),
 }
@@ -26,20 +28,28 @@ enum TaskOrigin {
 impl TaskOrigin {
     /// The origin that a task stores.
     fn stored_by(spec: &TaskSpec) -> Option<Self> {
-        if spec.task_type == ScheduleKind::TASK_TYPE {
-            return Some(Self::Schedule(TaskMetadata::of(spec).metadata.read_as::<ScheduleSpec>()?.id));
+        match spec.task_type.as_str() {
+            SCHEDULE_KEPT_AS => ScheduleKind::stored_by(spec).map(|it| Self::Schedule(it.into())),
+            LARGE_BATCH_KEPT_AS => spec.batch.map(|place| Self::LargeBatch(place.batch)),
+            _ => ServiceSpec::of(spec).map(|(name, service)| Self::Service(name, service.revision)),
         }
-        let service = ServiceSpec::of(spec).map(|(name, service)| Self::Service(name, service.revision));
-        service.or_else(|| spec.batch.map(|place| place.batch).filter(|id| id.part() == Some(0)).map(Self::LargeBatch))
     }
 
-    /// The origin for which a task was submitted.
-    fn of(spec: &TaskSpec) -> Option<Self> {
-        let schedule = || spec.idempotency_key.as_deref()?.strip_prefix("schedule/")?.split_once('/');
-        let batch = || spec.batch.map(|place| place.batch).filter(|id| id.part().is_some());
-        (ReplicaId::of(spec).map(|id| Self::Service(id.service.to_owned(), id.revision)))
-            .or_else(|| Some(Self::Schedule(schedule()?.0.to_owned())))
-            .or_else(|| Some(Self::LargeBatch(batch()?.whole())))
+    /// Whether a task was submitted for it.
+    fn has_caused(&self, spec: &TaskSpec) -> bool {
+        match self {
+            Self::Schedule(schedule) => {
+                let key = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/"));
+                let mut parts = key.unwrap_or_default().split('/');
+                // Earlier runs belong to the schedule that this one has replaced.
+                let is_later = |due_s: &str| due_s.parse().is_ok_and(|due_s: u64| due_s >= schedule.after_ms / 1_000);
+                parts.next() == Some(schedule.id.as_str()) && parts.next().is_some_and(is_later)
+            }
+            Self::Service(name, revision) => {
+                ReplicaId::of(spec).is_some_and(|id| id.service == name && id.revision == *revision)
+            }
+            Self::LargeBatch(batch) => spec.batch.is_some_and(|place| place.batch.whole() == *batch),
+        }
     }
 }
 
@@ -77,7 +87,9 @@ impl RevokedWork {
         let (Some(record), Some(spec)) = (view.record(task), view.spec(task)) else { return false };
         // Logs start nothing, and secrets have their own rule. The later parts of a large batch may be anybody's.
         if [SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS].contains(&spec.task_type.as_str())
-            || spec.batch.is_some_and(|place| place.batch.part() > Some(1))
+            || spec
+                .batch
+                .is_some_and(|place| place.batch.part() > Some(1) && !self.batches.contains(&place.batch.whole()))
         {
             return false;
         }
@@ -94,9 +106,11 @@ impl RevokedWork {
     pub(super) fn take_barred(&mut self, view: SchedulerView<'_>) -> BTreeSet<TaskId> {
         let mut barred = std::mem::take(&mut self.unchecked);
         barred.retain(|task| self.bars(view, *task) && is_open(view, *task));
-        let origins: BTreeSet<_> = barred.iter().filter_map(|task| TaskOrigin::stored_by(view.spec(*task)?)).collect();
+        let origins: Vec<_> = barred.iter().filter_map(|task| TaskOrigin::stored_by(view.spec(*task)?)).collect();
+        self.batches
+            .extend(origins.iter().filter_map(|it| if let TaskOrigin::LargeBatch(id) = it { Some(*id) } else { None }));
         if !origins.is_empty() {
-            let follows = |task| view.spec(task).and_then(TaskOrigin::of).is_some_and(|it| origins.contains(&it));
+            let follows = |task| view.spec(task).is_some_and(|spec| origins.iter().any(|it| it.has_caused(spec)));
             barred.extend(view.tasks().filter(|task| follows(*task) && is_open(view, *task)));
         }
         barred

@@ -145,7 +145,7 @@ impl NodeHandle {
         }
         if !is_complete {
             // Older versions list their newest open tasks.
-            let which = Status::ALL.into_iter().filter(|status| !status.is_terminal()).collect();
+            let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
             let listed = self.command(UserCommand::List { limit: u32::MAX, which }, |_, reply| match reply {
                 CommandReply::Tasks { tasks, .. } => Ok(tasks),
                 _ => Ok(Vec::new()),

@@ -41,7 +41,7 @@ impl ListedDevices {
                     }
                     None => "`rc-node peers` lists the devices".to_owned(),
                 };
-                Err(ApiProblem::new(ErrorCode::NoDevice, why).hint(&hint))
+                Err(ApiProblem::new(ErrorCode::NoDevice, why).hint(hint))
             }
             _ => Err(ApiProblem {
                 matches: found.iter().map(|peer| format!("{}  {}", peer.id, self.name(peer.id))).collect(),
