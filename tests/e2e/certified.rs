@@ -175,7 +175,7 @@ pub fn revoke_beside_release(old: &std::path::Path) {
     let late = queue(attic);
     has(barn, 2);
     attic.kill();
-    cellar.flags.extend(["--tags", "late"].map(str::to_owned));
+    cellar.flags.extend(["--tag", "late"].map(str::to_owned));
     cellar.start();
     assert_eq!(cellar.result(&before, PATIENCE)["status"], "completed");
     until("the late task ends without a result", PATIENCE, || match barn.show(&late)? {

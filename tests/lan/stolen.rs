@@ -53,7 +53,7 @@ fn theft([laptop, pi, new]: &mut [HomeDevice; 3], role: &str, before: impl FnOnc
 /// Submits a task, and waits until it is on both disks.
 fn queue_safely(laptop: &Device) -> String {
     until("two disks have it", PATIENCE, || match laptop.say(&[&["submit", "echo", "-o", "id"], &WAITS[..]].concat()) {
-        said if said.code == 0 => Ok(said.out.trim().to_owned()),
+        said if said.err.contains("stored on 2 devices") => Ok(said.out.trim().to_owned()),
         said => Err(said.err),
     })
     .0
@@ -70,9 +70,10 @@ fn what_a_stolen_device_queues_after_its_revocation_does_not_run() {
     });
     let [laptop, pi, new] = &mut devices;
     until("it knows the name and the task", PATIENCE, || {
-        let (names, tasks) =
-            (listed(&new.node, "/v1/peers", "name")?, new.node.get("/v1/cluster")?["tasks_open"].clone());
-        if names.contains(&"laptop".to_owned()) && tasks != 0 { Ok(()) } else { Err(format!("{names:?} {tasks}")) }
+        let names = listed(&new.node, "/v1/peers", "name")?;
+        let open = |node: &Device| node.get("/v1/cluster").map(|status| status["tasks_open"].clone());
+        let has_all = names.contains(&"laptop".to_owned()) && open(&new.node)? == open(&pi.node)?;
+        if has_all { Ok(()) } else { Err(format!("{names:?}")) }
     });
     pi.node.kill();
     must(&new.node, &["peers", "revoke", "laptop"], "");
@@ -89,13 +90,14 @@ fn what_a_stolen_device_queues_after_its_revocation_does_not_run() {
     must(thief, &["batch", "submit", "-", "--name", "evil"], &format!("{task}\n{task}\n"));
     let late = queue_safely(thief);
     laptop.node.kill();
+    assert_eq!(listed(&pi.node, "/v1/services", "name"), Ok(vec!["evil".to_owned()]));
     let theirs = queue(&pi.node);
     let (run, _) = until("pi has submitted a run of the thief's schedule", PATIENCE, || {
         let said = pi.node.say(&["schedule", "history", "evil", "-o", "id"]);
         said.out.lines().next().map(str::to_owned).ok_or(said.err)
     });
 
-    new.start(&["--tags", "late"]);
+    new.start(&["--tag", "late"]);
     for id in [&before, &theirs] {
         assert_eq!(new.node.result(id, PATIENCE)["status"], "completed");
     }
@@ -121,6 +123,6 @@ fn earlier_tasks_stay_although_the_revoking_device_stores_none_of_them() {
     must(&new.node, &["peers", "revoke", "laptop", "--phrase"], &phrase);
     pi.node.submit(&["echo", "--wait"]);
     pi.node.kill();
-    pi.start(&["--tags", "late"]);
+    pi.start(&["--tag", "late"]);
     assert_eq!(pi.node.result(&before, PATIENCE)["status"], "completed");
 }
