@@ -134,9 +134,20 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     if offline.len() == others().count() && !rejecting.is_empty() {
         return Some(rejected(&names(rejecting)));
     }
+    let accepts = |peer: &PeerView| facts.checkup.accepting.contains(&peer.id);
+    let accepting: Vec<_> = offline.iter().filter(|peer| accepts(peer)).map(|peer| peer.shown_name()).collect();
+    if offline.len() == others().count() && !accepting.is_empty() {
+        let cause = format!("connections to {} come about, but no link lasts", names(accepting));
+        let advice = "if that does not pass within seconds, run `rc-node doctor` there: that node may hang, or another \
+                      device may run with a copy of this one's disk";
+        return Some(DoctorFinding::problem("connection", cause, advice));
+    }
     let is_heard = |peer: &PeerView| {
         let is_gone = peer.heard_ms_ago.is_some_and(|ms| ms < ANNOUNCED_MS_MAX);
-        !is_gone && !is_outsider(peer) && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
+        !is_gone
+            && !is_outsider(peer)
+            && !accepts(peer)
+            && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
     };
     let isolated: Vec<_> = offline.iter().filter(|peer| is_heard(peer)).map(|peer| peer.shown_name()).collect();
     if !isolated.is_empty() {
@@ -172,10 +183,11 @@ fn rejected(who: &str) -> DoctorFinding {
     DoctorFinding::problem("rejected", cause, advice)
 }
 
-/// The addresses of the devices whose announcements arrive: those that proved to be of another cluster, or the rest.
+/// The addresses of the devices whose announcements arrive: those of another cluster, or those that cannot be reached.
 fn heard(facts: &DoctorInputs, are_outsiders: bool) -> Option<String> {
     let checkup = &facts.checkup;
     let heard = checkup.heard.iter().filter(|heard| checkup.outsiders.contains(&heard.device_id) == are_outsiders);
+    let heard = heard.filter(|heard| !checkup.accepting.contains(&heard.device_id));
     Some(names(heard.filter_map(|heard| heard.addresses.first()).map(String::as_str))).filter(|all| !all.is_empty())
 }
 

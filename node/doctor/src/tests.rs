@@ -130,6 +130,10 @@ fn isolation_is_told_from_devices_that_are_off() {
         offline(facts, true);
         facts.peers[1..].iter_mut().for_each(|peer| peer.heard_ms_ago = Some(20_000));
     });
+    leads_to("connection", true, &["nas come about", "copy of this one's disk"], |facts| {
+        offline(facts, true);
+        facts.checkup.accepting.insert("id-nas".to_owned());
+    });
     leads_to("connection", true, &["--no-mdns"], |facts| {
         offline(facts, false);
         facts.checkup.multicast = false;

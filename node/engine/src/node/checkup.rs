@@ -91,6 +91,8 @@ pub struct CheckupReport {
     pub rejected_by: BTreeSet<String>,
     /// The devices that are known not to be in one cluster with this one.
     pub outsiders: BTreeSet<DeviceId>,
+    /// The heard devices that are linked or, if none is, at whose address a connection was accepted.
+    pub accepting: BTreeSet<DeviceId>,
     /// The addresses that this device was given, and what happens there, as long as it has met no member.
     pub unreached: Option<BTreeMap<String, String>>,
     /// Another device has lately seen two hosts with the identity of this one.
@@ -206,7 +208,15 @@ impl Checkup {
             relayed: linked.iter().filter(|peer| self.client.address(peer).is_none()).map(device_id).collect(),
             ..CheckupReport::default()
         };
-        let (answers, unreached) = tokio::join!(join_all(asked), self.try_given());
+        let outsiders = &report.outsiders;
+        let unknown = heard.iter().filter(|(peer, _)| linked.is_empty() && !outsiders.contains(&device_id(peer)));
+        let tried = unknown.take(ASKED_MAX).flat_map(|(peer, all)| all.iter().filter_map(socket).map(|at| (*peer, at)));
+        let tried: Vec<_> = tried.collect();
+        let tried =
+            join_all(tried.into_iter().map(|(peer, at)| async move { (peer, connect(at.ip(), at.port()).await) }));
+        let (answers, tried, unreached) = tokio::join!(join_all(asked), tried, self.try_given());
+        let open = tried.iter().filter(|(_, port)| *port == PortReachability::Open).map(|(peer, _)| peer);
+        report.accepting = open.chain(linked.iter().filter(|peer| heard.contains_key(peer))).map(device_id).collect();
         report.unreached = unreached;
         report.twins = self.history().told_of_twins_at.is_some_and(|at| at.elapsed() < TWINS_TIME);
         for (device, answer) in answers {

@@ -50,6 +50,8 @@ pub struct CheckupView {
     pub rejected_by: BTreeSet<String>,
     /// The ids of the devices that were reached, and are not in one cluster with this one.
     pub outsiders: BTreeSet<String>,
+    /// The ids of the devices in `heard` that are linked or, if none is, at whose address a connection was accepted.
+    pub accepting: BTreeSet<String>,
     /// The addresses of the ticket and of `--peer`, each with the result of a connection attempt in words; `null` if
     /// this device was given neither, or has met a member.
     pub unreached: Option<BTreeMap<String, String>>,
