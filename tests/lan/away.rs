@@ -81,6 +81,9 @@ fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
     assert_eq!(laptop.host.run("rc-node exec --only-device pi -- printenv RC_DEVICE"), "pi");
 
     places.router.run("ip address delete 203.0.113.1/24 dev wan; ip address add 203.0.113.9/24 dev wan");
+    // The router would go on forwarding the connections that it knows.
+    let rule = "type filter hook prerouting priority -300; ip daddr 203.0.113.1 drop;";
+    places.router.run(&format!("nft 'table inet former {{ chain pre {{ {rule} }}; }}'"));
     laptop.set_names("203.0.113.9 home.example.net");
     laptop.linked_at("nas", "/203.0.113.9/");
 }
