@@ -1,4 +1,4 @@
-//! Finds members: multicast DNS on the local network, Kademlia lookups through members, and the addresses worth
+//! Finds members: multicast DNS on the local network, lookups through members (their lists, Kademlia), and the addresses worth
 //! keeping.
 //!
 //! Discovery never declares a connected peer gone; only the connection itself can show that.
@@ -24,11 +24,11 @@ const SETTLE_TIME: Duration = Duration::from_millis(300);
 const SECOND_LOOKUP_PAUSE: Duration = Duration::from_secs(3);
 /// Lookups under way at one time.
 const QUERIES_MAX: usize = 4;
-/// So many members make the pause between two lookups longer by [`SETTLE_TIME`], and squared: each lookup asks twenty
-/// members, and every link to a new one is a reason for the next.
+/// So many members make the pause between two lookups longer by [`SETTLE_TIME`]: every link to a new member is a
+/// reason for the next.
 const MEMBERS_PER_STEP: usize = 8;
 
-/// Schedules Kademlia lookups. No I/O and no clock.
+/// Schedules lookups. No I/O and no clock.
 pub(crate) struct LookupSchedule {
     interval: Duration,
     due: Option<Instant>,
@@ -64,8 +64,7 @@ impl LookupSchedule {
 
     /// Shortest time between two lookups.
     fn pause(members: usize) -> Duration {
-        let steps = (members / MEMBERS_PER_STEP) as u32;
-        SETTLE_TIME * steps.saturating_mul(steps)
+        SETTLE_TIME * (members / MEMBERS_PER_STEP) as u32
     }
 
     pub(crate) fn started(&mut self, query: QueryId) {
@@ -100,7 +99,7 @@ mod tests {
     fn lookups_follow_new_members_and_become_rarer_as_the_cluster_grows() {
         let (start, interval) = (Instant::now(), Duration::from_secs(300));
         for (members, pause) in
-            [(1, Duration::ZERO), (7, Duration::ZERO), (16, SETTLE_TIME * 4), (100, SETTLE_TIME * 144)]
+            [(1, Duration::ZERO), (7, Duration::ZERO), (16, SETTLE_TIME * 2), (100, SETTLE_TIME * 12)]
         {
             let mut lookups = LookupSchedule::new(interval);
             lookups.linked(members, start);

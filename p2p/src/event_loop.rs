@@ -22,7 +22,7 @@ use crate::{
     client::NetworkShared,
     command::NetworkCommand,
     config::{NetworkConfig, NetworkLimits},
-    discovery::{LookupSchedule, MdnsSuppression, addresses},
+    discovery::{LookupSchedule, MdnsSuppression, addresses, protocols},
     event::NetworkEvent,
     exchange, gossip,
     inbox::EventSender,
@@ -84,6 +84,8 @@ pub(crate) struct EventLoop {
     bootstrap: BootstrapAddresses,
     dials: HashMap<ConnectionId, DialPurpose>,
     lookups: LookupSchedule,
+    /// The last member that was linked since the last lookup.
+    newest_link: Option<PeerId>,
     /// `None` if the caller wants no multicast DNS.
     stand_ins: Option<MdnsSuppression>,
     listeners: ListenerSet,
@@ -167,6 +169,7 @@ impl EventLoop {
             bootstrap,
             dials: HashMap::new(),
             lookups: LookupSchedule::new(config.limits.lookup_interval),
+            newest_link: None,
             stand_ins: config.mdns.then(MdnsSuppression::default),
             listeners,
             gossip: gossip::HeldGossip::default(),
@@ -251,6 +254,7 @@ impl EventLoop {
         self.dial(now);
         self.tend_paths(now);
         self.look_up(now);
+        protocols::end_bootstrap(&mut self.swarm.behaviour_mut().kademlia);
         self.switch_mdns();
         self.publish(now);
     }

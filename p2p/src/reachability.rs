@@ -19,12 +19,14 @@ use crate::{config::NetworkLimits, relay};
 
 pub(crate) mod bootstrap;
 pub(crate) mod outcome;
+mod pace;
 mod peer;
 pub(crate) mod renewals;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use outcome::DialFailure;
+use pace::{DialUrgency, DialWindow};
 use peer::{DialRound, DialState, KnownPeer};
 
 /// When two nodes have just discovered each other, the one with the higher id waits this long before it dials.
@@ -74,11 +76,12 @@ pub(crate) struct ReachabilityTable {
     me: PeerId,
     limits: NetworkLimits,
     peers: BTreeMap<PeerId, KnownPeer>,
+    window: DialWindow,
 }
 
 impl ReachabilityTable {
     pub(crate) fn new(me: PeerId, limits: NetworkLimits) -> Self {
-        Self { me, limits, peers: BTreeMap::new() }
+        Self { me, limits, peers: BTreeMap::new(), window: DialWindow::default() }
     }
 
     /// The caller knows this peer: reports the outcome of attempts, and forgets the peer only when there is no room.
@@ -98,6 +101,9 @@ impl ReachabilityTable {
         let new = entry.add(address, source == AddressSource::Proven, addresses_max);
         if (new && source != AddressSource::Saved) || source == AddressSource::Sighting {
             entry.bring_forward(now + stagger);
+        }
+        if source == AddressSource::Sighting {
+            self.prefer(&peer);
         }
         new
     }
@@ -119,6 +125,9 @@ impl ReachabilityTable {
     /// A connection is open; `dialled` is the address that led to it, if this node made it.
     pub(crate) fn connected(&mut self, peer: PeerId, dialled: Option<Multiaddr>, now: Instant) {
         let addresses_max = self.limits.addresses_per_peer_max;
+        if let Some(known) = self.peers.get(&peer) {
+            self.window.connected(known, dialled.is_some(), now);
+        }
         if let Some(entry) = self.entry(peer, now) {
             entry.state = DialState::Connected;
             entry.relay = None;
@@ -136,6 +145,7 @@ impl ReachabilityTable {
         {
             entry.relay = Some((via, false));
             entry.bring_forward(now);
+            self.prefer(&peer);
         }
     }
 
@@ -153,6 +163,7 @@ impl ReachabilityTable {
     pub(crate) fn linked(&mut self, peer: PeerId) {
         if let Some(entry) = self.peers.get_mut(&peer) {
             entry.expected = true;
+            entry.was_linked = true;
             entry.failures = 0;
             entry.hang_ups = 0;
             entry.reported = None;
@@ -169,6 +180,7 @@ impl ReachabilityTable {
             entry.relay = entry.relay.map(|(via, _)| (via, false));
         }
         if had_link {
+            entry.urgency = DialUrgency::Lost;
             entry.failures = 0;
             entry.state = DialState::Waiting { until: now, round: DialRound::First };
         } else {
@@ -201,18 +213,15 @@ impl ReachabilityTable {
 
     /// The next attempt that is due. It counts as running until [`Self::failed`] or a connection ends it.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<DialAttempt> {
-        if self.dialing() >= DIALS_MAX {
-            return None;
-        }
-        let due = |peer: &KnownPeer| match peer.state {
-            DialState::Waiting { until, round } if until <= now => Some(round),
-            DialState::Quarantined { until } if until <= now => Some(DialRound::First),
-            _ => None,
-        };
+        let gate = self.gate()?;
         // Begins after this node's own id, or all nodes would begin with the same peers.
-        let mut all = self.peers.range(self.me..).chain(self.peers.range(..self.me));
-        let (id, round) = all.find_map(|(id, peer)| Some((*id, due(peer)?)))?;
+        let all = self.peers.range(self.me..).chain(self.peers.range(..self.me));
+        let due = all.filter(|(id, peer)| gate.due(id, peer).is_some_and(|due| due <= now));
+        let (&id, _) = due.min_by_key(|(id, peer)| (peer.urgency, peer.failures, !pace::has_turn(&self.me, id)))?;
         let peer = self.peers.get_mut(&id)?;
+        let round = if let DialState::Waiting { round, .. } = peer.state { round } else { DialRound::First };
+        let round = if gate.is_large && peer.is_untried() { DialRound::Best } else { round };
+        peer.dialled_at = now;
         // May be empty if the peer connected and left before it sent its addresses; that attempt then fails.
         let mut addresses = peer.choose(round);
         addresses.extend(peer.choose_relay().map(relay::address));
@@ -222,18 +231,8 @@ impl ReachabilityTable {
 
     /// When [`Self::poll`] is worth calling again.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        if self.dialing() >= DIALS_MAX {
-            return None;
-        }
-        let waiting = self.peers.values().filter_map(|peer| match peer.state {
-            DialState::Waiting { until, .. } | DialState::Quarantined { until } => Some(until),
-            DialState::Connected | DialState::Dialing(_) => None,
-        });
-        waiting.min()
-    }
-
-    fn dialing(&self) -> usize {
-        self.peers.values().filter(|peer| matches!(peer.state, DialState::Dialing(_))).count()
+        let gate = self.gate()?;
+        self.peers.iter().filter_map(|(id, peer)| gate.due(id, peer)).min()
     }
 
     /// The attempt from [`Self::poll`] did not lead to a connection. Returns the verdict if it is news for the
@@ -243,6 +242,7 @@ impl ReachabilityTable {
         let DialState::Dialing(round) = peer.state else {
             return None;
         };
+        self.window.ended(peer, now);
         let verdict = match outcome {
             DialFailure::NotAMember => {
                 peer.state = DialState::Quarantined { until: now + self.limits.foreign_pause };
@@ -263,6 +263,11 @@ impl ReachabilityTable {
             DialFailure::Refused | DialFailure::HungUp | DialFailure::Unreachable => {
                 let refused = *outcome == DialFailure::Refused;
                 match round {
+                    DialRound::Best => {
+                        peer.failures = 1;
+                        peer.state = DialState::Waiting { until: now, round: DialRound::First };
+                        None
+                    }
                     DialRound::First if peer.has_rest() => {
                         peer.state = DialState::Waiting { until: now, round: DialRound::Rest { refused } };
                         refused.then_some(ReconnectVerdict::Refused)
@@ -278,6 +283,10 @@ impl ReachabilityTable {
                 }
             }
         };
+        // A node that has not started yet refuses, too. The caller would ask all others about each of them.
+        if !self.peers.get(&id)?.was_linked && self.is_gathering() {
+            return None;
+        }
         self.peers.get_mut(&id)?.report(verdict?)
     }
 
@@ -292,6 +301,7 @@ impl ReachabilityTable {
             peer.state = DialState::Waiting { until: now, round: DialRound::First };
             return;
         }
+        peer.urgency = DialUrgency::Usual;
         if !peer.expected && peer.failures > STRANGER_FAILURES_MAX {
             self.peers.remove(&id);
             return;

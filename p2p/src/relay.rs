@@ -11,7 +11,7 @@
 
 use std::{io, time::Duration};
 
-use libp2p::{Multiaddr, PeerId, Stream, multiaddr::Protocol};
+use libp2p::{Multiaddr, PeerId, Stream, kad::PeerInfo, multiaddr::Protocol};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{error::OpenStreamError, exchange::StreamReplySender};
@@ -38,6 +38,10 @@ pub(crate) enum RelayQuery {
     Neighbours(oneshot::Sender<Vec<PeerId>>),
     /// This member can be reached through that one.
     Reachable { peer: PeerId, via: PeerId },
+    /// The members with a direct connection, and their addresses.
+    List(oneshot::Sender<Vec<PeerInfo>>),
+    /// A member has sent its list, or has not.
+    Listed { by: PeerId, list: Option<Vec<PeerInfo>> },
     /// There is this member.
     Member(PeerId),
 }
@@ -85,6 +89,14 @@ async fn neighbours(asker: &RelayQuerySender, of: PeerId) -> io::Result<Vec<Peer
         wire::read_peers(&mut stream).await
     })
     .await
+}
+
+/// Asks a member for the others and their addresses, and tells the network task.
+pub(crate) async fn list_members(asker: RelayQuerySender, by: PeerId) {
+    let asked = wire::in_time(async { wire::read_list(&mut asker.open(by, wire::RelayRequest::List).await?).await });
+    let list = asked.await.inspect_err(|error| tracing::debug!(%by, %error, "this member sends no list")).ok();
+    // An error means that the network has ended.
+    drop(asker.0.send(RelayQuery::Listed { by, list }).await);
 }
 
 /// Tells the network task of all members that another one is linked to.

@@ -51,7 +51,7 @@ const BUCKET_SIZE: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 pub(crate) type KademliaBehaviour = kad::Behaviour<MemoryStore>;
 
-/// Kademlia, used only as a directory of connected members: it stores no records and sends nothing on its own.
+/// Kademlia, used only as a directory of connected members: it stores no records.
 pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviour {
     let mut config = kad::Config::new(protocol);
     config
@@ -70,6 +70,16 @@ pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviou
     // Without a public address the node would stay in client mode, and nobody would query it.
     behaviour.set_mode(Some(kad::Mode::Server));
     behaviour
+}
+
+/// Ends the lookups that Kademlia starts by itself while it knows fewer than twenty members; no setting prevents them.
+/// They would ask hundreds of questions, and dial without a pace.
+pub(crate) fn end_bootstrap(kademlia: &mut KademliaBehaviour) {
+    for mut query in kademlia.iter_queries_mut() {
+        if matches!(query.info(), kad::QueryInfo::Bootstrap { .. }) {
+            query.finish();
+        }
+    }
 }
 
 pub(crate) type MdnsBehaviour = Toggle<mdns::tokio::Behaviour>;

@@ -145,22 +145,47 @@ impl EventLoop {
         (behaviour.mdns_ipv4, behaviour.mdns_ipv6) = (mdns.ipv4, mdns.ipv6);
     }
 
-    /// Asks the connected members which other members they know.
+    /// Asks for other members. One member's list shows whether the cluster is large, and is enough if so: a Kademlia
+    /// lookup asks twenty members, and dials them without a pace.
     pub(super) fn look_up(&mut self, now: Instant) {
         let members = self.links.len();
         if members == 0 || !self.lookups.poll(members, now) {
             return;
         }
+        let others = self.links.neighbours();
+        let random = discovery::random_target();
+        let any = others.iter().find(|other| **other > random).or(others.first()).copied();
+        // A new link may lead to another part of the cluster.
+        let newest = self.newest_link.take().filter(|peer| others.contains(peer));
+        match newest.or(any.filter(|_| self.reachability.is_large())) {
+            Some(member) => drop(tokio::spawn(relay::list_members(self.relays.asker(), member))),
+            None => self.ask_kademlia(),
+        }
+    }
+
+    /// Handles a member's list of the others; an older version sends none.
+    pub(super) fn on_listed(&mut self, by: PeerId, list: Option<&[kad::PeerInfo]>, now: Instant) {
+        self.on_found(list.unwrap_or_default(), now);
+        list.into_iter().flatten().for_each(|info| self.reachability.prefer(&info.peer_id));
+        if list.is_none() || !self.reachability.is_large() {
+            self.ask_kademlia();
+        }
+        // Lookups name the members near to some place of the key space, and may leave out a few of a large cluster.
+        if list.is_none() && self.links.len() >= ANSWER_MEMBERS {
+            tokio::spawn(relay::compare(self.relays.asker(), by));
+        }
+    }
+
+    /// The members with a direct connection, and their addresses.
+    pub(super) fn member_list(&self) -> Vec<kad::PeerInfo> {
+        let info = |peer_id| kad::PeerInfo { peer_id, addrs: self.reachability.addresses(&peer_id) };
+        self.links.neighbours().into_iter().map(info).collect()
+    }
+
+    fn ask_kademlia(&mut self) {
         let query = self.swarm.behaviour_mut().kademlia.get_closest_peers(self.membership.me());
         self.lookups.started(query);
         self.look_up_more();
-        // Lookups name the members near to some place of the key space, and may leave out a few of a large cluster.
-        let others = self.links.neighbours();
-        if others.len() >= ANSWER_MEMBERS {
-            let random = discovery::random_target();
-            let with = others.iter().find(|other| **other > random).unwrap_or(&others[0]);
-            tokio::spawn(relay::compare(self.relays.asker(), *with));
-        }
     }
 
     /// Looks for the addresses of a member that another one knows.

@@ -43,7 +43,7 @@ impl EventLoop {
         self.path_heard(heard.peer, heard.again, now);
         if heard.again {
             self.renewals.end(&heard.peer);
-        } else if self.links.direct(&heard.peer).is_some() {
+        } else if self.links.direct(&heard.peer).is_some() && !self.reachability.is_congested(now) {
             tracing::debug!(peer = %heard.peer, "the link is silent; connecting anew");
             self.renewals.begin(heard.peer, now);
         }
@@ -105,6 +105,7 @@ impl EventLoop {
         self.reachability.linked(peer);
         self.renewals.end(&peer);
         self.lookups.linked(self.links.len(), now);
+        self.newest_link = Some(peer);
         self.gossip.linked(peer);
         if self.membership.is_refused(&peer) {
             // Revoked while the stream was opened.

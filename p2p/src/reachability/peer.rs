@@ -4,11 +4,14 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::ReconnectVerdict;
+use super::{ReconnectVerdict, pace::DialUrgency};
+use crate::discovery::addresses;
 
 /// The addresses that an attempt tries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DialRound {
+    /// One address, in the first attempt in a large cluster: each address that answers costs a handshake.
+    Best,
     /// The proven addresses if there are any, otherwise all.
     First,
     /// The other addresses, after the proven ones failed.
@@ -41,7 +44,12 @@ pub(super) struct KnownPeer {
     /// Proven addresses first, the latest of them at the front.
     addresses: Vec<KnownAddress>,
     pub(super) expected: bool,
+    /// It has had a link since this node started.
+    pub(super) was_linked: bool,
     pub(super) state: DialState,
+    pub(super) urgency: DialUrgency,
+    /// When the last attempt began.
+    pub(super) dialled_at: Instant,
     /// Failed rounds in a row.
     pub(super) failures: u32,
     /// Attempts in a row in which the host closed the connection.
@@ -62,7 +70,10 @@ impl KnownPeer {
         Self {
             addresses: Vec::new(),
             expected: false,
+            was_linked: false,
             state,
+            urgency: DialUrgency::Usual,
+            dialled_at: first_try,
             failures: 0,
             hang_ups: 0,
             reported: None,
@@ -120,10 +131,22 @@ impl KnownPeer {
     pub(super) fn choose(&self, round: DialRound) -> Vec<Multiaddr> {
         let any_proven = self.addresses.iter().any(|a| a.proven);
         let wanted = |a: &&KnownAddress| match round {
+            DialRound::Best => true,
             DialRound::First => a.proven || !any_proven,
             DialRound::Rest { .. } => !a.proven,
         };
-        self.addresses.iter().filter(wanted).map(|a| a.address.clone()).collect()
+        let chosen = self.addresses.iter().filter(wanted).map(|a| a.address.clone());
+        if round != DialRound::Best {
+            return chosen.collect();
+        }
+        // The last one of a kind was learned first, and lists begin with the most useful address.
+        let kind = |address: &Multiaddr| addresses::ip(address).map(|ip| (!addresses::is_link_local(ip), ip.is_ipv4()));
+        chosen.max_by_key(kind).into_iter().collect()
+    }
+
+    /// Whether the peer has several addresses, and none has been tried.
+    pub(super) fn is_untried(&self) -> bool {
+        !self.was_linked && self.failures == 0 && self.addresses.len() > 1
     }
 
     /// The relay to try beside the addresses.

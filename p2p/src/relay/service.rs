@@ -96,6 +96,10 @@ impl RelayService {
                 peers.retain(|other| *other != peer);
                 wire::in_time(wire::write_peers(&mut stream, &peers)).await
             }
+            RelayRequest::List => {
+                let list = self.asker.ask(RelayQuery::List).await?;
+                wire::in_time(wire::write_list(&mut stream, &list)).await
+            }
             RelayRequest::To(target) => {
                 let joined = wire::in_time(self.join(peer, target)).await;
                 wire::in_time(wire::write_ready(&mut stream, joined.is_ok())).await?;

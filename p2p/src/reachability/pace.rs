@@ -1,0 +1,154 @@
+//! Paces the dials in a large cluster. No I/O and no clock.
+//!
+//! Devices that all start at once share the air, and sometimes a CPU. If each dialled all others, the handshakes would
+//! time out and be repeated for ever. So the time of a handshake controls how many are under way, as in TCP's
+//! congestion control: a device that joins a calm cluster soon dials at full speed.
+
+use std::time::{Duration, Instant};
+
+use libp2p::PeerId;
+
+use super::{
+    DIALS_MAX, ReachabilityTable,
+    peer::{DialState, KnownPeer},
+};
+
+/// A handshake below this time widens the window by one.
+const FAST: Duration = Duration::from_millis(200);
+/// An attempt above this time halves the window. Without congestion it also leaves the window: its host may be off.
+const SLOW: Duration = Duration::from_millis(750);
+const WINDOW_FIRST: usize = 2;
+/// After a slow handshake, the network counts as congested for this long.
+const CONGESTION_TIME: Duration = Duration::from_secs(6);
+/// After a peer has connected for the first time, the others have this long to dial if it is their turn.
+const ARRIVAL_TIME: Duration = Duration::from_secs(2);
+
+/// The order in which peers that are due are dialled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum DialUrgency {
+    /// Its link has just ended. Failover waits for the verdict, so this dial is not paced.
+    Lost,
+    /// It has just announced itself, or another member reaches it.
+    Wanted,
+    Usual,
+}
+
+/// The number of paced attempts that may be under way.
+pub(super) struct DialWindow {
+    size: usize,
+    /// The end of the last slow handshake.
+    last_slow: Option<Instant>,
+    /// A window of one cannot be halved, and stays closed until then instead.
+    closed_until: Option<Instant>,
+    /// When a peer last connected to this node for the first time.
+    last_arrival: Option<Instant>,
+}
+
+impl Default for DialWindow {
+    fn default() -> Self {
+        Self { size: WINDOW_FIRST, last_slow: None, closed_until: None, last_arrival: None }
+    }
+}
+
+impl DialWindow {
+    /// A connection to this peer is open; `is_dialled` if this node made it.
+    pub(super) fn connected(&mut self, peer: &KnownPeer, is_dialled: bool, now: Instant) {
+        let took = now.saturating_duration_since(peer.dialled_at);
+        match peer.state {
+            _ if !is_dialled && !peer.was_linked => self.last_arrival = Some(now),
+            DialState::Dialing(_) if is_dialled && took < FAST => self.size = (self.size + 1).min(DIALS_MAX),
+            DialState::Dialing(_) if is_dialled && took > SLOW => {
+                self.closed_until = (self.size == 1).then_some(now + took);
+                self.last_slow = Some(now);
+                self.ended(peer, now);
+            }
+            _ => {}
+        }
+    }
+
+    /// The attempt to reach this peer is over.
+    pub(super) fn ended(&mut self, peer: &KnownPeer, now: Instant) {
+        if now > peer.dialled_at + SLOW {
+            self.size = (self.size / 2).max(1);
+        }
+    }
+}
+
+/// The times from which attempts may begin, unless one ends earlier.
+pub(super) struct DialGate {
+    me: PeerId,
+    pub(super) is_large: bool,
+    /// The window has room.
+    room: Option<Instant>,
+    /// The peers whose turn it is have stopped coming.
+    calm: Option<Instant>,
+}
+
+impl DialGate {
+    /// The time of the next attempt to reach a peer.
+    pub(super) fn due(&self, id: &PeerId, peer: &KnownPeer) -> Option<Instant> {
+        let (DialState::Waiting { until, .. } | DialState::Quarantined { until }) = peer.state else { return None };
+        if !is_paced(peer, self.is_large) {
+            return Some(until);
+        }
+        Some(until).max(self.room).max(self.calm.filter(|_| !has_turn(&self.me, id)))
+    }
+}
+
+/// A new peer is paced in any case: it may be the first of many.
+fn is_paced(peer: &KnownPeer, is_large: bool) -> bool {
+    peer.urgency != DialUrgency::Lost && (is_large || !peer.expected)
+}
+
+/// Whether it is up to `me` to dial. True for exactly one of each pair, and for each node with about half of the others.
+pub(super) fn has_turn(me: &PeerId, other: &PeerId) -> bool {
+    let is_odd = |id: &PeerId| id.as_ref().digest().last().is_some_and(|byte| byte % 2 == 1);
+    (me < other) == (is_odd(me) == is_odd(other))
+}
+
+impl ReachabilityTable {
+    /// Whether there are more peers than can be dialled at once. Devices of other clusters do not count.
+    pub(crate) fn is_large(&self) -> bool {
+        self.peers.values().filter(|peer| !matches!(peer.state, DialState::Quarantined { .. })).nth(DIALS_MAX).is_some()
+    }
+
+    /// Whether a silent link is more likely to be slow than broken, so that a new connection would only add load.
+    pub(crate) fn is_congested(&self, now: Instant) -> bool {
+        self.window.last_slow.is_some_and(|at| now < at + CONGESTION_TIME) && self.is_large()
+    }
+
+    /// The peer is known to run, so it is dialled before those that may be off.
+    pub(crate) fn prefer(&mut self, peer: &PeerId) {
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.urgency = peer.urgency.min(DialUrgency::Wanted);
+        }
+    }
+
+    /// Whether a large cluster may still be starting: most of its members are not connected.
+    pub(super) fn is_gathering(&self) -> bool {
+        let members = || self.peers.values().filter(|peer| peer.expected);
+        let connected = members().filter(|peer| peer.state == DialState::Connected).count();
+        members().count() > DIALS_MAX.max(2 * connected)
+    }
+
+    /// `None` while no attempt at all may begin.
+    pub(super) fn gate(&self) -> Option<DialGate> {
+        let mut dialing: Vec<_> =
+            self.peers.values().filter(|peer| matches!(peer.state, DialState::Dialing(_))).collect();
+        if dialing.len() >= DIALS_MAX {
+            return None;
+        }
+        let (is_large, window) = (self.is_large(), &self.window);
+        dialing.retain(|peer| is_paced(peer, is_large));
+        dialing.sort_unstable_by_key(|peer| peer.dialled_at);
+        let leaves = |peer: &KnownPeer| {
+            peer.dialled_at + if self.is_congested(peer.dialled_at + SLOW) { self.limits.dial_timeout } else { SLOW }
+        };
+        let room = dialing.into_iter().nth_back(window.size - 1).map(leaves);
+        let calm = window.last_arrival.filter(|_| is_large).map(|at| at + ARRIVAL_TIME);
+        Some(DialGate { me: self.me, is_large, room: room.max(window.closed_until.filter(|_| is_large)), calm })
+    }
+}
+
+#[cfg(test)]
+mod tests;
