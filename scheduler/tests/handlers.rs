@@ -7,6 +7,7 @@ mod batch;
 mod blame;
 mod copies;
 mod credits;
+mod crowd;
 mod decide;
 mod device_faults;
 mod found;

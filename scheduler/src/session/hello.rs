@@ -6,12 +6,36 @@ use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
 use crate::member::ClusterMember;
 use crate::message::{PROTOCOL_VERSION, PeerMessage, SessionHello};
+use crate::time::TimeSpan;
 use crate::timers::TimerKind;
 
 /// An incarnation this far ahead of the current one is absurd: accepting it would soon leave no later ones.
 const LEAP_MAX: u32 = 1 << 20;
+/// A device that starts with this many peers waits so many times P for the first of them.
+const CROWD_PEERS: usize = 16;
+const CROWD_PATIENCE: u64 = 3;
 
 impl PeerSessions {
+    /// Prolongs the first round in a large cluster: a device that is early would ask all about all (rule 21).
+    pub(super) fn await_crowd(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
+        if self.by_id.len() >= CROWD_PEERS && !self.sync.done {
+            self.sync.until = env.now() + TimeSpan(env.config().patience.0 * CROWD_PATIENCE);
+            agenda.set(TimerKind::Sync, self.sync.until);
+        }
+    }
+
+    /// An unknown member has said hello. A large cluster takes longer than P to connect, so the wait for the rest
+    /// begins again (rule 21).
+    fn note_arrival(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
+        if self.is_large() {
+            self.sync.gathers_until = env.now() + env.config().patience;
+            if !self.sync.done {
+                self.sync.until = self.sync.gathers_until;
+                agenda.set(TimerKind::Sync, self.sync.until);
+            }
+        }
+    }
+
     /// Says hello to a peer, and asks for an answer if `reply` is set.
     pub(super) fn say_hello(&self, env: &LocalContext, agenda: &mut PendingWork, to: DeviceId, reply: bool) {
         let members_hash = self.members.hash();
@@ -109,12 +133,16 @@ impl Scheduler {
         let peer = self.peer_mut(from);
         let returns = matches!(peer.life, PeerLiveness::Lost { .. });
         let was_lost = !matches!(peer.life, PeerLiveness::Up | PeerLiveness::Unknown);
+        let arrives = peer.life == PeerLiveness::Unknown;
         peer.session = true;
         peer.life = PeerLiveness::Up;
         peer.hear(now);
         peer.synced = false;
         peer.probed = None;
         self.peers.ring.is_stale |= was_lost;
+        if arrives {
+            self.peers.note_arrival(&self.env, &mut self.agenda);
+        }
         self.replication.restart(from);
         self.coordinator.restart(from);
         self.holder.forget_credits(from);

@@ -91,6 +91,9 @@ impl Scheduler {
         let due = match peer.life {
             PeerLiveness::Up if peer.session && !peer.beats => return,
             PeerLiveness::Up => peer.answered + self.env.config().dead,
+            PeerLiveness::Unknown if self.env.now() < self.peers.sync.gathers_until => {
+                return self.agenda.set(TimerKind::Silence(device), self.peers.sync.gathers_until);
+            }
             // A member never heard since this device learned of it.
             PeerLiveness::Unknown => self.env.now(),
             PeerLiveness::Lost { .. } | PeerLiveness::Vetoed { .. } => return,

@@ -59,6 +59,11 @@ impl PeerSessions {
         TimeSpan(self.stretched(period).0 * self.ring.stretch.min(RARER_MAX))
     }
 
+    /// Whether members of a large cluster have just come for the first time, and others are still unknown.
+    fn is_gathering(&self, now: MonoTime) -> bool {
+        now < self.sync.gathers_until && self.by_id.values().any(|peer| peer.life == PeerLiveness::Unknown)
+    }
+
     /// An answer of long ago says nothing about now.
     pub(super) fn forget_probe(&mut self, device: DeviceId, now: MonoTime) {
         if let Some(peer) = self.by_id.get_mut(&device)
@@ -266,6 +271,8 @@ impl Scheduler {
         }
         match peer.probed {
             Some(since) if peer.echoed >= since => Some(true),
+            // Echoes are late while a large cluster connects. The asker's beats cause another look.
+            Some(_) if self.peers.is_gathering(now) => None,
             Some(since) if now >= since + PROBE => Some(false),
             Some(_) => None,
             None => {

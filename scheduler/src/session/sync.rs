@@ -45,7 +45,11 @@ pub(super) struct SyncRound {
     recheck: bool,
     /// Pause before the question is repeated after the next veto.
     again: TimeSpan,
-    until: MonoTime,
+    pub(super) until: MonoTime,
+    /// In a large cluster, unknown members are waited for until then, because others have only just come.
+    pub(super) gathers_until: MonoTime,
+    /// An answer has asked for a higher term while members were unknown: one more round follows this one.
+    is_outbid: bool,
 }
 
 /// An answer that waits: for the disk, for facts that have to be sent first, or for certainty about lost devices.
@@ -168,6 +172,7 @@ impl PeerSessions {
         let Self { sync, by_id, .. } = self;
         sync.done = false;
         sync.recheck = false;
+        sync.is_outbid = false;
         sync.answered = 0;
         sync.round += 1;
         sync.vetoed.clear();
@@ -218,7 +223,10 @@ impl PeerSessions {
         if answer.round != self.sync.round || !self.sync.waiting.contains(&from) {
             return false;
         }
-        if outbid && !self.sync.recheck {
+        if outbid && self.is_large() && !self.sync.unknown.is_empty() {
+            // Devices that have not all met yet would outbid each other without end.
+            self.sync.is_outbid = true;
+        } else if outbid && !self.sync.recheck {
             self.repeat_round(env, agenda);
             return true;
         }
@@ -341,6 +349,7 @@ impl Scheduler {
     pub(crate) fn start_sync(&mut self) {
         self.peers.sync.round = u64::from(self.env.inc().boots) << 32;
         self.begin_sync();
+        self.peers.await_crowd(&self.env, &mut self.agenda);
     }
 
     /// Starts a round of questions, replacing any in progress.
@@ -377,6 +386,8 @@ impl Scheduler {
         while self.peers.has_all_answers() {
             if self.peers.sync.recheck {
                 self.peers.end_recheck(&self.env, &mut self.agenda);
+            } else if self.peers.sync.is_outbid {
+                self.peers.begin_round(&self.env, &mut self.agenda);
             } else {
                 self.peers.end_round(&self.env, &mut self.agenda);
                 self.record_own_crashes();
