@@ -13,6 +13,7 @@ mod certified;
 #[path = "../rig/channel.rs"]
 mod channel;
 mod checkpoints;
+mod crowd;
 mod damage;
 mod data;
 mod departures;

@@ -83,3 +83,9 @@ fn an_old_device_cannot_have_the_late_task_of_a_revoked_one_run() {
         crate::certified::revoke_beside_release(&old);
     }
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_crowd_of_old_and_new_devices_starts_at_once() {
+    crate::crowd::starts_and_returns(Some(&release().0));
+}

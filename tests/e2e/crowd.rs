@@ -1,0 +1,46 @@
+//! More devices than can be dialled at once start at the same moment. `rc-bench crowd` measures a hundred.
+
+use crate::device::Device;
+use crate::trio::{PATIENCE, address, device};
+use crate::wait::until;
+use std::path::Path;
+
+const DEVICES: usize = 18;
+
+/// Every second device runs the `other` program, if there is one.
+pub fn starts_and_returns(other: Option<&Path>) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut nodes: Vec<_> = (0..DEVICES).map(|n| device(&dir, &format!("pc{n}"), &[])).collect();
+    if let Some(other) = other {
+        nodes.iter_mut().step_by(2).for_each(|node| node.program = other.to_owned());
+    }
+    nodes[0].start();
+    let (ticket, peer) = (nodes[0].ticket(), address(&nodes[0]));
+    for node in &mut nodes[1..] {
+        node.join(&ticket);
+        node.flags.extend(["--peer".to_owned(), peer.clone()]);
+    }
+    nodes[1..].iter_mut().for_each(Device::spawn);
+    all_see_all(&nodes);
+    let open = nodes[1].submit(&["echo", "-p", "message=kept", "--required-tags", "late"]);
+
+    nodes.iter_mut().for_each(Device::kill);
+    nodes[3].flags.extend(["--tag", "late"].map(String::from));
+    nodes.iter_mut().for_each(Device::spawn);
+    all_see_all(&nodes);
+    assert_eq!(nodes[1].result(&open, PATIENCE)["result"]["message"], "kept");
+}
+
+fn all_see_all(nodes: &[Device]) {
+    for node in nodes {
+        until("all see all", PATIENCE, || match node.sees() {
+            seen if seen.len() == DEVICES => Ok(()),
+            seen => Err(format!("{} sees {seen:?}", node.name)),
+        });
+    }
+}
+
+#[test]
+fn a_crowd_meets_through_one_address_and_finishes_its_work_when_the_power_returns() {
+    starts_and_returns(None);
+}
