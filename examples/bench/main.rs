@@ -10,6 +10,7 @@ mod checkpoints;
 mod cluster;
 mod commands;
 mod cost;
+mod crowd;
 mod data;
 mod forward;
 mod idle;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
         "checkpoints" => checkpoints::run(args),
         "cluster" => cluster::run(args),
         "commands" => commands::run(args),
+        "crowd" => crowd::run(args),
         "load" => load::run(args),
         "idle" => idle::run(args),
         "map" => map::run(args),
@@ -64,7 +66,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, load, idle, map, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };
