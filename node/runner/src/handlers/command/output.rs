@@ -3,25 +3,26 @@
 
 use rc_node_base::boxed;
 use std::io;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::output_spill::{OutputSpill, StreamSpill};
 use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_sandbox::{PIPE_GRACE, SandboxedProcess};
 
 /// Small, because up to a thousand chunks may wait for a live reader.
-pub(super) const CHUNK_BYTES: usize = 8 * 1024;
+const CHUNK_BYTES: usize = 8 * 1024;
 
 /// Pause before checking again whether live readers have caught up.
-pub(super) const PAUSE: Duration = Duration::from_millis(2);
+const PAUSE: Duration = Duration::from_millis(2);
 
 /// Data for a process's stdin.
 #[derive(Debug)]
@@ -38,9 +39,10 @@ async fn feed(path: &Path, pipe: &mut (impl AsyncWrite + Unpin)) -> io::Result<(
 /// The tasks that move data through the pipes. Dropping this aborts them.
 pub(super) struct PipePumps {
     readers: Vec<JoinHandle<()>>,
-    /// Set when the process has ended. What is left in the pipes is little, so it is read without waiting for live
-    /// readers.
-    ended: Arc<AtomicBool>,
+    /// The process has ended.
+    ended: CancellationToken,
+    /// The pipes are not waited for any longer.
+    done: CancellationToken,
     writer: Option<JoinHandle<()>>,
     whole: OutputSpill,
     ctx: TaskContext,
@@ -54,17 +56,14 @@ impl PipePumps {
         input: Option<StdinFeed>,
         whole: OutputSpill,
     ) -> Self {
-        let mut readers = Vec::with_capacity(2);
-        let ended = Arc::new(AtomicBool::new(false));
-        let (out, err) = (process.stdout.take(), process.stderr.take());
-        let (ctx, last) = (|| ctx.clone(), || Arc::clone(&ended));
-        readers.extend(
-            out.map(|pipe| boxed::spawn(read(ctx(), OutputStream::Stdout, pipe, last(), whole.stdout.clone()))),
-        );
-        readers.extend(
-            err.map(|pipe| boxed::spawn(read(ctx(), OutputStream::Stderr, pipe, last(), whole.stderr.clone()))),
-        );
-        let writer = process.stdin.take().zip(input).map(|(mut pipe, input)| {
+        let mut pumps = Self::new(ctx, whole);
+        if let Some(pipe) = process.stdout.take() {
+            pumps.read(OutputStream::Stdout, pipe);
+        }
+        if let Some(pipe) = process.stderr.take() {
+            pumps.read(OutputStream::Stderr, pipe);
+        }
+        pumps.writer = process.stdin.take().zip(input).map(|(mut pipe, input)| {
             boxed::spawn(async move {
                 // An error means that the process closed its stdin early, which it may do.
                 let _ = match input {
@@ -73,24 +72,34 @@ impl PipePumps {
                 };
             })
         });
-        Self { readers, ended, writer, whole, ctx: ctx() }
+        pumps
     }
 
-    /// Reads until the pipes close, for at most [`PIPE_GRACE`]. Returns whether they closed, and long output.
+    fn new(ctx: &TaskContext, whole: OutputSpill) -> Self {
+        let (ended, done) = (CancellationToken::new(), CancellationToken::new());
+        Self { readers: Vec::with_capacity(2), ended, done, writer: None, whole, ctx: ctx.clone() }
+    }
+
+    fn read(&mut self, stream: OutputStream, mut pipe: impl AsyncRead + AsFd + Send + Unpin + 'static) {
+        let spill = if stream == OutputStream::Stdout { &self.whole.stdout } else { &self.whole.stderr }.clone();
+        let (ctx, ended, done) = (self.ctx.clone(), self.ended.clone(), self.done.clone());
+        let reader = async move { collect(&ctx, (stream, &mut pipe), &spill, (&ended, &done), |_| {}).await };
+        self.readers.push(boxed::spawn(reader));
+    }
+
+    /// Reads until the pipes close, or what they hold after [`PIPE_GRACE`]: a busy device may not have read anything
+    /// by then. Returns whether they closed in time, and long output.
     pub(super) async fn finish(mut self) -> (bool, OutputSpill) {
-        self.ended.store(true, Ordering::Relaxed);
+        self.ended.cancel();
         let until = Instant::now() + PIPE_GRACE;
-        let mut closed = true;
         for reader in &mut self.readers {
-            closed &= timeout_at(until, reader).await.is_ok();
+            if timeout_at(until, &mut *reader).await.is_err() {
+                self.done.cancel();
+                // An error means that the runtime is shutting down.
+                drop(reader.await);
+            }
         }
-        if !closed && self.ctx.hidden_values().is_some() {
-            // The masks hold back output that might begin a secret.
-            self.readers.iter().for_each(JoinHandle::abort);
-            self.whole.stdout.lock().await.pass_on(&self.ctx, OutputStream::Stdout, &[]).await;
-            self.whole.stderr.lock().await.pass_on(&self.ctx, OutputStream::Stderr, &[]).await;
-        }
-        (closed, self.whole.clone())
+        (!self.done.is_cancelled(), self.whole.clone())
     }
 }
 
@@ -100,20 +109,64 @@ impl Drop for PipePumps {
     }
 }
 
-async fn read(
-    ctx: TaskContext,
-    stream: OutputStream,
-    mut pipe: impl AsyncRead + Unpin,
-    ended: Arc<AtomicBool>,
-    spill: Arc<Mutex<StreamSpill>>,
+/// Passes on one stream until it closes; or until `done`, and then what is in the pipe at that moment. After `ended`,
+/// little is left, so it is read without waiting for live readers.
+pub(super) async fn collect(
+    ctx: &TaskContext,
+    (stream, pipe): (OutputStream, &mut (impl AsyncRead + AsFd + Unpin)),
+    spill: &Mutex<StreamSpill>,
+    (ended, done): (&CancellationToken, &CancellationToken),
+    mut note: impl FnMut(&[u8]),
 ) {
-    let mut chunk = vec![0; CHUNK_BYTES];
-    while let Ok(n @ 1..) = pipe.read(&mut chunk).await {
-        spill.lock().await.pass_on(&ctx, stream, &chunk[..n]).await;
+    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut left: Option<usize> = None;
+    while left != Some(0) {
+        let room = left.map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
+        let read = tokio::select! {
+            biased;
+            () = done.cancelled(), if left.is_none() => None,
+            read = pipe.read(&mut buffer[..room]) => Some(read),
+        };
+        let chunk = match read {
+            Some(Ok(count @ 1..)) => &buffer[..count],
+            Some(_) => break,
+            None => {
+                left = Some(ioctl_fionread(&*pipe).map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)));
+                continue;
+            }
+        };
+        left = left.map(|left| left - chunk.len());
+        spill.lock().await.pass_on(ctx, stream, chunk).await;
+        note(chunk);
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.
-        while !ended.load(Ordering::Relaxed) && !ctx.has_room() {
+        while !ended.is_cancelled() && !ctx.has_room() {
             sleep(PAUSE).await;
         }
     }
-    spill.lock().await.pass_on(&ctx, stream, &[]).await;
+    spill.lock().await.pass_on(ctx, stream, &[]).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+    use tokio::net::unix::pipe;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reader_that_is_late_loses_nothing_although_the_pipe_stays_open() {
+        let (ctx, whole) = (TaskContext::detached("t"), OutputSpill::default());
+        let (reader, mut writer) = io::pipe().unwrap();
+        let written = vec![b'x'; 2 * CHUNK_BYTES];
+        writer.write_all(&written).unwrap();
+        let mut pumps = PipePumps::new(&ctx, whole.clone());
+        // The reader gets no further until the grace is over, as on a very busy device.
+        let busy = whole.stdout.lock().await;
+        pumps.read(OutputStream::Stdout, pipe::Receiver::from_owned_fd(reader.into()).unwrap());
+        let free = async move {
+            sleep(2 * PIPE_GRACE).await;
+            drop(busy);
+        };
+        let ((closed, _), ()) = tokio::join!(pumps.finish(), free);
+        assert_eq!((closed, ctx.captured().0.bytes.len()), (false, written.len()));
+    }
 }

@@ -4,7 +4,6 @@
 //! next task. So the process gets a blank, which begins its next line. When it has read that, it is done with this
 //! task, and all that it has printed for it is in the pipes.
 
-use std::os::fd::AsFd;
 use std::process::ExitStatus;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,12 +12,11 @@ use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::ChildStdin;
-use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::super::output::{CHUNK_BYTES, PAUSE};
-use super::super::output_spill::{OutputSpill, StreamSpill};
+use super::super::output::collect;
+use super::super::output_spill::OutputSpill;
 use super::super::supervise::{CommandEnd, CommandEndCause, wait_failed};
 use super::meter::ProcessMeter;
 use super::not_prepared;
@@ -117,8 +115,8 @@ pub(super) async fn call(
     };
     let (controlled, (), ()) = tokio::join!(
         control,
-        collect(ctx, (OutputStream::Stdout, stdout), &whole.stdout, &done, count_lines),
-        collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, &done, |_| {}),
+        collect(ctx, (OutputStream::Stdout, stdout), &whole.stdout, (&done, &done), count_lines),
+        collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, (&done, &done), |_| {}),
     );
     let (end, why, exit) = controlled?;
     meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
@@ -200,40 +198,4 @@ async fn watch(
             return (CallEnd::Stalled, CommandEndCause::Stopped);
         }
     }
-}
-
-/// Passes on one stream until the task is `done`, and then what is in the pipe at that moment.
-async fn collect(
-    ctx: &TaskContext,
-    (stream, pipe): (OutputStream, &mut (impl AsyncRead + AsFd + Unpin)),
-    spill: &Mutex<StreamSpill>,
-    done: &CancellationToken,
-    mut note: impl FnMut(&[u8]),
-) {
-    let mut buffer = vec![0; CHUNK_BYTES];
-    let mut left: Option<usize> = None;
-    while left != Some(0) {
-        let room = left.map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
-        let read = tokio::select! {
-            biased;
-            () = done.cancelled(), if left.is_none() => None,
-            read = pipe.read(&mut buffer[..room]) => Some(read),
-        };
-        let chunk = match read {
-            Some(Ok(count @ 1..)) => &buffer[..count],
-            Some(_) => break,
-            None => {
-                left = Some(ioctl_fionread(&*pipe).map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)));
-                continue;
-            }
-        };
-        left = left.map(|left| left - chunk.len());
-        spill.lock().await.pass_on(ctx, stream, chunk).await;
-        note(chunk);
-        // Slows the process down to the speed of its live readers.
-        while !done.is_cancelled() && !ctx.has_room() {
-            sleep(PAUSE).await;
-        }
-    }
-    spill.lock().await.pass_on(ctx, stream, &[]).await;
 }
