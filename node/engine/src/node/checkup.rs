@@ -72,7 +72,7 @@ pub struct PeerCheckup {
     pub ports: BTreeMap<u16, PortReachability>,
     /// The address at which it sees this device, if it says so.
     pub seen_as: Option<IpAddr>,
-    /// That address is not this device's.
+    /// Whether `seen_as` is not an address of this device.
     pub translated: bool,
     /// Whether it sees two hosts with the identity of this device, which neither of them can.
     pub twins: bool,

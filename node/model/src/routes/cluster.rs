@@ -93,7 +93,7 @@ pub struct CheckedView {
     pub ports: BTreeMap<u16, PortReachability>,
     /// The IP address at which it sees this device and has tried these ports; `null` if it does not say.
     pub seen_as: Option<String>,
-    /// That address is not this device's: a router between them translates addresses (NAT).
+    /// Whether a router between them translates addresses (NAT), so that `seen_as` is not an address of this device.
     pub translated: bool,
     /// Whether it sees two hosts with the identity of this device.
     pub twins: bool,
