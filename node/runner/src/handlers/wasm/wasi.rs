@@ -283,14 +283,13 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
         },
     )?;
     linker.func_wrap(MODULE, "fd_fdstat_get", |mut c: Caller<'_, WasmHostState>, fd: u32, out: u32| -> WasiResult {
-        // Reported as a character device, like a terminal, so that programs flush their output after each line.
-        with(&mut c, |guest, _| guest.put_stream(fd, out, 24, 0))
+        with(&mut c, |guest, _| guest.put_stream(fd, out, 24))
     })?;
     linker.func_wrap(
         MODULE,
         "fd_filestat_get",
         |mut c: Caller<'_, WasmHostState>, fd: u32, out: u32| -> WasiResult {
-            with(&mut c, |guest, _| guest.put_stream(fd, out, 64, 16))
+            with(&mut c, |guest, _| guest.put_stream(fd, out, 64))
         },
     )?;
     linker.func_wrap(

@@ -278,3 +278,19 @@ fn a_sleep_ends_with_the_time_of_the_run() {
     let (end, _) = run(ORACLE, &WasmCall::Program(vec![]), bounds, wasi(b"", false));
     assert_eq!(failed(end).0, WasmFailure::TimeUp);
 }
+
+#[test]
+fn the_standard_streams_are_no_terminals() {
+    // The C library's `isatty` looks for the file type 2, a character device.
+    let module = r#"(module
+        (import "wasi_snapshot_preview1" "fd_fdstat_get" (func $fd (param i32 i32) (result i32)))
+        (import "wasi_snapshot_preview1" "fd_filestat_get" (func $file (param i32 i32) (result i32)))
+        (memory (export "memory") 1)
+        (func (export "types") (param i32) (result i32 i32 i32 i32)
+            (call $fd (local.get 0) (i32.const 0)) (i32.load8_u (i32.const 0))
+            (call $file (local.get 0) (i32.const 64)) (i32.load8_u (i32.const 80))))"#;
+    for fd in 0..3 {
+        let call = WasmCall::Function("types".to_owned(), vec![json!(fd)]);
+        assert_eq!(run(module, &call, BOUNDS, wasi(b"", true)).0, returned(json!([0, 0, 0, 0])), "{fd}");
+    }
+}

@@ -64,15 +64,14 @@ impl<'a> GuestMemory<'a> {
         Ok((self.u32(entry)?, self.u32(entry.checked_add(4).ok_or(FAULT)?)?))
     }
 
-    /// Writes the description of one of the three standard streams, `bytes` long, with its file type at `kind_at`.
-    pub(super) fn put_stream(&mut self, fd: u32, at: u32, bytes: u32, kind_at: usize) -> Result<(), i32> {
-        const CHARACTER_DEVICE: u8 = 2;
+    /// Writes the description of one of the three standard streams, `bytes` long. Its file type is 0, "unknown", as for a
+    /// pipe: programs take a character device for a terminal, and would write colours and prompts into their results.
+    pub(super) fn put_stream(&mut self, fd: u32, at: u32, bytes: u32) -> Result<(), i32> {
         if fd > 2 {
             return Err(BADF);
         }
         let out = self.slice_mut(at, bytes)?;
         out.fill(0);
-        out[kind_at] = CHARACTER_DEVICE;
         if bytes == 24 {
             // Rights of the stream: bit 1 is reading, bit 6 writing.
             out[8] = if fd == 0 { 1 << 1 } else { 1 << 6 };
