@@ -77,7 +77,14 @@ impl NodeDaemon {
             Ok(server) => server,
             Err(error) => {
                 handle.shutdown().await;
-                return Err(NodeLaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display()))));
+                // Windows denies access to a pipe that another process has created.
+                let is_taken = error.kind() == std::io::ErrorKind::AddrInUse || cfg!(windows);
+                let why = format!("{}: {}", socket.display(), strip_os_error_code(&error));
+                return Err(if is_taken {
+                    NodeLaunchError::Engine(EngineError::InUse(why))
+                } else {
+                    NodeLaunchError::Socket(error)
+                });
             }
         };
         tokio::spawn(app.clone().record_series());

@@ -37,6 +37,7 @@ mod files;
 mod flows;
 mod full;
 mod gate;
+mod hosts;
 mod identity;
 mod input;
 mod invitation;

@@ -70,6 +70,8 @@ pub enum NodeLaunchError {
     Threads(io::Error),
     /// The data directory cannot be created.
     DataDir(io::Error),
+    /// The socket for the command line cannot be created.
+    Socket(io::Error),
     /// The node itself did not start.
     Engine(EngineError),
     /// Another program listens on this multiaddr.
@@ -94,6 +96,15 @@ impl NodeLaunchError {
                 strip_os_error_code(&error),
                 "choose another directory with --data-dir",
             ),
+            Self::Socket(error) => {
+                let mut why = strip_os_error_code(&error);
+                // The drivers of such file systems do not agree on an error, and some leave an empty file behind.
+                if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+                    why.push_str("; exFAT, FAT and the shared storage of a phone cannot hold sockets");
+                }
+                let hint = "choose a directory on another file system with --data-dir";
+                failed(&format!("cannot create the node's socket in {dir}"), why, hint)
+            }
             Self::Engine(EngineError::InUse(why)) => {
                 let hint = "use or stop that node, or choose another directory with --data-dir";
                 failed(&format!("a node is already running with {dir}"), why, hint)
