@@ -218,15 +218,18 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn the_ticket_stays_out_of_the_journal() {
+fn the_ticket_goes_to_a_terminal_and_to_no_log() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let as_systemd = r#"export JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/1); exec "$@""#;
-    let mut node = Device::new(dir.path(), "attic", &["sh", "-c", as_systemd, "sh"]);
-    node.flags = ["--no-mdns", "--listen=127.0.0.1:0", "--http=off"].map(String::from).into();
-    node.start();
-    let (log, _) = until("it has greeted", PATIENCE, || match node.log() {
-        log if log.contains("to add a device") => Ok(log),
-        log => Err(log),
-    });
-    assert!(!log.contains("rc-node join"), "{log}");
+    // The terminal closes with the killed `python3`, which ends the node.
+    let terminal = "import os, pty, sys\nif sys.argv[2] == 'run': pty.spawn(sys.argv[1:])\nelse: os.execv(sys.argv[1], sys.argv[1:])";
+    for (name, prefix) in [("logged", &[][..]), ("watched", &["python3", "-c", terminal])] {
+        let mut node = Device::new(dir.path(), name, prefix);
+        node.flags = ["--no-mdns", "--listen=127.0.0.1:0", "--http=off"].map(String::from).into();
+        node.start();
+        let (log, _) = until("it has greeted", PATIENCE, || match node.log() {
+            log if log.contains("Ctrl-C") => Ok(log),
+            log => Err(log),
+        });
+        assert_eq!(log.contains("rc-node join"), name == "watched", "{log}");
+    }
 }

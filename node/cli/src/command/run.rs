@@ -6,6 +6,7 @@ use crate::launcher::{RunningNode, no_runtime};
 use crate::output::{FormatPrinter, OutputFormat, address as shown};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_config::{DaemonConfig, LogFormat, SettingsLayer, paths, unknown_variables};
+use std::io::IsTerminal;
 
 pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliError> {
     let settings = place.settings(flags)?;
@@ -83,15 +84,6 @@ async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliErro
     }
 }
 
-/// Whether standard output is systemd's journal, whose device and inode stand in `JOURNAL_STREAM`.
-fn prints_to_journal() -> bool {
-    #[cfg(target_os = "linux")]
-    if let (Ok(journal), Ok(out)) = (std::env::var("JOURNAL_STREAM"), rustix::fs::fstat(std::io::stdout())) {
-        return journal == format!("{}:{}", out.st_dev, out.st_ino);
-    }
-    false
-}
-
 async fn log_start(daemon: &dyn RunningNode) {
     if let Some(status) = daemon.status().await {
         let listening = status.listening.join(" ");
@@ -117,8 +109,8 @@ async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), 
         text.push_str(
             "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",
         );
-    } else if prints_to_journal() {
-        // Other users may read the journal.
+    } else if !std::io::stdout().is_terminal() {
+        // Anything else may be a log that other users can read.
         text.push_str("to add a device, run `rc-node invite`\n");
     } else if let Some(ticket) = daemon.ticket().await {
         text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
