@@ -315,6 +315,24 @@ pub fn own_executable() -> std::io::Result<PathBuf> {
     if link.exists() { Ok(link) } else { std::env::current_exe() }
 }
 
+/// The variables of this process without which the system's programs fail. Only Android has such: Termux's preloaded
+/// library finds `/usr/bin/env`, and its commands for sensors start Android's runtime.
+#[must_use]
+pub fn system_variables() -> Vec<(OsString, OsString)> {
+    const NAMES: [&str; 4] = ["LD_PRELOAD", "LD_LIBRARY_PATH", "PREFIX", "EXTERNAL_STORAGE"];
+    const CLASS_PATHS: [&str; 3] = ["BOOTCLASSPATH", "DEX2OATBOOTCLASSPATH", "SYSTEMSERVERCLASSPATH"];
+    if std::env::var_os("ANDROID_ROOT").is_none_or(|root| root.is_empty()) {
+        return Vec::new();
+    }
+    let is_needed = |name: &str| {
+        NAMES.contains(&name)
+            || CLASS_PATHS.contains(&name)
+            || name.starts_with("ANDROID_")
+            || name.starts_with("TERMUX_")
+    };
+    std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_needed)).collect()
+}
+
 /// Prepares this process for systems that end a program for an unknown system call, as Android does to apps, and for
 /// parents that ignore SIGCHLD: that is inherited, and no exit code of a child could be read.
 #[cfg(unix)]

@@ -190,6 +190,7 @@ impl CommandHandler {
         let mut argv = payload.argv.iter().map(OsString::from);
         let mut env: Vec<(OsString, OsString)> =
             ctx.env().iter().filter(|(k, _)| k != SCOPE_VARIABLE).map(|(k, v)| (k.into(), v.into())).collect();
+        env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
         env.push(("LANG".into(), "C.UTF-8".into()));
         env.push(("HOME".into(), seen.clone().into()));

@@ -231,6 +231,7 @@ impl<'a> InstallSteps<'a> {
             ("HOME".into(), self.home.clone().into()),
             ("TMPDIR".into(), self.home.clone().into()),
         ];
+        env.extend(rc_node_sandbox::system_variables());
         env.extend(variables);
         let (program, limits) = (argv.remove(0), ProcessLimits::default());
         let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();
