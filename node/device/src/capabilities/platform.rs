@@ -2,12 +2,13 @@
 //! programs.
 
 use std::io::Read;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use super::{SystemDirs, read_text};
 
-/// Longest run of a helper program. Termux's helpers use an app that may have to start first.
+/// Longest wait for a helper program.
 pub(super) const HELPER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns `android` also for a plain Linux build on Android's kernel, as under Termux.
@@ -62,42 +63,68 @@ pub(super) fn android_property(roots: &SystemDirs, name: &str) -> Option<String>
 
 /// Runs a helper program and returns its output, if it exists and succeeds in time. Blocks.
 pub(super) fn helper(roots: &SystemDirs, program: &str, args: &[&str]) -> Option<String> {
-    let program = roots.bin.as_ref().map_or_else(|| program.into(), |bin| bin.join(program));
-    let mut command = Command::new(program);
-    command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    // In its own process group, because a script may start a program that must not outlive it.
-    #[cfg(unix)]
-    std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let mut child = command.spawn().ok()?;
-    let deadline = Instant::now() + HELPER_TIMEOUT;
-    let status = loop {
-        // A program that fills the pipe never ends and counts as failed.
-        match child.try_wait() {
-            Ok(Some(status)) => break status,
-            Ok(None) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(10)),
-            _ => {
-                // The process has not been waited for yet, so its pid cannot belong to another one.
-                #[cfg(unix)]
-                if let Some(group) = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw) {
-                    let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
-                }
-                let _ = child.kill();
-                let _ = child.wait();
-                return None;
+    match HelperProcess::start(roots, program, args, Stdio::null())?.wait(HELPER_TIMEOUT) {
+        Poll::Ready(output) => output,
+        Poll::Pending => None,
+    }
+}
+
+/// A helper program that was started. Dropping it kills the program and its children.
+#[derive(Debug)]
+pub(super) struct HelperProcess(Child);
+
+impl HelperProcess {
+    /// Starts the program, if it exists.
+    pub(super) fn start(roots: &SystemDirs, program: &str, args: &[&str], stdin: Stdio) -> Option<Self> {
+        let program = roots.bin.as_ref().map_or_else(|| program.into(), |bin| bin.join(program));
+        let mut command = Command::new(program);
+        command.args(args).stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::null());
+        // In its own process group, because a script may start a program that must not outlive it.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        command.spawn().ok().map(Self)
+    }
+
+    /// Waits for its end for at most `patience`. The result is its output, if it has succeeded.
+    pub(super) fn wait(&mut self, patience: Duration) -> Poll<Option<String>> {
+        let deadline = Instant::now() + patience;
+        loop {
+            // A program that fills the pipe never ends.
+            match self.0.try_wait() {
+                Ok(Some(status)) if status.success() => return Poll::Ready(self.output()),
+                Ok(None) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(10)),
+                Ok(None) => return Poll::Pending,
+                _ => return Poll::Ready(None),
             }
         }
-    };
-    let stdout = child.stdout.take()?;
-    // The program has ended, so its output is complete. Reads without blocking, because a child may still hold the pipe
-    // open.
-    #[cfg(unix)]
-    rustix::io::ioctl_fionbio(&stdout, true).ok()?;
-    let mut bytes = Vec::new();
-    match stdout.take(64 * 1024).read_to_end(&mut bytes) {
-        Err(error) if error.kind() != std::io::ErrorKind::WouldBlock => return None,
-        _ => {}
     }
-    status.success().then(|| String::from_utf8_lossy(&bytes).into_owned())
+
+    fn output(&mut self) -> Option<String> {
+        let stdout = self.0.stdout.take()?;
+        // The program has ended, so its output is complete. Reads without blocking, because a child may still hold the
+        // pipe open.
+        #[cfg(unix)]
+        rustix::io::ioctl_fionbio(&stdout, true).ok()?;
+        let mut bytes = Vec::new();
+        match stdout.take(64 * 1024).read_to_end(&mut bytes) {
+            Err(error) if error.kind() != std::io::ErrorKind::WouldBlock => None,
+            _ => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        }
+    }
+}
+
+impl Drop for HelperProcess {
+    fn drop(&mut self) {
+        // Until the process has been waited for, its pid cannot belong to another one.
+        if matches!(self.0.try_wait(), Ok(None)) {
+            #[cfg(unix)]
+            if let Some(group) = i32::try_from(self.0.id()).ok().and_then(rustix::process::Pid::from_raw) {
+                let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
+            }
+            let _ = self.0.kill();
+            let _ = self.0.wait();
+        }
+    }
 }
 
 #[cfg(test)]

@@ -115,15 +115,7 @@ impl DeviceSampler {
             // On a phone the kernel hides most devices from apps, so one that is not visible may still exist.
             let seen = self.now.gpu.take().filter(|gpu| gpu != NO_GPU);
             self.now.gpu = seen.or_else(|| property("ro.hardware.egl"));
-            let answer = self.termux.ask(&self.roots, "termux-sensor", &["-l"]);
-            let answer = answer.and_then(|json| hardware::termux_sensors(&json));
-            let camera = self.termux.ask(&self.roots, "termux-camera-info", &[]);
-            let camera = camera.filter(|json| hardware::termux_camera(json)).map(|_| vec!["camera".to_owned()]);
-            let seen = self.now.sensors.take().filter(|seen| !seen.is_empty());
-            let all = [seen, answer, camera];
-            let is_known = all.iter().any(Option::is_some);
-            let all: BTreeSet<_> = all.into_iter().flatten().flatten().collect();
-            self.now.sensors = is_known.then(|| all.into_iter().collect());
+            self.now.sensors.take_if(|seen| seen.is_empty());
         }
     }
 
@@ -173,11 +165,17 @@ impl DeviceSampler {
     /// and may have to be stopped soon.
     pub fn sample_power(&mut self, busy: bool) {
         let read = power::battery(&self.roots);
-        self.now.battery = if self.now.platform == "android" && read.is_none_or(|battery| battery.charging.is_none()) {
-            self.termux.battery(&self.roots, busy).or(read)
-        } else {
-            read
-        };
+        self.now.battery = read;
+        if self.now.platform == "android" {
+            let battery = read.is_none_or(|battery| battery.charging.is_none());
+            let link = network::bandwidth_kbps(&self.roots).is_none();
+            self.termux.refresh(&self.roots, super::termux::TermuxNeeds { battery, link, busy });
+            self.now.battery = self.termux.battery.filter(|_| battery).or(read);
+            if let Some(told) = &self.termux.sensors {
+                let all: BTreeSet<_> = self.now.sensors.iter().flatten().chain(told).cloned().collect();
+                self.now.sensors = Some(all.into_iter().collect());
+            }
+        }
         // A phone has a battery even if it does not report one.
         let reports = self.now.platform != "android" && power::is_reported(&self.roots);
         self.now.no_battery = self.now.battery.is_none() && reports;
@@ -189,10 +187,7 @@ impl DeviceSampler {
         self.storage();
         let net = self.roots.proc.join("net");
         let (v4, v6) = (read_text(net.join("route")), read_text(net.join("ipv6_route")));
-        self.now.bandwidth_kbps = network::bandwidth_kbps(&self.roots);
-        if self.now.platform == "android" && self.now.bandwidth_kbps.is_none() {
-            self.now.bandwidth_kbps = self.termux.bandwidth_kbps(&self.roots);
-        }
+        self.now.bandwidth_kbps = network::bandwidth_kbps(&self.roots).or(self.termux.link_kbps);
         // A missing route proves that the Internet is unreachable; an existing one proves nothing.
         self.now.internet = proc::default_route(v4.as_deref(), v6.as_deref()).filter(|route| !route);
     }
