@@ -31,3 +31,31 @@ fn commands_keep_the_variables_of_android_and_only_there() {
         }
     }
 }
+
+/// A node on a system that refuses `RLIMIT_DATA` with this error.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn without_memory_limit(dir: &tempfile::TempDir, error: &str) -> crate::device::Device {
+    let (source, library) = (dir.path().join("limit.c"), dir.path().join("limit.so"));
+    let code = "#define _GNU_SOURCE\n#include <errno.h>\n#include <sys/resource.h>\n\
+        int setrlimit(__rlimit_resource_t kind, const struct rlimit *limit) {\n\
+        if (kind == RLIMIT_DATA) { errno = ERROR; return -1; }\n return prlimit(0, kind, limit, 0); }\n";
+    fs::write(&source, code.replace("ERROR", error)).expect("room");
+    let built = std::process::Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
+    assert!(built.expect("a C compiler").success());
+    let mut node = device(dir, "mac", &[]);
+    node.prefix = vec!["env".to_owned(), format!("LD_PRELOAD={}", library.display())];
+    node.start();
+    node
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn workers_run_and_are_limited_where_the_kernel_refuses_their_limit_as_macos_does() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = without_memory_limit(&dir, "EINVAL");
+    let said = node.say(&["submit", "python_eval", "-p", "expression=6*7", "--wait"]);
+    assert!(said.code == 0 && said.out.contains("42"), "{said:?}");
+    let bomb = "expression=len([str(n) * 100000 + 'x' for n in range(10, 1500)])";
+    let said = node.say(&["submit", "python_eval", "-p", bomb, "--wait"]);
+    assert!(said.code == 1 && said.err.contains("exceeded the limits of a python worker"), "{said:?}");
+}

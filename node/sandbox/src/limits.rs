@@ -29,7 +29,11 @@ pub(super) fn confine(
     set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
     set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
     set(libc::RLIMIT_NOFILE as RlimitResource, limits.open_files)?;
-    set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes)?;
+    match set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes) {
+        // macOS 12 and later compare it with the whole address space, and refuse a limit that is exceeded already.
+        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
+        other => other?,
+    }
     set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
     // Without the tag, processes left behind are harder to find, but the program can run.
     let _ = tag.map(set_tag);

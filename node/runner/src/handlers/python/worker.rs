@@ -3,7 +3,10 @@
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::process::ExitCode;
+use std::sync::mpsc;
 use std::time::Duration;
+
+use rustix::process::{Resource, getrlimit};
 
 use super::engine::{EvalLimits, PrintCollector, evaluate};
 use super::message::{EvalFailure, EvalReply, EvalRequest};
@@ -12,7 +15,38 @@ use rc_node_sandbox::own_usage;
 
 /// Serves requests until stdin closes. The process belongs to the pool that started it.
 pub fn serve() -> ExitCode {
-    workers::serve(|request| reply(answer(&request.message()?)))
+    let watch = watch_memory();
+    workers::serve(|request| {
+        let request: EvalRequest = request.message()?;
+        // The request names the limit for one value, which is half of that for the worker.
+        let _watched = watch.as_ref().map(|watch| {
+            let (running, ended) = mpsc::channel();
+            let _ = watch.send(((request.memory_bytes as u64).saturating_mul(2), ended));
+            running
+        });
+        reply(answer(&request))
+    })
+}
+
+/// Where the system sets no limit on memory (macOS), starts a thread that ends the worker as a failed allocation would.
+/// The thread takes a limit in bytes for each evaluation, with a channel that closes at its end.
+fn watch_memory() -> Option<mpsc::Sender<(u64, mpsc::Receiver<()>)>> {
+    const LOOK_EVERY: Duration = Duration::from_millis(10);
+    if cfg!(not(target_os = "macos")) && getrlimit(Resource::Data).current.is_some() {
+        return None;
+    }
+    let peak = || own_usage().memory_bytes_max.unwrap_or(0);
+    let (at_start, (watch, evaluations)) = (peak(), mpsc::channel::<(u64, mpsc::Receiver<()>)>());
+    let look = move || {
+        for (bytes_max, ended) in evaluations {
+            while ended.recv_timeout(LOOK_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {
+                if peak().saturating_sub(at_start) > bytes_max {
+                    std::process::abort();
+                }
+            }
+        }
+    };
+    std::thread::Builder::new().spawn(look).ok().map(|_| watch)
 }
 
 fn reply(reply: EvalReply) -> io::Result<WorkerFrame> {
