@@ -67,7 +67,15 @@ struct NodeDaemon {
 impl NodeDaemon {
     async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
         paths::make_private_dir(&settings.node.data_dir).map_err(NodeLaunchError::DataDir)?;
-        let handle = Node::start(settings.node.clone()).await.map_err(launch_error)?.handle();
+        let node = settings.node.clone();
+        // Named, so that the node tries its workers before it offers their task types.
+        #[cfg(unix)]
+        let node = {
+            let mut node = node;
+            node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
+            node
+        };
+        let handle = Node::start(node).await.map_err(launch_error)?.handle();
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");

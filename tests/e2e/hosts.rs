@@ -59,3 +59,16 @@ fn workers_run_and_are_limited_where_the_kernel_refuses_their_limit_as_macos_doe
     let said = node.say(&["submit", "python_eval", "-p", bomb, "--wait"]);
     assert!(said.code == 1 && said.err.contains("exceeded the limits of a python worker"), "{said:?}");
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn a_type_whose_workers_cannot_start_is_not_offered() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = without_memory_limit(&dir, "EPERM");
+    for task_type in ["python_eval", "wasm"] {
+        assert!(node.log().contains(&format!("does not offer {task_type}")), "{}", node.log());
+    }
+    let said = node.say(&["submit", "python_eval", "-p", "expression=1"]);
+    assert!(said.code == 7 && said.err.contains("is not possible"), "{said:?}");
+    assert_eq!(node.say(&["submit", "echo", "--wait"]).code, 0);
+}

@@ -5,6 +5,8 @@
 
 mod registry;
 mod setup;
+#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+mod trial;
 
 pub mod echo;
 pub mod sleep;
@@ -31,6 +33,8 @@ use rc_node_sandbox::removal;
 pub(crate) use rc_scheduler::DeviceFault;
 pub use registry::{HandlerRegistry, RegistryError};
 pub use setup::{HandlerSetup, SetupError};
+#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+pub use trial::failing_types;
 
 use std::sync::Arc;
 
@@ -51,6 +55,15 @@ pub fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHan
     handlers.extend(setup::files(setup)?);
     handlers.retain(|handler| setup.allow.contains(handler.task_type()));
     Ok(handlers)
+}
+
+/// This program has no task types that need workers.
+#[cfg(not(all(unix, any(feature = "python", feature = "wasm"))))]
+pub fn failing_types(
+    _: &std::path::Path,
+    _: &std::collections::BTreeSet<String>,
+) -> std::future::Ready<Vec<(String, String)>> {
+    std::future::ready(Vec::new())
 }
 
 /// Creates the client for the URLs in the `data` of commands; `None` if this program was built without HTTP.

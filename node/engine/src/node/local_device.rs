@@ -76,7 +76,9 @@ impl LocalDevice {
         let is_measured = config.speed_percent.is_none();
         let speed = tokio::task::spawn_blocking(move || is_measured.then(|| SpeedMeter::measure(pin_thread)));
         let data_dir = config.data_dir.clone();
-        let mut sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir)).await?;
+        let sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir));
+        let failing = types::withdraw_failing(config).await;
+        let mut sampler = sampler.await?;
         #[cfg(unix)]
         let shelter = command::shelter(config).await?;
         #[cfg(unix)]
@@ -121,6 +123,7 @@ impl LocalDevice {
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
         let speed = speed.await?;
         let mut owner = owner(config, &types, speed, enforces, gpus);
+        owner.lacks.extend(failing);
         if sandbox.tier == Some(SandboxTier::Namespaces) && owner.permissions.contains(SERVE_PERMISSION) {
             owner.enforces.insert(OWN_NETWORK.to_owned());
         }

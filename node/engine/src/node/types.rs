@@ -80,6 +80,20 @@ pub(crate) fn registry(
     Ok(OfferedTypes { registry, permissions, url_opener: url_opener(&setup)? })
 }
 
+/// Tries the task types that need workers, and no longer allows those that fail. Returns them.
+pub(crate) async fn withdraw_failing(config: &mut NodeConfig) -> BTreeMap<String, WhyNot> {
+    let mut failing = BTreeMap::new();
+    // A program that embeds a node and names no worker may not expect to be started a second time.
+    let Some(program) = &config.worker_program else { return failing };
+    let failed = rc_node_runner::handlers::failing_types(program, &config.allow).await;
+    for (task_type, why) in failed {
+        tracing::warn!("this device does not offer {task_type}, because a trial has failed: {why}");
+        config.allow.remove(&task_type);
+        failing.insert(task_type, WhyNot::NotHere);
+    }
+    failing
+}
+
 impl From<SetupError> for NodeError {
     fn from(error: SetupError) -> Self {
         match error {
