@@ -72,3 +72,26 @@ fn a_type_whose_workers_cannot_start_is_not_offered() {
     assert!(said.code == 7 && said.err.contains("is not possible"), "{said:?}");
     assert_eq!(node.say(&["submit", "echo", "--wait"]).code, 0);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_laptop_stays_awake_for_a_task_and_is_told_about_its_lid() {
+    use crate::wait::{PATIENCE, until};
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let system = dir.path().join("system");
+    for dir in ["bin", "etc/systemd", "proc/acpi/button/lid/LID0"] {
+        fs::create_dir_all(system.join(dir)).expect("room");
+    }
+    let inhibit = "#!/bin/sh\nlock=\"$0$1\"; shift 3; : >\"$lock\"; \"$@\"; rm \"$lock\"\n";
+    crate::executable::write(&system.join("bin/systemd-inhibit"), inhibit);
+    let mut node = device(&dir, "laptop", &[]);
+    node.prefix = vec!["env".to_owned(), format!("RC_NODE_SENSORS={}", system.display())];
+    node.start();
+    assert!(node.say(&["doctor"]).out.contains("HandleLidSwitchExternalPower=ignore"));
+    let lock = system.join("bin/systemd-inhibit--what=sleep");
+    assert!(!lock.exists());
+    node.submit(&["sleep", "-p", "duration=600"]);
+    until("sleep is blocked", PATIENCE, || lock.exists().then_some(()).ok_or_else(|| node.log()));
+    node.kill();
+    until("the lock ends with the node", PATIENCE, || (!lock.exists()).then_some(()).ok_or_else(String::new));
+}

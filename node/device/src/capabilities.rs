@@ -20,6 +20,7 @@ mod power;
 #[cfg(any(target_os = "linux", target_os = "android", test))]
 mod proc;
 mod sampler;
+mod sleep;
 mod speed;
 #[cfg(any(target_os = "linux", target_os = "android", test))]
 mod termux;
@@ -28,6 +29,7 @@ mod windows;
 
 pub use access::{GpuFiles, HardwareFiles, SENSOR_KINDS, gpu_files, sensor_files};
 pub use sampler::{DeviceSampler, memory_total_bytes};
+pub use sleep::lid_setting;
 pub use speed::SpeedMeter;
 
 use std::path::PathBuf;

@@ -56,6 +56,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "configuration"
     "phone"
     "away-from-home"
+    "laptop"
     "tasks"
     "running-commands"
     "retries"

@@ -43,6 +43,10 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
     if let Some(facts) = &facts {
         found.extend(findings(facts));
     }
+    if let Some(setting) = rc_node_device::capabilities::lid_setting() {
+        let advice = format!("to keep it running, run: {setting}");
+        found.push(DoctorFinding::note("lid", "closing the lid suspends this device and its node", advice));
+    }
     // Problems first, the most general one at the top.
     found.sort_by_key(|finding| !finding.problem);
     progress.clear();

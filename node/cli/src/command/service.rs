@@ -78,6 +78,9 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
         Some(needs) => progress.notice(needs),
         None => progress.notice("it starts at boot"),
     }
+    if let Some(setting) = rc_node_device::capabilities::lid_setting() {
+        progress.notice(&format!("closing the lid suspends the node; to keep it running, run: {setting}"));
+    }
     let ignored: Vec<_> =
         std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| is_setting(name)).collect();
     if !ignored.is_empty() {

@@ -25,6 +25,7 @@ pub struct DeviceSampler {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     termux: super::termux::TermuxSampler,
     now: DeviceCapabilities,
+    locks: super::sleep::SleepLocks,
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     foreign: super::foreign::SysinfoSampler,
 }
@@ -56,6 +57,7 @@ impl DeviceSampler {
             #[cfg(any(target_os = "linux", target_os = "android"))]
             termux: super::termux::TermuxSampler::default(),
             now,
+            locks: super::sleep::SleepLocks::default(),
             #[cfg(not(any(target_os = "linux", target_os = "android")))]
             foreign: super::foreign::SysinfoSampler::new(),
         };
@@ -74,6 +76,13 @@ impl DeviceSampler {
     /// Sets how well commands are isolated; the sandbox determines that.
     pub fn set_sandbox_level(&mut self, level: u8) {
         self.now.sandbox_level = level;
+    }
+
+    /// Keeps the device from sleeping while it is `busy` on mains power. Call it after each sample of the power.
+    #[doc(hidden)]
+    pub fn keep_awake(&mut self, busy: bool) {
+        let on_mains = self.now.battery.is_none_or(|battery| battery.charging != Some(false));
+        self.locks.follow(&self.roots, busy, on_mains);
     }
 
     fn storage(&mut self) {

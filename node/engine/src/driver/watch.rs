@@ -122,6 +122,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                         sampler.sample_fast();
                         sampler.sample_own(own);
                         sampler.sample_power(busy);
+                        sampler.keep_awake(busy);
                         kept.make_room(0);
                         if slow {
                             sampler.sample_slow();
