@@ -43,7 +43,10 @@ impl User {
     }
 
     fn say(&self, args: &[&str]) -> CliOutput {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_rc-node"));
+        self.run(Command::new(env!("CARGO_BIN_EXE_rc-node")), args)
+    }
+
+    fn run(&self, mut command: Command, args: &[&str]) -> CliOutput {
         command.env_clear().env("HOME", self.home()).args(args);
         command.env("PATH", format!("{}:/usr/bin:/bin", self.dir.path().join("bin").display()));
         finish(command, b"")
@@ -71,6 +74,22 @@ impl Drop for User {
         self.service("remove", &["--force"]);
     }
 }
+
+/// The part of a service manager that runs the node: `start COMMAND`, `signal` and `stop`. The file `up` exists while
+/// it runs.
+const SUPERVISOR: &str = r#"cd "${0%/*}"; export RC_NODE_NO_MDNS=1 RC_NODE_LISTEN=127.0.0.1:0 RC_NODE_HTTP=off
+start() { : >up; (eval "exec $1" & echo $! >pid; wait; rm pid up) >log 2>&1 </dev/null & }
+signal() { [ ! -e pid ] || kill "$(cat pid)"; }
+stop() { signal; while [ -e up ]; do sleep 0.05; done; }
+"#;
+
+/// As launchd, it goes on unloading a service after `bootout` has returned, and refuses `bootstrap` meanwhile.
+const LAUNCHCTL: &str = r#"case $1 in
+bootout) signal; : >unloading;;
+print) rm unloading 2>/dev/null || [ -e up ];;
+bootstrap) if [ -e up ] || [ -e unloading ]; then echo 'Bootstrap failed: 5: Input/output error' >&2; exit 5; fi
+  start "$(sed -n 's|^    <string>\(.*\)</string>|"\1"|p' "$3" | tr '\n' ' ')";;
+esac"#;
 
 fn read(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
@@ -179,15 +198,34 @@ fn a_service_manager_that_refuses_leaves_nothing_behind() {
 
 #[test]
 fn a_launchd_agent_is_loaded_and_unloaded() {
-    let user = User::new(&[("launchctl", "")]);
+    let user = User::new(&[("launchctl", &format!("{SUPERVISOR}{LAUNCHCTL}"))]);
     let done = user.service("install", &["--name", "mini"]);
     assert_eq!(done.code, 0, "{done:?}");
     let file = user.home().join("Library/LaunchAgents/rc-node.plist");
     assert!(read(&file).contains("<string>--name=mini</string>"));
     let calls = user.calls();
     assert!(calls[1].starts_with("launchctl bootstrap gui/") && calls[1].ends_with(&file.display().to_string()));
+    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
+    let again = user.service("install", &["--name", "maxi"]);
+    assert_eq!(again.code, 0, "{again:?}");
+    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
+    user.calls();
     assert_eq!(user.service("remove", &[]).code, 0);
     assert!(user.calls()[0].starts_with("launchctl bootout gui/") && !file.exists());
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn macos_15_gets_no_agent_unless_its_user_insists() {
+    let user = User::new(&[("launchctl", "exit 1"), ("sw_vers", "echo 15.1")]);
+    // Root would get a daemon; in a user namespace, it is nobody.
+    let is_root = std::os::unix::fs::MetadataExt::uid(&fs::metadata(user.home()).expect("a home")) == 0;
+    let mut command = Command::new("env");
+    command.args(["unshare", "--user"].iter().filter(|_| is_root)).arg(env!("CARGO_BIN_EXE_rc-node"));
+    let said = user.run(command, &["service", "install"]);
+    assert!(said.code == 1 && said.err.contains("local network") && said.err.contains("sudo"), "{said:?}");
+    assert_eq!(user.calls(), ["sw_vers -productVersion"]);
+    assert!(user.service("install", &[]).err.contains("launchctl bootstrap"));
 }
 
 #[test]

@@ -91,3 +91,9 @@ pub fn run(words: &[impl AsRef<OsStr>]) -> Result<String, String> {
     let said = [text(&output.stderr), text(&output.stdout)].into_iter().find(|text| !text.is_empty());
     Err(said.unwrap_or_else(|| output.status.to_string()))
 }
+
+/// Whether this is a Mac that keeps a user's services from the local network (Apple's technote TN3179).
+pub fn restricts_agents() -> bool {
+    let version = run(&["sw_vers", "-productVersion"]).unwrap_or_default();
+    version.split('.').next().and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major >= 15)
+}

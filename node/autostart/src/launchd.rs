@@ -23,6 +23,8 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
         ],
         // Fails if it is not loaded.
         stop: vec![may(&["launchctl", "bootout", &service])],
+        // Until the node has ended, `bootstrap` fails with "Input/output error".
+        is_loaded: Some(words(&["launchctl", "print", &service])),
         forget: Vec::new(),
         is_running: Some(words(&["launchctl", "print", &service])),
         log: ServiceLog::File(log),
@@ -30,7 +32,8 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
             BootPrerequisite::Nothing
         } else {
             BootPrerequisite::Always(
-                "it starts when you log in; to start at boot, run `rc-node service remove`, then install it with sudo",
+                "it starts when you log in, and macOS 15 and later may deny it the local network; to avoid both, run \
+                 `rc-node service remove`, then install it with sudo",
             )
         },
         file,
@@ -46,6 +49,8 @@ fn text(start: &ServiceLaunch, log: &str) -> String {
     keys += &key("ProgramArguments", &format!("<array>\n{command}  </array>"));
     keys += &key("RunAtLoad", "<true/>");
     keys += &key("KeepAlive", "<dict><key>SuccessfulExit</key><false/></dict>");
+    // With any other type, launchd throttles the CPU and disk use of the node and its tasks.
+    keys += &key("ProcessType", &string("Interactive"));
     // A node that stops saves the checkpoints of its tasks.
     keys += &key("ExitTimeOut", "<integer>90</integer>");
     keys += &key("StandardOutPath", &string(log));

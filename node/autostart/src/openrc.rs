@@ -17,6 +17,7 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         text: text(start),
         start: vec![must(&["rc-update", "add", NAME, RUNLEVEL]), must(&["rc-service", NAME, "restart"])],
         stop: vec![must(&["rc-service", NAME, "stop"]), may(&["rc-update", "del", NAME, RUNLEVEL])],
+        is_loaded: None,
         forget: Vec::new(),
         is_running: Some(words(&["rc-service", NAME, "status"])),
         log: ServiceLog::File(Some(PathBuf::from(LOG))),

@@ -27,6 +27,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
             must(&call(&["restart", FILE])),
         ],
         stop: vec![must(&call(&["disable", "--now", FILE]))],
+        is_loaded: None,
         forget: vec![may(&call(&["daemon-reload"]))],
         is_running: Some(words(&call(&["is-active", "--quiet", FILE]))),
         log: ServiceLog::Command(words(&journal)),

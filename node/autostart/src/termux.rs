@@ -17,6 +17,7 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         start: vec![must(&["sh", "-c", start_now, &file.display().to_string()])],
         // Android has no service manager; the node is told to stop, and the script ends with it.
         stop: Vec::new(),
+        is_loaded: None,
         forget: Vec::new(),
         is_running: None,
         log: ServiceLog::File(None),

@@ -141,6 +141,8 @@ fn launchd_gets_a_property_list() {
   <true/>
   <key>KeepAlive</key>
   <dict><key>SuccessfulExit</key><false/></dict>
+  <key>ProcessType</key>
+  <string>Interactive</string>
   <key>ExitTimeOut</key>
   <integer>90</integer>
   <key>StandardOutPath</key>

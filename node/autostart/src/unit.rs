@@ -70,6 +70,8 @@ pub struct ServiceUnit {
     pub start: Vec<ManagerCommand>,
     /// Run before the file is removed.
     pub stop: Vec<ManagerCommand>,
+    /// Succeeds as long as a service that was stopped cannot be started again, where `stop` does not wait for that.
+    pub is_loaded: Option<Vec<String>>,
     /// Run after the file is removed.
     pub forget: Vec<ManagerCommand>,
     /// Succeeds while the service runs; `None` if only the node can tell.

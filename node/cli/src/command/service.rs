@@ -38,6 +38,11 @@ pub(super) async fn service(place: &NodePaths, args: ServiceArgs) -> Result<u8, 
 
 async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Result<u8, CliError> {
     let is_system = is_system(host, args.whose);
+    if !is_system && !args.whose.user && host::restricts_agents() {
+        let why = "macOS 15 and later deny it the local network, so it would reach no other device";
+        let hint = format!("{}; --user installs it anyway", as_root());
+        return Err(CliError::new(ExitKind::Failed, "a user's service cannot work here", why, hint));
+    }
     // Otherwise a wrong setting would only show in the log after the next boot.
     place.settings(args.run.layer)?;
     let start = start(place, host, is_system, args.run.words)?;
@@ -246,12 +251,14 @@ fn run_all(steps: &[ManagerCommand]) -> Result<(), String> {
 /// Stops the service, and its node itself where there is no service manager.
 async fn stop(place: &NodePaths, unit: &ServiceUnit) -> Result<(), String> {
     run_all(&unit.stop)?;
-    if unit.is_running.is_some() {
-        return Ok(());
+    if unit.is_running.is_none() {
+        tell_to_stop(&place.socket).map_err(|error| error.to_string())?;
     }
-    tell_to_stop(&place.socket).map_err(|error| error.to_string())?;
     let stopped = async {
-        while NodeSession::daemon(place).await.is_ok() {
+        while match &unit.is_loaded {
+            Some(command) => run(command).is_ok(),
+            None => unit.is_running.is_none() && NodeSession::daemon(place).await.is_ok(),
+        } {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
