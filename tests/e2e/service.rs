@@ -244,6 +244,9 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
         if said.code == 0 { Ok(()) } else { Err(format!("{said:?} {:?}", user.service("logs", &[]))) }
     });
     assert!(user.service("logs", &[]).out.contains("pixel"));
+    assert_eq!(user.service("install", &quiet).code, 0);
+    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
+    assert!(!user.calls().iter().any(|call| call.contains("unlock")), "installing again keeps the wake lock");
     let removed = user.service("remove", &[]);
     assert_eq!(removed.code, 0, "{removed:?}");
     assert_eq!(user.say(&["status"]).code, 5, "no node runs");

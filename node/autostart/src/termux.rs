@@ -1,11 +1,13 @@
 //! The service on a phone: a script that the app Termux:Boot runs after the phone has started.
 
 use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, must, shell_line};
+use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, shell_line};
 use rc_scheduler::shell_word;
 
 pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> ServiceUnit {
     let file = host.home.join(".termux/boot").join(NAME);
+    // Holds the pid of the script that is in charge. Termux:Boot would run a file in its own directory.
+    let claim = host.home.join(".termux/rc-node.pid").display().to_string();
     let shell = host.program("sh").map_or_else(|| "/system/bin/sh".to_owned(), |shell| shell.display().to_string());
     // Runs without the terminal, as at boot.
     let start_now = "nohup \"$0\" >/dev/null 2>&1 </dev/null &";
@@ -13,12 +15,12 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         manager: "Termux:Boot",
         is_executable: true,
         comment: ("# ", ""),
-        text: text(&shell, start),
+        text: text(&shell, &claim, start),
         start: vec![must(&["sh", "-c", start_now, &file.display().to_string()])],
         // Android has no service manager; the node is told to stop, and the script ends with it.
-        stop: Vec::new(),
+        stop: vec![may(&["rm", "-f", &claim])],
         is_loaded: None,
-        forget: Vec::new(),
+        forget: vec![may(&["termux-wake-unlock"])],
         is_running: None,
         log: ServiceLog::File(None),
         needs: BootPrerequisite::Always(
@@ -29,17 +31,32 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
     }
 }
 
-fn text(shell: &str, start: &ServiceLaunch) -> String {
+fn text(shell: &str, claim: &str, start: &ServiceLaunch) -> String {
     format!(
-        "#!{shell}\n\
-         # Keeps the phone from sleeping while the node runs.\n\
-         termux-wake-lock\n\
-         log={log}\n\
-         [ ! -e \"$log\" ] || mv -f \"$log\" \"$log.old\"\n\
-         exec >\"$log\" 2>&1 </dev/null\n\
-         # Android may kill the node at any time. It ends without an error when it is told to stop.\n\
-         until {command}; do\n  sleep 10\n  [ -e \"$0\" ] || exit\ndone\n\
-         termux-wake-unlock\n",
+        r#"#!{shell}
+claim={claim}
+echo $$ >"$claim"
+in_charge() {{ [ "$(cat "$claim" 2>/dev/null)" = $$ ]; }}
+# Keeps the phone from sleeping while the node runs.
+termux-wake-lock
+# Only a login loads this library, without which there is no /usr/bin/env. It is broken on some phones.
+for library in "$PREFIX/lib/libtermux-exec-ld-preload.so" "$PREFIX/lib/libtermux-exec.so"; do
+  if [ -z "$LD_PRELOAD" ] && [ -f "$library" ] && LD_PRELOAD=$library sh -c 'env true'; then
+    export LD_PRELOAD="$library"
+  fi
+done
+log={log}
+[ ! -e "$log" ] || mv -f "$log" "$log.old"
+exec >"$log" 2>&1 </dev/null
+# Android may kill the node at any time. It ends without an error when it is told to stop.
+until {command}; do
+  sleep 10
+  in_charge && [ -e "$0" ] || exit
+done
+# Termux has one lock for all, and the script that replaces this one needs it.
+if in_charge; then termux-wake-unlock; fi
+"#,
+        claim = shell_word(claim),
         log = shell_word(&start.log),
         command = shell_line(start),
     )

@@ -186,6 +186,20 @@ fn a_phone_gets_a_script_that_starts_the_node_again() {
     script(program, "echo run; [ ! -e \"$0.killed\" ] || exit 0; : > \"$0.killed\"; kill -9 $$");
     shell(&run, dir.path());
     assert_eq!(log().lines().filter(|line| *line == "run").count(), 2, "{}", log());
+
+    // Stopped for another script, which needs the lock.
+    let unlocked = dir.path().join("termux-wake-unlock.calls");
+    fs::remove_file(&unlocked).expect("a file");
+    script(program, &unit.stop[0].words.join(" "));
+    shell(&run, dir.path());
+    assert!(!unlocked.exists());
+
+    // Termux:Boot does not preload what a login does. The loader ignores an empty library.
+    fs::create_dir(dir.path().join("lib")).expect("room");
+    fs::write(dir.path().join("lib/libtermux-exec.so"), "").expect("room");
+    script(program, "echo \"[$LD_PRELOAD]\"");
+    shell(&format!("LD_PRELOAD= PREFIX={} {run}", dir.path().display()), dir.path());
+    assert!(!cfg!(target_env = "gnu") || log().contains("/lib/libtermux-exec.so]"), "{}", log());
 }
 
 #[test]
