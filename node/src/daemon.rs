@@ -40,6 +40,10 @@ impl NodeLauncher for DaemonLauncher {
         Box::pin(async move { Ok(Box::new(NodeDaemon::start(settings, socket).await?) as Box<dyn RunningNode>) })
     }
 
+    fn check_settings(&self, settings: &DaemonConfig) -> Result<(), String> {
+        rc_node_engine::node::check_allowed(&settings.node).map_err(|error| error.to_string())
+    }
+
     fn start_logging(&self, format: LogFormat) {
         rc_node_engine::telemetry::init(format);
     }

@@ -18,6 +18,7 @@ impl User {
     fn new(programs: &[(&str, &str)]) -> Self {
         let user = Self { dir: tempfile::tempdir().expect("a temporary directory") };
         fs::create_dir_all(user.home()).expect("room");
+        fs::create_dir_all(user.dir.path().join("system/etc/systemd")).expect("room");
         programs.iter().for_each(|(name, script)| user.program(name, script));
         user
     }
@@ -48,6 +49,8 @@ impl User {
 
     fn run(&self, mut command: Command, args: &[&str]) -> CliOutput {
         command.env_clear().env("HOME", self.home()).args(args);
+        // The lid of the machine that runs the tests must not matter.
+        command.env("RC_NODE_SENSORS", self.dir.path().join("system"));
         command.env("PATH", format!("{}:/usr/bin:/bin", self.dir.path().join("bin").display()));
         finish(command, b"")
     }
@@ -91,13 +94,22 @@ bootstrap) if [ -e up ] || [ -e unloading ]; then echo 'Bootstrap failed: 5: Inp
   start "$(sed -n 's|^    <string>\(.*\)</string>|"\1"|p' "$3" | tr '\n' ' ')";;
 esac"#;
 
+fn systemctl() -> String {
+    let verbs = r#"case $2 in
+restart) stop; start "$(sed -n 's/^ExecStart=//p' "$HOME/.config/systemd/user/rc-node.service")";;
+disable) stop;;
+is-active) [ -e up ];;
+esac"#;
+    format!("{SUPERVISOR}{verbs}")
+}
+
 fn read(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
 
 #[test]
 fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
-    let user = User::new(&[("systemctl", ""), ("loginctl", "echo no"), ("journalctl", "echo 'a line'")]);
+    let user = User::new(&[("systemctl", &systemctl()), ("loginctl", "echo no"), ("journalctl", "echo 'a line'")]);
     let before = user.files();
     assert_eq!(user.service("status", &[]).code, 3, "nothing is installed");
     let done = user.service("install", &["--name", "my attic", "--tag", "nas,ssd", "--allow", "command"]);
@@ -134,18 +146,39 @@ fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
     assert_eq!((refused.code, read(&file)), (2, text.clone()), "an unknown option changes nothing");
     let refused = user.service("install", &["--role", "king"]);
     assert_eq!((refused.code, read(&file)), (2, text), "nor does a wrong value");
-    assert_eq!(user.service("install", &["--name", "cellar"]).code, 0, "its own file is replaced");
+    fs::create_dir_all(user.dir.path().join("system/proc/acpi/button/lid/LID0")).expect("room");
+    let again = user.service("install", &["--name", "cellar"]);
+    assert!(again.code == 0 && again.err.contains("HandleLidSwitchExternalPower=ignore"), "{again:?}");
     assert!(read(&file).contains("--name=cellar"));
     user.calls();
     let removed = user.service("remove", &[]);
     assert_eq!(removed.code, 0, "{removed:?}");
     assert_eq!(user.calls()[0], "systemctl --user disable --now rc-node.service");
+    fs::remove_dir_all(user.home().join(".local")).expect("the node's data stays");
     assert_eq!(user.files(), before);
 }
 
 #[test]
+fn installing_fails_unless_the_services_own_node_answers() {
+    let user = User::new(&[("systemctl", &systemctl()), ("journalctl", "cat \"${0%/*}/log\"")]);
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let said = user.service("install", &["--http", &taken.local_addr().expect("an address").to_string()]);
+    assert!(said.code == 1 && said.err.contains("does not answer") && said.err.contains("HTTP port"), "{said:?}");
+    let said = user.service("install", &["--allow", "comand"]);
+    assert!(said.code == 2 && said.err.contains("did you mean command?"), "{said:?}");
+    let mut other = crate::trio::device(&user.dir, "other", &[]);
+    other.start();
+    let said = user.service("install", &["--data-dir", &other.dir.display().to_string()]);
+    assert!(said.code == 1 && said.err.contains("another node runs here"), "{said:?}");
+    // The socket of this directory lies elsewhere.
+    let deep = user.home().join("long".repeat(30));
+    assert_eq!(user.service("install", &["--data-dir", &deep.display().to_string()]).code, 0);
+    assert_eq!(user.service("restart", &[]).code, 0);
+}
+
+#[test]
 fn a_changed_file_is_kept_until_somebody_insists() {
-    let user = User::new(&[("systemctl", ""), ("loginctl", "echo yes")]);
+    let user = User::new(&[("systemctl", &systemctl()), ("loginctl", "echo yes")]);
     user.service("install", &[]);
     let file = user.home().join(".config/systemd/user/rc-node.service");
     let edited = read(&file).replace("RestartSec=10", "RestartSec=60");
@@ -205,10 +238,9 @@ fn a_launchd_agent_is_loaded_and_unloaded() {
     assert!(read(&file).contains("<string>--name=mini</string>"));
     let calls = user.calls();
     assert!(calls[1].starts_with("launchctl bootstrap gui/") && calls[1].ends_with(&file.display().to_string()));
-    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
     let again = user.service("install", &["--name", "maxi"]);
     assert_eq!(again.code, 0, "{again:?}");
-    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
+    assert_eq!((user.service("restart", &[]).code, user.say(&["name"]).out.as_str()), (0, "maxi\n"));
     user.calls();
     assert_eq!(user.service("remove", &[]).code, 0);
     assert!(user.calls()[0].starts_with("launchctl bootout gui/") && !file.exists());
@@ -239,13 +271,10 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
     installed [TMP]/home of ana/.termux/boot/rc-node
     it starts at boot once the app Termux:Boot is installed and has been opened; see `rc-node help phone` for battery settings
     ");
-    until("the node answers", PATIENCE, || {
-        let said = user.service("status", &[]);
-        if said.code == 0 { Ok(()) } else { Err(format!("{said:?} {:?}", user.service("logs", &[]))) }
-    });
+    assert_eq!(user.service("status", &[]).code, 0);
     assert!(user.service("logs", &[]).out.contains("pixel"));
     assert_eq!(user.service("install", &quiet).code, 0);
-    until("the node answers", PATIENCE, || (user.say(&["status"]).code == 0).then_some(()).ok_or_else(String::new));
+    assert_eq!(user.service("restart", &[]).code, 0);
     assert!(!user.calls().iter().any(|call| call.contains("unlock")), "installing again keeps the wake lock");
     let removed = user.service("remove", &[]);
     assert_eq!(removed.code, 0, "{removed:?}");

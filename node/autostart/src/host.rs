@@ -97,3 +97,10 @@ pub fn restricts_agents() -> bool {
     let version = run(&["sw_vers", "-productVersion"]).unwrap_or_default();
     version.split('.').next().and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major >= 15)
 }
+
+/// The home directory of a user.
+pub fn home_of(user: &str) -> Option<PathBuf> {
+    let is_plain = user.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c));
+    let home = is_plain.then(|| run(&["sh", "-c", &format!("echo ~{user}")]))?.ok()?;
+    Some(PathBuf::from(home)).filter(|home| home.is_absolute())
+}

@@ -21,6 +21,8 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
             may(&["launchctl", "enable", &service]),
             must(&["launchctl", "bootstrap", &domain, &file.display().to_string()]),
         ],
+        settle: Vec::new(),
+        restart: Vec::new(),
         // Fails if it is not loaded.
         stop: vec![may(&["launchctl", "bootout", &service])],
         // Until the node has ended, `bootstrap` fails with "Input/output error".

@@ -7,6 +7,7 @@
 mod executable;
 pub mod file;
 pub mod host;
+mod launch;
 mod launchd;
 mod openrc;
 mod systemd;

@@ -16,6 +16,8 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         comment: ("# ", ""),
         text: text(start),
         start: vec![must(&["rc-update", "add", NAME, RUNLEVEL]), must(&["rc-service", NAME, "restart"])],
+        settle: Vec::new(),
+        restart: vec![must(&["rc-service", NAME, "restart"])],
         stop: vec![must(&["rc-service", NAME, "stop"]), may(&["rc-update", "del", NAME, RUNLEVEL])],
         is_loaded: None,
         forget: Vec::new(),

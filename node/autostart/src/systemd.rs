@@ -26,6 +26,8 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
             // Also ends a node that runs with earlier options.
             must(&call(&["restart", FILE])),
         ],
+        settle: Vec::new(),
+        restart: vec![must(&call(&["daemon-reload"])), must(&call(&["restart", FILE]))],
         stop: vec![must(&call(&["disable", "--now", FILE]))],
         is_loaded: None,
         forget: vec![may(&call(&["daemon-reload"]))],

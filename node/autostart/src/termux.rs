@@ -17,6 +17,9 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         comment: ("# ", ""),
         text: text(&shell, &claim, start),
         start: vec![must(&["sh", "-c", start_now, &file.display().to_string()])],
+        // The script of an earlier release unlocks when it ends, perhaps after this one has begun.
+        settle: vec![may(&["termux-wake-lock"])],
+        restart: Vec::new(),
         // Android has no service manager; the node is told to stop, and the script ends with it.
         stop: vec![may(&["rm", "-f", &claim])],
         is_loaded: None,

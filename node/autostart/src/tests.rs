@@ -219,6 +219,21 @@ fn openrc_gets_a_script_whose_values_it_reads_twice() {
     assert_eq!(shell(&prepare, dir.path()).trim(), "--file --mode 0600 --owner ana /var/log/rc-node.log");
 }
 
+#[test]
+fn every_file_tells_how_it_starts_the_node() {
+    let (dir, start) = program();
+    let start = ServiceLaunch { user: Some("ana".to_owned()), ..start };
+    for make in [systemd::unit, launchd::unit, termux::unit, openrc::unit] {
+        let unit = make(&host(dir.path()), true, &start);
+        let read = ServiceLaunch::read(&unit.text);
+        assert_eq!((&read.program, &read.args), (&start.program, &start.args), "{}", unit.manager);
+        assert_eq!(read.user.as_deref(), (unit.manager != "Termux:Boot").then_some("ana"));
+        assert_eq!(read.option("--name"), Some("50 % of $HOME's"));
+    }
+    assert!(super::host::home_of("root").is_some_and(|home| home.is_dir()));
+    assert_eq!((super::host::home_of("no-such-user"), super::host::home_of("root/$(id)")), (None, None));
+}
+
 /// The names and contents below a directory.
 fn tree(dir: &Path) -> Vec<(PathBuf, Option<String>)> {
     let mut found = Vec::new();

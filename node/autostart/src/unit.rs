@@ -68,6 +68,10 @@ pub struct ServiceUnit {
     pub text: String,
     /// Run after the file is written.
     pub start: Vec<ManagerCommand>,
+    /// Run when the node has answered.
+    pub settle: Vec<ManagerCommand>,
+    /// Restarts the node; if it is empty, `stop` and `start` do.
+    pub restart: Vec<ManagerCommand>,
     /// Run before the file is removed.
     pub stop: Vec<ManagerCommand>,
     /// Succeeds as long as a service that was stopped cannot be started again, where `stop` does not wait for that.

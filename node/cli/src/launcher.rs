@@ -19,6 +19,9 @@ pub trait NodeLauncher: std::fmt::Debug + Sync {
         socket: &'a Path,
     ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, NodeLaunchError>>;
 
+    /// Checks the words of `allow`, without starting a node.
+    fn check_settings(&self, settings: &DaemonConfig) -> Result<(), String>;
+
     /// Sends the log of this process to stderr.
     fn start_logging(&self, format: LogFormat);
 

@@ -75,6 +75,17 @@ impl NodePaths {
         self.config.as_deref()
     }
 
+    /// The same with this configuration file; `None` is the usual one.
+    pub(super) fn with_config(self, config: Option<&Path>) -> Self {
+        Self { config: config.map(Path::to_owned), ..self }
+    }
+
+    /// Refuses settings that only the start of a node would find wrong.
+    pub(super) fn check(&self, settings: &DaemonConfig) -> Result<(), CliError> {
+        let refusal = |why| CliError::new(ExitKind::Usage, "invalid setting", why, "see `rc-node help configuration`");
+        self.launcher.check_settings(settings).map_err(refusal)
+    }
+
     /// The settings in effect with these flags.
     pub(super) fn settings(&self, flags: SettingsLayer) -> Result<DaemonConfig, CliError> {
         let host_name = system::host_name();

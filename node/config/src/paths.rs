@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 /// The file in the data directory with the token for the HTTP port.
 pub const TOKEN_FILE: &str = "http-token";
 
+const SOCKET_FILE: &str = "node.sock";
+/// Names the socket, if that is not in the data directory.
+const SOCKET_PATH_FILE: &str = "socket-path";
+
 /// Characters of a hash that name the socket of a data directory.
 const HASH_CHARS: usize = 24;
 
@@ -64,7 +68,6 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
     /// Longest path of a unix socket that all supported systems accept, including its closing zero.
     const SOCKET_PATH_BYTES_MAX: usize = 100;
-    const SOCKET_FILE: &str = "node.sock";
     let whole = std::path::absolute(data_dir)?;
     let direct = whole.join(SOCKET_FILE);
     if direct.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
@@ -100,7 +103,16 @@ pub fn record_socket(data_dir: &Path, socket: &Path) -> io::Result<()> {
     }
     let lines =
         [socket, &std::fs::canonicalize(data_dir)?].map(|path| [path.as_os_str().as_encoded_bytes(), b"\n"].concat());
-    std::fs::write(data_dir.join("socket-path"), lines.concat())
+    std::fs::write(data_dir.join(SOCKET_PATH_FILE), lines.concat())
+}
+
+/// The socket of the node that has last run with this data directory, whatever its user and its variables were.
+#[must_use]
+pub fn recorded_socket(data_dir: &Path) -> PathBuf {
+    let text = std::fs::read_to_string(data_dir.join(SOCKET_PATH_FILE)).unwrap_or_default();
+    let is_for_here = |dir: &str| std::fs::canonicalize(data_dir).is_ok_and(|here| here == Path::new(dir.trim_end()));
+    let recorded = text.split_once('\n').filter(|(_, dir)| is_for_here(dir));
+    recorded.map_or_else(|| data_dir.join(SOCKET_FILE), |(socket, _)| socket.into())
 }
 
 /// The pipe of the node with this data directory.

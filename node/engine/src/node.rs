@@ -24,6 +24,7 @@ mod types;
 
 use crate::driver::NodeHandle;
 pub use crate::service::ClusterService;
+pub use allowed::check_allowed;
 pub use error::NodeError;
 use rc_node_base::boxed;
 use rc_node_config::NodeConfig;

@@ -11,6 +11,7 @@ Examples:
   rc-node service install --name attic --allow command
   rc-node service status
   rc-node service logs -f
+  rc-node service restart
   rc-node service remove")]
 pub(crate) struct ServiceArgs {
     #[command(subcommand)]
@@ -24,8 +25,14 @@ pub(crate) enum ServiceVerb {
 Examples:
   rc-node service install --name attic --tag nas --allow command
   sudo rc-node service install --allow command   starts without a login, runs as your own user
-To restart the node or change its options, install again with all options. If you have edited the service's file, add --force to replace it.")]
+It succeeds when the node answers. Installing again replaces all options. If you have edited the service's file, add --force to replace it.")]
     Install(Box<InstallArgs>),
+    /// Restart the service's node, after an update or a change of its settings
+    #[command(after_help = "Example:\n  rc-node service restart")]
+    Restart {
+        #[command(flatten)]
+        whose: ServiceScope,
+    },
     /// Show whether the service runs, and how it starts the node; exits with 1 if it does not run
     #[command(after_help = "Examples:\n  rc-node service status\n  rc-node service status -o json")]
     Status {

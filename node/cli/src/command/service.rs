@@ -1,23 +1,25 @@
 //! `service`: starts a node at boot with the system's own service manager. One file and that manager's commands do all
 //! of it; `rc-node-autostart` says which.
 
+mod installed;
+
 use crate::args::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::progress::ProgressReporter;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::NodePaths;
+use installed::InstalledService;
 use rc_node_autostart::file::{self, ServiceFileState};
 use rc_node_autostart::host::{self, ServiceHost, run};
 use rc_node_autostart::unit::{self, BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
-use rc_node_config::paths;
+use rc_node_config::{SettingsLayer, paths};
 use rc_scheduler::shell_word;
 use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-/// Longest wait for a node that was told to stop: it saves checkpoints, says goodbye and closes its storage.
-const STOP_TIME_MAX: Duration = Duration::from_secs(90);
+/// The data directory of a node that is given none, below the home directory of its user.
+const DEFAULT_DATA_DIR: &str = ".local/share/rc-node";
 /// The log in the data directory, where the service manager keeps none.
 const LOG_FILE: &str = "service.log";
 
@@ -26,13 +28,14 @@ pub(super) async fn service(place: &NodePaths, args: ServiceArgs) -> Result<u8, 
     match args.verb {
         ServiceVerb::Install(args) => install(place, &host, *args).await,
         ServiceVerb::Status { whose, output } => {
-            let state = state(place, &host, whose).await?;
+            let state = state(&host, whose).await?;
             let exit = if state.running { ExitKind::Ok } else { ExitKind::Failed };
             FormatPrinter::stdout(output.output).one(&state)?;
             Ok(exit.code())
         }
-        ServiceVerb::Logs { whose, follow, lines } => logs(place, &installed(&host, whose)?.0, follow, lines),
-        ServiceVerb::Remove { whose, force } => remove(place, &host, whose, force).await,
+        ServiceVerb::Logs { whose, follow, lines } => logs(&installed(&host, whose)?, follow, lines),
+        ServiceVerb::Restart { whose } => restart(place, &host, whose).await,
+        ServiceVerb::Remove { whose, force } => remove(&host, whose, force).await,
     }
 }
 
@@ -44,22 +47,24 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
         return Err(CliError::new(ExitKind::Failed, "a user's service cannot work here", why, hint));
     }
     // Otherwise a wrong setting would only show in the log after the next boot.
-    place.settings(args.run.layer)?;
+    place.check(&place.settings(args.run.layer)?)?;
     let start = start(place, host, is_system, args.run.words)?;
     let unit = unit::unit(host, is_system, &start).ok_or_else(no_manager)?;
-    let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
+    let old = InstalledService::read(host, unit.clone())?;
+    let found = old.as_ref().map_or(ServiceFileState::Nothing, |old| old.found);
     if found == ServiceFileState::Changed && !args.force {
         return Err(changed(&unit.file, "replace it with"));
     }
-    if found != ServiceFileState::Nothing {
+    if let Some(old) = old {
         // It may not run, or be unknown to the service manager.
-        let _ = stop(place, &unit).await;
+        let _ = old.stop().await;
     }
-    let other_node = NodeSession::daemon(place).await.is_ok();
     if unit.log == ServiceLog::File(None) {
         paths::make_private_dir(&place.data_dir).map_err(|error| denied("create", &place.data_dir, &error))?;
     }
     file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
+    let service = InstalledService::read(host, unit.clone())?.ok_or_else(not_installed)?;
+    let other_node = service.answering().await.is_some();
     if let Err(why) = run_all(&unit.start) {
         if found == ServiceFileState::Nothing {
             let _ = run_all(&unit.stop);
@@ -76,9 +81,11 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
         progress.notice(&format!("the node runs as {user}"));
     }
     if other_node {
-        progress
-            .notice("another node runs here now: stop it, and the service's node takes its place within 10 seconds");
+        let (what, why) = ("the service is installed, but its node cannot start", "another node runs here");
+        let hint = "stop that node, and the service's node takes its place within 10 seconds";
+        return Err(CliError::new(ExitKind::Failed, what, why, hint));
     }
+    service.wait_for_node(None).await?;
     match needs(&unit) {
         Some(needs) => progress.notice(needs),
         None => progress.notice("it starts at boot"),
@@ -95,9 +102,32 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
     Ok(ExitKind::Ok.code())
 }
 
+async fn restart(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> Result<u8, CliError> {
+    let service = installed(host, whose)?;
+    // A node that runs is not given up for one that cannot start. With sudo, this command has root's file.
+    let file = service.launch.option("--config").map(Path::new);
+    if file.is_some() || (service.data_dir == place.data_dir && service.launch.user.is_none()) {
+        let place = place.clone().with_config(file);
+        place.check(&place.settings(SettingsLayer::default())?)?;
+    }
+    let (before, unit) = (service.answering().await, &service.unit);
+    let restarted = if unit.restart.is_empty() {
+        service.stop().await.and_then(|()| run_all(&unit.start))
+    } else {
+        run_all(&unit.restart)
+    };
+    restarted.map_err(|why| {
+        let hint = if unit.file.starts_with(&host.home) { "see `rc-node service logs`".to_owned() } else { as_root() };
+        CliError::new(ExitKind::Failed, "the service cannot be restarted", why, hint)
+    })?;
+    service.wait_for_node(before).await?;
+    ProgressReporter::stderr().notice("restarted; the node answers");
+    Ok(ExitKind::Ok.code())
+}
+
 /// A variable with a setting of the node, other than those that are passed on.
 fn is_setting(name: &str) -> bool {
-    name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG"].contains(&name)
+    name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
 }
 
 /// How the service starts the node: with the directory and the configuration file of this call, and what was typed.
@@ -112,7 +142,7 @@ fn start(
     let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
     let mut args = vec!["run".to_owned()];
     // The service's user finds the default by itself.
-    if place.data_dir != host.home.join(".local/share/rc-node") {
+    if place.data_dir != host.home.join(DEFAULT_DATA_DIR) {
         args.push(format!("--data-dir={}", text(&place.data_dir)?));
     }
     if let Some(config) = place.config() {
@@ -134,15 +164,16 @@ fn text(path: &Path) -> Result<String, CliError> {
     })
 }
 
-async fn remove(place: &NodePaths, host: &ServiceHost, whose: ServiceScope, force: bool) -> Result<u8, CliError> {
-    let (unit, found) = installed(host, whose).map_err(|error| match error.exit {
+async fn remove(host: &ServiceHost, whose: ServiceScope, force: bool) -> Result<u8, CliError> {
+    let service = installed(host, whose).map_err(|error| match error.exit {
         ExitKind::NotFound => CliError { hint: String::new(), ..error },
         _ => error,
     })?;
+    let (unit, found) = (&service.unit, service.found);
     if found == ServiceFileState::Changed && !force {
         return Err(changed(&unit.file, "remove it with"));
     }
-    if let Err(why) = stop(place, &unit).await
+    if let Err(why) = service.stop().await
         && !force
     {
         let hint = format!("{}; --force removes the file anyway", as_root());
@@ -183,26 +214,23 @@ impl DetailCard for ServiceStatus {
     }
 }
 
-async fn state(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> Result<ServiceStatus, CliError> {
-    let (unit, found) = installed(host, whose)?;
+async fn state(host: &ServiceHost, whose: ServiceScope) -> Result<ServiceStatus, CliError> {
+    let service = installed(host, whose)?;
+    let (unit, found) = (&service.unit, service.found);
     let running = match &unit.is_running {
         Some(command) => run(command).is_ok(),
-        None => NodeSession::daemon(place).await.is_ok(),
+        None => service.answering().await.is_some(),
     };
     let (file, changed) = (unit.file.display().to_string(), found == ServiceFileState::Changed);
-    Ok(ServiceStatus { manager: unit.manager, file, changed, running, needs: needs(&unit) })
+    Ok(ServiceStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
 }
 
-fn logs(place: &NodePaths, unit: &ServiceUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
-    let mut words = match &unit.log {
-        ServiceLog::Command(words) => words.clone(),
-        ServiceLog::File(file) => {
-            let file = file.clone().unwrap_or_else(|| place.data_dir.join(LOG_FILE));
-            std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
-            vec!["tail".to_owned(), text(&file)?]
-        }
-    };
-    words.splice(1..1, ["-n".to_owned(), lines.to_string()].into_iter().chain(follow.then(|| "-f".to_owned())));
+fn logs(service: &InstalledService, follow: bool, lines: u32) -> Result<u8, CliError> {
+    if let Some(file) = service.log_file() {
+        std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
+    }
+    let mut words = service.log_command(lines);
+    words.splice(3..3, follow.then(|| "-f".to_owned()));
     let ended = std::process::Command::new(&words[0]).args(&words[1..]).status();
     let ended = ended.map_err(|error| CliError::file("run", &words[0], &error).with_exit(ExitKind::Failed))?;
     let exit = if ended.success() { ExitKind::Ok } else { ExitKind::Failed };
@@ -211,17 +239,20 @@ fn logs(place: &NodePaths, unit: &ServiceUnit, follow: bool, lines: u32) -> Resu
 
 /// The service that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
 /// followed by `rc-node service status`.
-fn installed(host: &ServiceHost, whose: ServiceScope) -> Result<(ServiceUnit, ServiceFileState), CliError> {
+fn installed(host: &ServiceHost, whose: ServiceScope) -> Result<InstalledService, CliError> {
     let first = is_system(host, whose);
     let kinds = if whose.system || whose.user { vec![first] } else { vec![first, !first] };
     for is_system in kinds {
         let unit = unit::unit(host, is_system, &ServiceLaunch::default()).ok_or_else(no_manager)?;
-        let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
-        if found != ServiceFileState::Nothing {
-            return Ok((unit, found));
+        if let Some(service) = InstalledService::read(host, unit)? {
+            return Ok(service);
         }
     }
-    Err(CliError::new(ExitKind::NotFound, "no service is installed", "", "install one: rc-node service install"))
+    Err(not_installed())
+}
+
+fn not_installed() -> CliError {
+    CliError::new(ExitKind::NotFound, "no service is installed", "", "install one: rc-node service install")
 }
 
 const fn is_system(host: &ServiceHost, whose: ServiceScope) -> bool {
@@ -246,23 +277,6 @@ fn run_all(steps: &[ManagerCommand]) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// Stops the service, and its node itself where there is no service manager.
-async fn stop(place: &NodePaths, unit: &ServiceUnit) -> Result<(), String> {
-    run_all(&unit.stop)?;
-    if unit.is_running.is_none() {
-        tell_to_stop(&place.socket).map_err(|error| error.to_string())?;
-    }
-    let stopped = async {
-        while match &unit.is_loaded {
-            Some(command) => run(command).is_ok(),
-            None => unit.is_running.is_none() && NodeSession::daemon(place).await.is_ok(),
-        } {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(STOP_TIME_MAX, stopped).await.map_err(|_| "the node does not stop".to_owned())
 }
 
 /// Sends SIGTERM to the node behind this socket, if there is one.

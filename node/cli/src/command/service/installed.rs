@@ -1,0 +1,106 @@
+//! A service that is installed, and its node, which may have another user and data directory than this command.
+
+use super::{DEFAULT_DATA_DIR, LOG_FILE, denied, run_all, tell_to_stop};
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::progress::ProgressReporter;
+use rc_node_autostart::file::{self, ServiceFileState};
+use rc_node_autostart::host::{self, ServiceHost, run};
+use rc_node_autostart::unit::{ServiceLaunch, ServiceLog, ServiceUnit};
+use rc_node_config::paths;
+use rc_node_model::routes::CLUSTER;
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
+use tokio::time::{sleep, timeout};
+
+/// Longest wait for a node that starts, or that was told to stop: it saves checkpoints, says goodbye and closes its
+/// storage.
+const WAIT_TIME_MAX: Duration = Duration::from_secs(90);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// A service as its file describes it.
+pub(in crate::command) struct InstalledService {
+    pub(super) unit: ServiceUnit,
+    pub(super) found: ServiceFileState,
+    pub(in crate::command) launch: ServiceLaunch,
+    pub(in crate::command) data_dir: PathBuf,
+}
+
+impl InstalledService {
+    /// Reads the file of this unit; `None` if there is none.
+    pub(super) fn read(host: &ServiceHost, unit: ServiceUnit) -> Result<Option<Self>, CliError> {
+        let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
+        let launch = ServiceLaunch::read(&std::fs::read_to_string(&unit.file).unwrap_or_default());
+        let is_roots = host.uid != 0 && !unit.file.starts_with(&host.home);
+        let home = || launch.user.as_deref().or(is_roots.then_some("root")).and_then(host::home_of);
+        let default = || home().unwrap_or_else(|| host.home.clone()).join(DEFAULT_DATA_DIR);
+        let data_dir = launch.option("--data-dir").map_or_else(default, PathBuf::from);
+        Ok((found != ServiceFileState::Nothing).then_some(Self { unit, found, launch, data_dir }))
+    }
+
+    /// If a node answers, the time at which it has made its socket, which tells one run from another.
+    pub(in crate::command) async fn answering(&self) -> Option<SystemTime> {
+        let socket = paths::recorded_socket(&self.data_dir);
+        let made = std::fs::metadata(&socket).ok()?.modified().ok()?;
+        let mut client = ApiClient::new(&socket);
+        timeout(Duration::from_secs(10), client.call(CLUSTER.call())).await.ok()?.ok().map(|_| made)
+    }
+
+    /// Waits until a node answers that is not the one `before`.
+    pub(super) async fn wait_for_node(&self, before: Option<SystemTime>) -> Result<(), CliError> {
+        let (began, mut last, mut progress) = (Instant::now(), None, ProgressReporter::terminal_only());
+        progress.tell("waiting for the node", "");
+        let has_ended = || self.unit.is_running.as_ref().is_some_and(|command| run(command).is_err());
+        while began.elapsed() < WAIT_TIME_MAX && !has_ended() {
+            let now = self.answering().await.filter(|made| Some(*made) != before);
+            // Twice, because a node answers for a moment before it finds its HTTP port taken.
+            if now.is_some() && now == last {
+                progress.clear();
+                let _ = run_all(&self.unit.settle);
+                return Ok(());
+            }
+            last = now;
+            sleep(LOOK_EVERY).await;
+        }
+        progress.clear();
+        let why = run(&self.log_command(8))
+            .ok()
+            .filter(|log| !log.is_empty())
+            .map(|log| format!("its log ends with:\n{log}"));
+        let hint = "see `rc-node service logs`, mend the cause, and run `rc-node service restart`";
+        let what = "the service is installed, but its node does not answer";
+        Err(CliError::new(ExitKind::Failed, what, why.unwrap_or_default(), hint))
+    }
+
+    /// The file with the node's output, unless the service manager keeps that.
+    pub(super) fn log_file(&self) -> Option<PathBuf> {
+        let ServiceLog::File(file) = &self.unit.log else { return None };
+        Some(file.clone().unwrap_or_else(|| self.data_dir.join(LOG_FILE)))
+    }
+
+    /// The command that prints the last lines of the log.
+    pub(super) fn log_command(&self, lines: u32) -> Vec<String> {
+        let mut words = match &self.unit.log {
+            ServiceLog::Command(words) => words.clone(),
+            ServiceLog::File(_) => vec!["tail".to_owned(), self.log_file().unwrap_or_default().display().to_string()],
+        };
+        words.splice(1..1, ["-n".to_owned(), lines.to_string()]);
+        words
+    }
+
+    /// Stops the service, and its node itself where there is no service manager.
+    pub(super) async fn stop(&self) -> Result<(), String> {
+        run_all(&self.unit.stop)?;
+        let socket = self.unit.is_running.is_none().then(|| paths::recorded_socket(&self.data_dir));
+        socket.iter().try_for_each(|socket| tell_to_stop(socket)).map_err(|error| error.to_string())?;
+        let stopped = async {
+            while match &socket {
+                Some(socket) => ApiClient::new(socket).connect().await.is_ok(),
+                None => self.unit.is_loaded.as_ref().is_some_and(|command| run(command).is_ok()),
+            } {
+                sleep(LOOK_EVERY).await;
+            }
+        };
+        timeout(WAIT_TIME_MAX, stopped).await.map_err(|_| "the node does not stop".to_owned())
+    }
+}
