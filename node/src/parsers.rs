@@ -220,5 +220,13 @@ fn units(bytes: &[u8]) {
 }
 
 fn configuration(bytes: &[u8]) {
-    drop(toml::from_str::<rc_node_config::SettingsLayer>(&String::from_utf8_lossy(bytes)));
+    use rc_node_config::edit::{ConfigText, SettingKey};
+    let text = ConfigText(String::from_utf8_lossy(bytes).into_owned());
+    drop(toml::from_str::<rc_node_config::SettingsLayer>(&text.0));
+    static KEYS: std::sync::LazyLock<Vec<SettingKey>> =
+        std::sync::LazyLock::new(|| ["tags", "battery.min"].into_iter().flat_map(SettingKey::find).collect());
+    for key in KEYS.iter() {
+        drop((text.get(key), text.with(key, None)));
+        assert!(text.with(key, Some("7")).is_none_or(|changed| changed.get(key).as_deref() == Some("7")), "{text:?}");
+    }
 }

@@ -177,6 +177,39 @@ fn installing_fails_unless_the_services_own_node_answers() {
 }
 
 #[test]
+fn a_setting_is_changed_and_applied_by_a_restart() {
+    let user = User::new(&[("systemctl", &systemctl()), ("loginctl", "echo yes")]);
+    let file = user.home().join(".config/rc-node/config.toml");
+    assert_eq!(user.say(&["config", "set", "tags", "nas", "ssd"]).code, 0);
+    fs::write(&file, format!("# mine\n{}", read(&file))).expect("room");
+    assert_eq!(user.service("install", &["--name", "attic", "--speed", "50"]).code, 0);
+    assert_eq!(user.say(&["config", "get", "name"]).out, "attic\n");
+    assert_snapshot!(user.say(&["config", "set", "name", "cellar"]), @"
+    exit code 0
+    --- stderr
+    saved [TMP]/home of ana/.config/rc-node/config.toml
+    removed --name=attic from the service's options
+    to apply it, run: rc-node service restart
+    ");
+    for wrong in
+        [&["allow", "comand"][..], &["speed", "0"], &["speed", "x"], &["nmae", "x"], &["name"], &["cpu.max=200"]]
+    {
+        assert_eq!(user.say(&[&["config", "set"], wrong].concat()).code, 2, "{wrong:?}");
+    }
+    assert_eq!(read(&file), "# mine\ntags = [\"nas\", \"ssd\"]\nname = \"cellar\"\n");
+    assert_eq!(user.say(&["config", "unset", "tags"]).code, 0);
+    assert_eq!(
+        (user.say(&["config", "get", "tags"]).code, user.say(&["config", "get", "speed"]).out.as_str()),
+        (3, "50\n")
+    );
+    assert_eq!(user.say(&["name"]).out, "attic\n");
+    assert_eq!((user.service("restart", &[]).code, user.say(&["name"]).out.as_str()), (0, "cellar\n"));
+
+    fs::write(&file, "role = 'king'").expect("room");
+    assert_eq!((user.service("restart", &[]).code, user.say(&["status"]).code), (2, 0), "the node goes on");
+}
+
+#[test]
 fn a_changed_file_is_kept_until_somebody_insists() {
     let user = User::new(&[("systemctl", &systemctl()), ("loginctl", "echo yes")]);
     user.service("install", &[]);

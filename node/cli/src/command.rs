@@ -6,6 +6,7 @@ mod blob;
 mod cancel;
 mod catalog;
 mod completions;
+mod config;
 mod demo;
 mod doctor;
 mod embedded;
@@ -146,6 +147,8 @@ pub(super) enum CliVerb {
     Leave(LeaveArgs),
     /// Start a node at every boot or login, and keep it running without a terminal
     Service(ServiceArgs),
+    /// Read and change the settings in the configuration file
+    Config(config::ConfigArgs),
     /// Open the cluster's web page in the browser
     Open(OpenArgs),
     /// Show the state of the node on this device
@@ -329,6 +332,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Serve(args)) => block(serve::serve(&place?, args)),
         Some(CliVerb::Forward(args)) => block(forward::forward(&place?, args)),
         Some(CliVerb::Service(args)) => block(service::service(&place?, args)),
+        Some(CliVerb::Config(args)) => block(config::config(&place?, args)),
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
         Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),

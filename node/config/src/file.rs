@@ -40,11 +40,15 @@ pub enum FileError {
 /// # Errors
 /// See [`FileError`].
 pub fn read_file(path: &Path, asked_for: bool) -> Result<SettingsLayer, FileError> {
+    parse(path, &read_text(path, asked_for)?)
+}
+
+pub(super) fn read_text(path: &Path, asked_for: bool) -> Result<String, FileError> {
     let io = |source| FileError::Io { path: path.to_owned(), source };
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !asked_for => {
-            return Ok(SettingsLayer::default());
+            return Ok(String::new());
         }
         Err(error) => return Err(io(error)),
     };
@@ -54,10 +58,15 @@ pub fn read_file(path: &Path, asked_for: bool) -> Result<SettingsLayer, FileErro
         return Err(FileError::TooLong(path.to_owned()));
     }
     let syntax = |message: String| FileError::Syntax { path: path.to_owned(), message };
-    let text = text::decode(bytes).map_err(|error| syntax(format!("{error}; {}", error.hint())))?;
+    text::decode(bytes).map_err(|error| syntax(format!("{error}; {}", error.hint())))
+}
+
+/// The settings in the text of the file at `path`.
+pub(super) fn parse(path: &Path, text: &str) -> Result<SettingsLayer, FileError> {
+    let syntax = |message: String| FileError::Syntax { path: path.to_owned(), message };
     let mut layer: SettingsLayer =
-        toml::from_str(&text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(&text)))?;
-    let dir = std::path::absolute(path).map_err(io)?;
+        toml::from_str(text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(text)))?;
+    let dir = std::path::absolute(path).map_err(|source| FileError::Io { path: path.to_owned(), source })?;
     for handler in layer.handlers.iter_mut().flat_map(|handlers| handlers.values_mut()) {
         handler.command.iter_mut().for_each(|word| beside(word, &dir));
     }

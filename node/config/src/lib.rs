@@ -4,6 +4,7 @@
 
 mod daemon;
 mod defaults;
+pub mod edit;
 mod file;
 mod hooks;
 mod http;

@@ -25,7 +25,7 @@ pub(crate) enum ServiceVerb {
 Examples:
   rc-node service install --name attic --tag nas --allow command
   sudo rc-node service install --allow command   starts without a login, runs as your own user
-It succeeds when the node answers. Installing again replaces all options. If you have edited the service's file, add --force to replace it.")]
+It succeeds when the node answers. `rc-node config set` changes one setting later; installing again replaces all options. If you have edited the service's file, add --force to replace it.")]
     Install(Box<InstallArgs>),
     /// Restart the service's node, after an update or a change of its settings
     #[command(after_help = "Example:\n  rc-node service restart")]

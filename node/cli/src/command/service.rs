@@ -8,7 +8,7 @@ use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-use installed::InstalledService;
+pub(super) use installed::InstalledService;
 use rc_node_autostart::file::{self, ServiceFileState};
 use rc_node_autostart::host::{self, ServiceHost, run};
 use rc_node_autostart::unit::{self, BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
@@ -123,6 +123,42 @@ async fn restart(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> 
     service.wait_for_node(before).await?;
     ProgressReporter::stderr().notice("restarted; the node answers");
     Ok(ExitKind::Ok.code())
+}
+
+/// The service that runs the node of this data directory and configuration file, if any.
+pub(super) fn serving(place: &NodePaths) -> Option<InstalledService> {
+    let host = ServiceHost::new()?;
+    let is_ours = |service: &InstalledService| {
+        let named = place.config().and_then(|file| std::path::absolute(file).ok());
+        let usual = || paths::config_file(&|name| std::env::var_os(name));
+        let its_file = service.launch.option("--config").map(PathBuf::from).or_else(usual);
+        service.data_dir == place.data_dir && (named.is_none() || named == its_file)
+    };
+    let scopes = [true, false].map(|user| ServiceScope { system: !user, user });
+    scopes.into_iter().filter_map(|whose| installed(&host, whose).ok()).find(is_ours)
+}
+
+/// Removes options from the service, because they would override the configuration file.
+pub(super) fn drop_options(service: &InstalledService, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
+    let (dropped, args): (Vec<_>, Vec<_>) = service.launch.args.iter().cloned().partition(|word| is_dropped(word));
+    let Some(host) = ServiceHost::new().filter(|_| !dropped.is_empty()) else { return Ok(()) };
+    let (dropped, file) = (dropped.join(" "), &service.unit.file);
+    let overridden = |why: String, hint: String| {
+        CliError::new(ExitKind::Failed, format!("the service's {dropped} overrides this setting"), why, hint)
+    };
+    if service.found == ServiceFileState::Changed {
+        return Err(overridden(changed(file, "").what, "remove the option there".to_owned()));
+    }
+    let is_system = !file.starts_with(&host.home);
+    let home = (is_system && service.launch.user.is_none()).then(|| text(&host.home)).transpose()?;
+    let launch = ServiceLaunch { args, home, log: text(&service.data_dir.join(LOG_FILE))?, ..service.launch.clone() };
+    file::write(&unit::unit(&host, is_system, &launch).ok_or_else(no_manager)?, service.found).map_err(|error| {
+        let kept: String = launch.args.iter().skip(1).flat_map(|word| [" ".to_owned(), shell_word(word)]).collect();
+        let hint = format!("install it once without: sudo {} service install{kept}", shell_word(&launch.program));
+        overridden(denied("write", file, &error).what, hint)
+    })?;
+    ProgressReporter::stderr().notice(&format!("removed {dropped} from the service's options"));
+    Ok(())
 }
 
 /// A variable with a setting of the node, other than those that are passed on.

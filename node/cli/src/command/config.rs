@@ -1,0 +1,123 @@
+//! `config`: reads and changes the configuration file.
+
+use super::service::{InstalledService, drop_options, serving};
+use crate::error::{CliError, ExitKind};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use clap::{Args, Subcommand};
+use rc_node_autostart::host::ServiceHost;
+use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
+use rc_node_config::paths;
+use std::path::{Path, PathBuf};
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node config set allow command,software
+  rc-node config set policy.battery.min 30
+  rc-node config get allow
+  rc-node config unset tags
+`rc-node help configuration` lists the keys.")]
+pub(crate) struct ConfigArgs {
+    #[command(subcommand)]
+    verb: ConfigVerb,
+}
+
+#[derive(Subcommand, Debug)]
+enum ConfigVerb {
+    /// Write a setting into the configuration file; a list is replaced as a whole
+    Set {
+        /// The key, or KEY=VALUE
+        key: String,
+        /// The value; the entries of a list are separated by commas or spaces
+        value: Vec<String>,
+    },
+    /// Print a setting, or the whole file; exits with 3 if the setting has its default
+    Get {
+        /// The key
+        key: Option<String>,
+    },
+    /// Remove a setting from the file, so that it has its default
+    Unset {
+        /// The key
+        key: String,
+    },
+}
+
+pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
+    let service = serving(place);
+    let named = place.config().or_else(|| service.as_ref()?.launch.option("--config").map(Path::new));
+    if named.is_none() && ServiceHost::new().is_some_and(|host| host.sudo_user.is_some()) {
+        let what = "with sudo, this would be the configuration file of root";
+        return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
+    }
+    let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
+    let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
+    let (name, words) = match args.verb {
+        ConfigVerb::Get { key } => return get(&path, key.as_deref(), service.as_ref()),
+        ConfigVerb::Unset { key } => (key, None),
+        ConfigVerb::Set { key, value } => match key.split_once('=') {
+            Some((key, first)) => (key.to_owned(), Some([vec![first.to_owned()], value].concat())),
+            None if value.is_empty() => return Err(invalid(format!("{key} needs a value"))),
+            None => (key, Some(value)),
+        },
+    };
+    let key = SettingKey::find(&name).map_err(invalid)?;
+    change(place, &path, &key, words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?.as_deref())?;
+    let mut progress = ProgressReporter::stderr();
+    progress.notice(&format!("saved {}", path.display()));
+    if let Some(service) = &service {
+        drop_options(service, |word| key.value_in(word).is_some())?;
+    }
+    progress.notice(match service {
+        Some(_) => "to apply it, run: rc-node service restart",
+        None if NodeSession::daemon(place).await.is_ok() => {
+            "to apply it, stop the node and start it again; its flags and variables override the file"
+        }
+        None => "it applies when the node starts",
+    });
+    Ok(ExitKind::Ok.code())
+}
+
+fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>) -> Result<(), CliError> {
+    let file = ConfigFile::open(path, true).map_err(invalid)?;
+    let check = |text: &ConfigText| {
+        place.check(&file.settings(text).map_err(invalid)?.resolve(place.data_dir.clone(), None).map_err(invalid)?)
+    };
+    let Some(text) = file.text.with(key, value) else {
+        check(&file.text)?;
+        return Err(CliError::usage(
+            format!("cannot change this part of {}", path.display()),
+            "change it in an editor",
+        ));
+    };
+    // Wrong settings can be removed one by one.
+    if value.is_some() || check(&file.text).is_ok() {
+        check(&text)?;
+    }
+    if text == file.text {
+        return Ok(());
+    }
+    file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
+}
+
+fn get(path: &Path, name: Option<&str>, service: Option<&InstalledService>) -> Result<u8, CliError> {
+    let file = ConfigFile::open(path, false).map_err(invalid)?;
+    let mut text = file.text.0.clone();
+    if let Some(name) = name {
+        let key = SettingKey::find(name).map_err(invalid)?;
+        file.settings(&file.text).map_err(invalid)?;
+        let options = service.into_iter().flat_map(|service| &service.launch.args);
+        let options: Vec<_> = options.filter_map(|word| key.value_in(word)).collect();
+        let value = if options.is_empty() { file.text.get(&key) } else { Some(options.join(",")) };
+        let hint = "`rc-node run --help` shows its default";
+        text = value.ok_or_else(|| CliError::new(ExitKind::NotFound, format!("{name} is not set"), "", hint))? + "\n";
+    }
+    FormatPrinter::stdout(OutputFormat::Id).text(&text)?;
+    Ok(ExitKind::Ok.code())
+}
+
+fn invalid(why: impl std::fmt::Display) -> CliError {
+    CliError::new(ExitKind::Usage, "invalid setting", why.to_string(), "see `rc-node help configuration`")
+}
