@@ -65,7 +65,7 @@ struct NodeDaemon {
     stopped: watch::Receiver<bool>,
     http: Option<HttpServer>,
     notices: Vec<String>,
-    socket: SocketServer,
+    socket: Option<SocketServer>,
 }
 
 impl NodeDaemon {
@@ -85,25 +85,22 @@ impl NodeDaemon {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
         }
         let (app, stopped) = AppState::new(handle.clone());
-        let server = match serve_socket(socket, socket_service(app.clone()), stopped.clone()).await {
-            Ok(server) => server,
-            Err(error) => {
-                handle.shutdown().await;
-                // Windows denies access to a pipe that another process has created.
-                let is_taken = error.kind() == std::io::ErrorKind::AddrInUse || cfg!(windows);
-                let why = format!("{}: {}", socket.display(), strip_os_error_code(&error));
-                return Err(if is_taken {
-                    NodeLaunchError::Engine(EngineError::InUse(why))
-                } else {
-                    NodeLaunchError::Socket(error)
-                });
-            }
-        };
         tokio::spawn(app.clone().record_series());
-        let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: server };
-        if let Err(error) = daemon.open_http(settings, app).await {
-            Box::new(daemon).stop().await;
-            return Err(error);
+        let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: None };
+        // The socket comes last, so that a node that answers has started for good.
+        let opened = async {
+            daemon.open_http(settings, app.clone()).await?;
+            serve_socket(socket, socket_service(app), daemon.stopped.clone())
+                .await
+                .map_err(|error| socket_error(socket, error))
+        };
+        let opened = opened.await;
+        match opened {
+            Ok(server) => daemon.socket = Some(server),
+            Err(error) => {
+                Box::new(daemon).stop().await;
+                return Err(error);
+            }
         }
         Ok(daemon)
     }
@@ -176,6 +173,14 @@ impl RunningNode for NodeDaemon {
             drop(self.socket);
         })
     }
+}
+
+fn socket_error(socket: &Path, error: std::io::Error) -> NodeLaunchError {
+    // Windows denies access to a pipe that another process has created.
+    if error.kind() == std::io::ErrorKind::AddrInUse || cfg!(windows) {
+        return NodeLaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display())));
+    }
+    NodeLaunchError::Socket(error)
 }
 
 fn launch_error(error: NodeError) -> NodeLaunchError {

@@ -18,8 +18,9 @@ use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The data directory of a node that is given none, below the home directory of its user.
+/// The data directory and the configuration file of a node that is given none, below the home directory of its user.
 const DEFAULT_DATA_DIR: &str = ".local/share/rc-node";
+const DEFAULT_CONFIG: &str = ".config/rc-node/config.toml";
 /// The log in the data directory, where the service manager keeps none.
 const LOG_FILE: &str = "service.log";
 
@@ -104,12 +105,11 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
 
 async fn restart(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> Result<u8, CliError> {
     let service = installed(host, whose)?;
-    // A node that runs is not given up for one that cannot start. With sudo, this command has root's file.
-    let file = service.launch.option("--config").map(Path::new);
-    if file.is_some() || (service.data_dir == place.data_dir && service.launch.user.is_none()) {
-        let place = place.clone().with_config(file);
-        place.check(&place.settings(SettingsLayer::default())?)?;
-    }
+    // A node that runs is not given up for one that cannot start. With sudo, the usual file would be that of root.
+    let users = service.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
+    let file = service.launch.option("--config").map(PathBuf::from).or_else(|| users.filter(|file| file.exists()));
+    let place = place.clone().with_config(file.as_deref());
+    place.check(&place.settings(SettingsLayer::default())?)?;
     let (before, unit) = (service.answering().await, &service.unit);
     let restarted = if unit.restart.is_empty() {
         service.stop().await.and_then(|()| run_all(&unit.start))
@@ -161,7 +161,7 @@ pub(super) fn drop_options(service: &InstalledService, is_dropped: impl Fn(&str)
     Ok(())
 }
 
-/// A variable with a setting of the node, other than those that are passed on.
+/// A variable with a setting of the node, other than those that are passed on or only serve tests.
 fn is_setting(name: &str) -> bool {
     name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
 }

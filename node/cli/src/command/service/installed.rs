@@ -48,18 +48,15 @@ impl InstalledService {
 
     /// Waits until a node answers that is not the one `before`.
     pub(super) async fn wait_for_node(&self, before: Option<SystemTime>) -> Result<(), CliError> {
-        let (began, mut last, mut progress) = (Instant::now(), None, ProgressReporter::terminal_only());
+        let (began, mut progress) = (Instant::now(), ProgressReporter::terminal_only());
         progress.tell("waiting for the node", "");
         let has_ended = || self.unit.is_running.as_ref().is_some_and(|command| run(command).is_err());
         while began.elapsed() < WAIT_TIME_MAX && !has_ended() {
-            let now = self.answering().await.filter(|made| Some(*made) != before);
-            // Twice, because a node answers for a moment before it finds its HTTP port taken.
-            if now.is_some() && now == last {
+            if self.answering().await.is_some_and(|made| Some(made) != before) {
                 progress.clear();
                 let _ = run_all(&self.unit.settle);
                 return Ok(());
             }
-            last = now;
             sleep(LOOK_EVERY).await;
         }
         progress.clear();
