@@ -14,9 +14,15 @@ fn run(node: &Device, here: &Path, script: &str) -> String {
     said.out
 }
 
-/// Three devices with the same score: each has completed a command.
+/// Three devices with the same score: each has completed a command, and none sees how busy this machine is. Only a slow
+/// round trip and a task that has just ended can cost one 0.14, which is less than the cost of fetching 40 MB.
 fn equal_devices(here: &Path) -> Trio {
-    let trio = Trio::start(&["--allow", "command"]);
+    let system = here.join("system");
+    std::fs::create_dir_all(system.join("proc")).expect("room");
+    std::fs::write(system.join("proc/meminfo"), "MemTotal: 8000000 kB\nMemAvailable: 4000000 kB\n").expect("room");
+    let trio = Trio::start_with(&["--allow", "command", "--speed", "100"], |node| {
+        node.prefix = vec!["env".to_owned(), format!("RC_NODE_SENSORS={}", system.display())];
+    });
     run(&trio.nodes[0], here, "rc-node exec --all -- true");
     trio
 }
@@ -33,17 +39,17 @@ fn a_command_runs_where_its_file_is_and_explain_says_what_others_would_fetch() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = equal_devices(here.path());
     let (attic, here) = (&trio.nodes[0], here.path());
-    run(attic, here, "head -c 30000000 /dev/urandom > film");
+    run(attic, here, "head -c 40000000 /dev/urandom > film");
     let on = |line: &str| {
         run(attic, here, line);
         attic.json(&["show", "last"])["device"].clone()
     };
     for line in ["rc-node exec --in film -- true", "rc-node map 'test -s {}' film"].repeat(2) {
         assert_eq!(on(line), "attic", "{line}");
-        assert_eq!(would_fetch(attic), [None, Some(30_000_000), Some(30_000_000)], "{line}");
+        assert_eq!(would_fetch(attic), [None, Some(40_000_000), Some(40_000_000)], "{line}");
     }
     let table = attic.say(&["explain", "last"]).out.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(table.contains("suitable; would fetch 28.6 MiB, about 6 s"), "{table}");
+    assert!(table.contains("suitable; would fetch 38.1 MiB, about 8 s"), "{table}");
 
     assert_eq!(on("rc-node exec --only-device barn --in film -- true"), "barn");
     assert_eq!(on("rc-node exec --exclude-device attic --in film -- true"), "barn");
@@ -60,7 +66,7 @@ fn the_steps_of_a_flow_follow_their_files() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = equal_devices(here.path());
     let step = |n: u32| {
-        let mut payload = json!({ "command": format!("head -c 12000000 /dev/urandom > {n}"), "out": [n.to_string()] });
+        let mut payload = json!({ "command": format!("head -c 40000000 /dev/urandom > {n}"), "out": [n.to_string()] });
         let mut requirements = json!({ "only_devices": ["barn"] });
         if n > 0 {
             payload["in"] = format!("{{{{tasks.s{}.result.files}}}}", n - 1).into();
