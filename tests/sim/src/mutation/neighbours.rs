@@ -48,4 +48,16 @@ mutations! {
         "session/neighbours.rs": "|| self.has_business_with(to);" => "|| !MUTANT && self.has_business_with(to);";
         "session/neighbours.rs": "for to in self.up() {" => "for to in self.up().filter(|_| !MUTANT) {";
     }
+
+    "the first of many devices to start waits no longer than one of few" breaks "21" in Scene("power-returns") => {
+        "session/hello.rs": "if self.by_id.len() >= CROWD_PEERS &&" => "if !MUTANT && self.by_id.len() >= CROWD_PEERS &&";
+    }
+
+    "members that arrive do not prolong the wait for the rest" breaks "21" in Scene("power-returns") => {
+        "session/hello.rs": "if self.is_large() {" => "if !MUTANT && self.is_large() {";
+    }
+
+    "devices that have not all met outbid each other" breaks "21" in Scene("power-returns") => {
+        "session/sync.rs": "if outbid && self.is_large() &&" => "if !MUTANT && outbid && self.is_large() &&";
+    }
 }

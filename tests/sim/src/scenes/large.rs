@@ -95,3 +95,17 @@ pub(super) fn all_look_idle(seed: u64) -> Scenario {
     scenario.scripts.values_mut().for_each(|script| script.spec.requirements.only_devices.clear());
     scenario
 }
+
+/// All devices lose power. One is back long before the second, and the rest follow within half a minute.
+pub(super) fn power_returns(seed: u64) -> Scenario {
+    let (mut scenario, _, mut rng) = one_task(seed, 20, FaultClass::Blackout, SECOND);
+    let mut back = CALM_BEFORE + 6 * SECOND;
+    for device in 0..scenario.devices.len() {
+        put(&mut scenario, CALM_BEFORE + SECOND, InjectedFault::PowerOff(device, 0));
+        put(&mut scenario, back, InjectedFault::Boot(device));
+        back += if device == 0 { rng.between(12 * SECOND, 20 * SECOND) } else { rng.between(700 * MS, 1_500 * MS) };
+    }
+    scenario.scripts.values_mut().for_each(|script| script.at = back);
+    scenario.seconds = back / SECOND + 10;
+    scenario
+}
