@@ -65,6 +65,11 @@ impl DeviceSpeeds {
         self.devices.get(&device).map_or(median, |(_, class)| *class)
     }
 
+    /// Whether the class of a device rests on its own measurement.
+    pub(crate) fn is_advertised_by(&self, device: DeviceId) -> bool {
+        self.devices.contains_key(&device)
+    }
+
     /// Whether there is more than one class.
     pub(crate) fn differ(&self) -> bool {
         self.range.is_some_and(|[slowest, _, fastest]| slowest < fastest)

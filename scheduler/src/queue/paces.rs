@@ -129,6 +129,19 @@ mod tests {
     }
 
     #[test]
+    fn a_long_command_after_short_ones_makes_none_of_equal_devices_slow() {
+        let mut runs = RunTimes::default();
+        for device in [FAST, SLOW] {
+            let capacity = Capacity { speed_permille: Some(1_000), ..Capacity::default() };
+            runs.note_speed(&DeviceRecord { device, capacity, ..DeviceRecord::default() });
+        }
+        for (device, ms) in [(FAST, 50), (SLOW, 60), (SLOW, 1_300), (SLOW, 1_200)] {
+            runs.sample("command", device, TimeSpan::from_ms(ms), true);
+        }
+        assert!(!runs.pace("command", SLOW).is_slower_than(runs.pace("command", FAST)));
+    }
+
+    #[test]
     fn an_absurd_run_time_does_no_lasting_harm() {
         let mut runs = RunTimes::default();
         runs.sample("echo", SLOW, TimeSpan(u64::MAX), true);
