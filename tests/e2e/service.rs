@@ -205,6 +205,9 @@ fn a_setting_is_changed_and_applied_by_a_restart() {
     assert_eq!(user.say(&["name"]).out, "attic\n");
     assert_eq!((user.service("restart", &[]).code, user.say(&["name"]).out.as_str()), (0, "cellar\n"));
 
+    assert_eq!(user.say(&["policy", "set", "cpu.max=50"]).code, 0);
+    assert!(user.say(&["config", "set", "policy.cpu.max", "70"]).err.contains("policy set cpu.max=default"));
+
     fs::write(&file, "role = 'king'").expect("room");
     assert_eq!((user.service("restart", &[]).code, user.say(&["status"]).code), (2, 0), "the node goes on");
 }

@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use rc_node_autostart::host::ServiceHost;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::paths;
+use rc_node_model::routes::POLICY;
 use std::path::{Path, PathBuf};
 
 #[derive(Args, Debug)]
@@ -70,9 +71,19 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     if let Some(service) = &service {
         drop_options(service, |word| key.value_in(word).is_some())?;
     }
+    let mut node = NodeSession::daemon(place).await.ok();
+    if let Some(node) = &mut node {
+        let limits = node.client.call(POLICY.call()).await.map(|policy| policy.limits).unwrap_or_default();
+        let is_meant = |name: &str| key.value_in(&format!("--policy={name}")).is_some();
+        for limit in limits.iter().filter(|limit| limit.source == "policy set" && is_meant(&limit.name)) {
+            let (name, value) = (&limit.name, &limit.value);
+            progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
+        }
+    }
     progress.notice(match service {
+        Some(service) if service.needs_root => "to apply it, run: sudo rc-node service restart",
         Some(_) => "to apply it, run: rc-node service restart",
-        None if NodeSession::daemon(place).await.is_ok() => {
+        None if node.is_some() => {
             "to apply it, stop the node and start it again; its flags and variables override the file"
         }
         None => "it applies when the node starts",

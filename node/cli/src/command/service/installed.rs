@@ -24,6 +24,8 @@ pub(in crate::command) struct InstalledService {
     pub(super) found: ServiceFileState,
     pub(in crate::command) launch: ServiceLaunch,
     pub(in crate::command) data_dir: PathBuf,
+    /// It is the system's, and this command does not run as root.
+    pub(in crate::command) needs_root: bool,
 }
 
 impl InstalledService {
@@ -31,11 +33,11 @@ impl InstalledService {
     pub(super) fn read(host: &ServiceHost, unit: ServiceUnit) -> Result<Option<Self>, CliError> {
         let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
         let launch = ServiceLaunch::read(&std::fs::read_to_string(&unit.file).unwrap_or_default());
-        let is_roots = host.uid != 0 && !unit.file.starts_with(&host.home);
-        let home = || launch.user.as_deref().or(is_roots.then_some("root")).and_then(host::home_of);
+        let needs_root = host.uid != 0 && !unit.file.starts_with(&host.home);
+        let home = || launch.user.as_deref().or(needs_root.then_some("root")).and_then(host::home_of);
         let default = || home().unwrap_or_else(|| host.home.clone()).join(DEFAULT_DATA_DIR);
         let data_dir = launch.option("--data-dir").map_or_else(default, PathBuf::from);
-        Ok((found != ServiceFileState::Nothing).then_some(Self { unit, found, launch, data_dir }))
+        Ok((found != ServiceFileState::Nothing).then_some(Self { unit, found, launch, data_dir, needs_root }))
     }
 
     /// If a node answers, the time at which it has made its socket, which tells one run from another.
