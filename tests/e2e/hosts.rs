@@ -32,17 +32,15 @@ fn commands_keep_the_variables_of_android_and_only_there() {
     }
 }
 
-/// A node on a system that refuses `RLIMIT_DATA` with this error.
+/// A node on a system where these functions in C replace those of its library.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn without_memory_limit(dir: &tempfile::TempDir, error: &str) -> crate::device::Device {
-    let (source, library) = (dir.path().join("limit.c"), dir.path().join("limit.so"));
-    let code = "#define _GNU_SOURCE\n#include <errno.h>\n#include <sys/resource.h>\n\
-        int setrlimit(__rlimit_resource_t kind, const struct rlimit *limit) {\n\
-        if (kind == RLIMIT_DATA) { errno = ERROR; return -1; }\n return prlimit(0, kind, limit, 0); }\n";
-    fs::write(&source, code.replace("ERROR", error)).expect("room");
+fn with_functions(dir: &tempfile::TempDir, code: &str) -> crate::device::Device {
+    let (source, library) = (dir.path().join("system.c"), dir.path().join("system.so"));
+    fs::write(&source, format!("#define _GNU_SOURCE\n#include <errno.h>\n#include <sys/resource.h>\n{code}"))
+        .expect("room");
     let built = std::process::Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
     assert!(built.expect("a C compiler").success());
-    let mut node = device(dir, "mac", &[]);
+    let mut node = device(dir, "mac", &["--allow", "command"]);
     node.prefix = vec!["env".to_owned(), format!("LD_PRELOAD={}", library.display())];
     node.start();
     node
@@ -52,7 +50,11 @@ fn without_memory_limit(dir: &tempfile::TempDir, error: &str) -> crate::device::
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn workers_run_and_are_limited_where_the_kernel_refuses_their_limit_as_macos_does() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = without_memory_limit(&dir, "EINVAL");
+    let node = with_functions(
+        &dir,
+        "int setrlimit(__rlimit_resource_t kind, const struct rlimit *limit) {\
+        if (kind == RLIMIT_DATA) { errno = EINVAL; return -1; } return prlimit(0, kind, limit, 0); }",
+    );
     let said = node.say(&["submit", "python_eval", "-p", "expression=6*7", "--wait"]);
     assert!(said.code == 0 && said.out.contains("42"), "{said:?}");
     let bomb = "expression=len([str(n) * 100000 + 'x' for n in range(10, 1500)])";
@@ -62,10 +64,11 @@ fn workers_run_and_are_limited_where_the_kernel_refuses_their_limit_as_macos_doe
 
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn a_type_whose_workers_cannot_start_is_not_offered() {
+fn a_type_whose_processes_cannot_start_is_not_offered() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = without_memory_limit(&dir, "EPERM");
-    for task_type in ["python_eval", "wasm"] {
+    let node =
+        with_functions(&dir, "int execvp() { errno = EACCES; return -1; } int posix_spawnp() { return EACCES; }");
+    for task_type in ["python_eval", "wasm", "command"] {
         assert!(node.log().contains(&format!("does not offer {task_type}")), "{}", node.log());
     }
     let said = node.say(&["submit", "python_eval", "-p", "expression=1"]);

@@ -14,8 +14,9 @@ use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
 use rc_node_workdirs::{KeptDirs, KeptLimits};
-use rc_scheduler::Capacity;
-use serde_json::Value;
+use rc_scheduler::{Capacity, WhyNot};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -56,6 +57,27 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
         tracing::warn!(%path, "commands cannot use this software: they run as another user, who cannot read it");
     }
     Ok(Some(Arc::new(shelter)))
+}
+
+/// Runs one program, unless the tests of the sandbox have done so. If that fails, it withdraws the types that run programs.
+pub(crate) async fn after_trial(
+    config: &mut NodeConfig,
+    shelter: Option<Arc<Sandbox>>,
+    failing: &mut BTreeMap<String, WhyNot>,
+) -> Option<Arc<Sandbox>> {
+    let Some(weak) = shelter.clone().filter(|shelter| shelter.tier() == SandboxTier::Limits) else { return shelter };
+    let trial = CommandHandler::new(Arc::clone(&weak), weak.work_root().to_owned(), CommandGrants::default());
+    let argv = if cfg!(windows) { ["cmd", "/c", "exit"] } else { ["sh", "-c", "exit"] };
+    let error = trial.execute(TaskContext::detached("trial"), json!({ "argv": argv })).await.err();
+    // A full disk has no result and passes, and a device without a shell can still run other programs.
+    let lasts = |error: &TaskError| error.result.as_ref().is_some_and(|result| result["exit_code"] != 127);
+    let Some(error) = error.filter(lasts) else { return shelter };
+    for task_type in std::mem::take(&mut config.scripts).into_keys().chain(["command".to_owned()]) {
+        tracing::warn!("this device does not offer {task_type}, because a trial has failed: {}", error.message);
+        config.allow.remove(&task_type);
+        failing.insert(task_type, WhyNot::NotHere);
+    }
+    None
 }
 
 /// Opens the work directories of failed commands, also if no commands run now: they have to expire.

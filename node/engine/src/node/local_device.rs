@@ -77,10 +77,12 @@ impl LocalDevice {
         let speed = tokio::task::spawn_blocking(move || is_measured.then(|| SpeedMeter::measure(pin_thread)));
         let data_dir = config.data_dir.clone();
         let sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir));
-        let failing = types::withdraw_failing(config).await;
+        let mut failing = types::withdraw_failing(config).await;
         let mut sampler = sampler.await?;
         #[cfg(unix)]
         let shelter = command::shelter(config).await?;
+        #[cfg(unix)]
+        let shelter = command::after_trial(config, shelter, &mut failing).await;
         #[cfg(unix)]
         let sandbox = shelter.as_ref().map(|shelter| shelter.report()).unwrap_or_default();
         #[cfg(not(unix))]
