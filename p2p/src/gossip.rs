@@ -6,7 +6,7 @@
 //! messages mean.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::{Duration, Instant},
 };
 
@@ -27,6 +27,9 @@ const QUEUE_MAX: usize = 256;
 const ENVELOPE_BYTES: usize = 1024;
 /// How long a message waits for a new neighbour to subscribe.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_millis(1000);
+/// After so long, the subscription of a neighbour counts as lost. The first release says it only on the first of two
+/// connections, which may be the one that is closed.
+const SUBSCRIPTION_LOST: Duration = Duration::from_secs(20);
 /// Messages held back at one time.
 pub(crate) const WAITING_MAX: usize = 64;
 
@@ -68,7 +71,8 @@ pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<GossipBehav
 #[derive(Default)]
 pub(crate) struct HeldGossip {
     messages: VecDeque<(Bytes, Instant)>,
-    linked: BTreeSet<PeerId>,
+    /// The neighbours that have not subscribed, each with the time at which that counts as lost.
+    awaited: BTreeMap<PeerId, Instant>,
     subscribed: BTreeSet<PeerId>,
 }
 
@@ -86,23 +90,30 @@ impl HeldGossip {
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Bytes> {
         let &(_, deadline) = self.messages.front()?;
         // Without neighbours there is nothing to wait for: publishing reports the failure.
-        let all_subscribed = self.linked.is_subset(&self.subscribed);
-        (all_subscribed || deadline <= now).then(|| self.messages.pop_front().map(|(message, _)| message))?
+        (self.awaited.is_empty() || deadline <= now).then(|| self.messages.pop_front().map(|(message, _)| message))?
+    }
+
+    /// The neighbours whose subscription is lost, each once. They would get no gossip as long as they stay connected.
+    pub(crate) fn take_deaf(&mut self, now: Instant) -> impl Iterator<Item = PeerId> {
+        self.awaited.extract_if(.., move |_, lost| *lost <= now).map(|(peer, _)| peer)
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.messages.front().map(|&(_, deadline)| deadline)
+        self.messages.front().map(|(_, deadline)| deadline).into_iter().chain(self.awaited.values()).min().copied()
     }
 
-    pub(crate) fn linked(&mut self, peer: PeerId) {
-        self.linked.insert(peer);
+    pub(crate) fn linked(&mut self, peer: PeerId, now: Instant) {
+        if !self.subscribed.contains(&peer) {
+            self.awaited.insert(peer, now + SUBSCRIPTION_LOST);
+        }
     }
 
     pub(crate) fn unlinked(&mut self, peer: &PeerId) {
-        self.linked.remove(peer);
+        self.awaited.remove(peer);
     }
 
     pub(crate) fn subscribed(&mut self, peer: PeerId) {
+        self.awaited.remove(&peer);
         self.subscribed.insert(peer);
     }
 
@@ -118,21 +129,38 @@ mod tests {
     #[test]
     fn waits_for_the_new_neighbour_but_not_for_ever() {
         let (mut waiting, now, peer) = (HeldGossip::default(), Instant::now(), PeerId::random());
-        waiting.linked(peer);
+        waiting.linked(peer, now);
         waiting.push(Bytes::from_static(b"1"), now).unwrap();
         assert_eq!(waiting.poll(now), None);
         waiting.subscribed(peer);
         assert!(waiting.poll(now).is_some());
         waiting.unsubscribed(&peer);
+        waiting.linked(peer, now);
         waiting.push(Bytes::from_static(b"2"), now).unwrap();
         assert_eq!(waiting.poll(now), None);
         assert!(waiting.poll(now + SUBSCRIBE_TIMEOUT).is_some());
     }
 
     #[test]
+    fn a_neighbour_that_never_subscribes_is_named_once() {
+        let (mut waiting, now) = (HeldGossip::default(), Instant::now());
+        let [early, late, deaf, gone] = [(); 4].map(|()| PeerId::random());
+        waiting.subscribed(early);
+        for peer in [early, late, deaf, gone] {
+            waiting.linked(peer, now);
+        }
+        waiting.subscribed(late);
+        waiting.unlinked(&gone);
+        let lost = waiting.deadline().unwrap();
+        assert_eq!(waiting.take_deaf(now + SUBSCRIBE_TIMEOUT).count(), 0);
+        assert_eq!(Vec::from_iter(waiting.take_deaf(lost)), [deaf]);
+        assert_eq!(waiting.deadline(), None);
+    }
+
+    #[test]
     fn bounded() {
         let (mut waiting, now) = (HeldGossip::default(), Instant::now());
-        waiting.linked(PeerId::random());
+        waiting.linked(PeerId::random(), now);
         for _ in 0..WAITING_MAX {
             waiting.push(Bytes::new(), now).unwrap();
         }

@@ -45,8 +45,12 @@ impl EventLoop {
         self.swarm.behaviour_mut().gossip.on_swarm_event(FromSwarm::ConnectionEstablished(as_new));
     }
 
-    /// Publishes the messages that are due.
+    /// Publishes the messages that are due, and makes neighbours that cannot get them connect again.
     pub(super) fn publish(&mut self, now: Instant) {
+        for peer in self.gossip.take_deaf(now) {
+            tracing::info!(%peer, "connecting again, because the peer gets no gossip");
+            let _ = self.swarm.disconnect_peer_id(peer);
+        }
         while let Some(message) = self.gossip.poll(now) {
             let counters = &self.shared.counters;
             match self.swarm.behaviour_mut().gossip.publish(gossip::topic(), message) {

@@ -106,7 +106,7 @@ impl EventLoop {
         self.renewals.end(&peer);
         self.lookups.linked(self.links.len(), now);
         self.newest_link = Some(peer);
-        self.gossip.linked(peer);
+        self.gossip.linked(peer, now);
         if self.membership.is_refused(&peer) {
             // Revoked while the stream was opened.
             self.judge_members(now);
