@@ -4,7 +4,7 @@ mod files;
 mod sessions;
 
 pub(super) use files::answer;
-pub(super) use sessions::{BrowserSession, CODE_TTL, SESSION_TTL};
+pub(super) use sessions::{BrowserSession, CODE_TTL, NewSession, SESSION_TTL};
 
 use axum::http::{HeaderMap, header};
 use rc_node_config::PageReach;
@@ -13,6 +13,9 @@ use sessions::BrowserSessions;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+/// The header with a browser's key for invitations: in the answer to signing in, and in its requests for them.
+pub(super) const INVITE_KEY: &str = "rc-invite-key";
 
 /// The page of a node; closed until the HTTP port is open.
 #[derive(Default)]
@@ -62,6 +65,11 @@ impl OpenPage {
     /// Browsers send cookies to all ports of a host, so each port has a name of its own.
     pub(super) fn cookie(&self) -> String {
         format!("rc-session-{}", self.address.port())
+    }
+
+    /// Whether nobody on the network can read what a browser is sent.
+    pub(super) fn is_private(&self, is_near: bool) -> bool {
+        is_near || self.is_encrypted
     }
 
     pub(super) fn sessions(&self) -> MutexGuard<'_, BrowserSessions> {

@@ -111,7 +111,8 @@ pub fn tcp_service<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<
         questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
     };
     let mut table = table();
-    let common = common(&mut table).layer(middleware::from_fn_with_state(keys, guard::check));
+    let common = common(&mut table).merge(invitations::for_browsers(&app));
+    let common = common.layer(middleware::from_fn_with_state(keys, guard::check));
     finish(
         common.merge(
             table.take(RouteClass::Open).merge(table.take(RouteClass::Site)).layer(middleware::from_fn(in_time)),

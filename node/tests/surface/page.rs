@@ -99,6 +99,33 @@ async fn a_browser_that_may_look_changes_nothing() {
 }
 
 #[tokio::test]
+async fn invitations_need_the_key_that_only_the_page_has() {
+    let page = open(PageReach::Device).await;
+    let body = json!({ "code": page.code(json!({})).await }).to_string();
+    let (_, answer) = page.ask("POST /v1/session", "", &body).await;
+    let header = |name| answer.lines().find_map(|line| line.strip_prefix(name)).expect("a header");
+    let cookie = format!("cookie: {}\r\n", header("set-cookie: ").split(';').next().expect("a value"));
+    let key = format!("rc-invite-key: {}\r\n", header("rc-invite-key: "));
+    let token = std::fs::read_to_string(page.served.dir.path().join("http-token")).expect("a token");
+    let (other, looking) = (page.sign_in(json!({})).await, page.sign_in(json!({ "read_only": true })).await);
+    for (headers, expected) in [
+        // The imitation of a node has no invitations, and says so to those who get that far.
+        (format!("{cookie}{key}"), "this node invites nobody"),
+        (cookie.clone(), "may not add devices"),
+        (format!("{other}{key}"), "may not add devices"),
+        (format!("{looking}{key}"), " 403 "),
+        (format!("{cookie}{key}sec-fetch-site: same-site\r\n"), "another web page"),
+        (format!("authorization: Bearer {}\r\n{key}", token.trim()), "/v1/invitations\""),
+        (key.clone(), " 401 "),
+    ] {
+        for method in ["GET", "POST", "DELETE"] {
+            let (_, answer) = page.ask(&format!("{method} /v1/invitations"), &headers, "").await;
+            assert!(answer.contains(expected), "{method} {headers}: {answer}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_manual_is_markdown_unless_only_html_is_accepted() {
     let page = open(PageReach::Device).await;
     for (headers, kind, start) in [

@@ -32,6 +32,25 @@ pub(crate) struct BrowserSession {
     /// Whether it may only look.
     pub(crate) read_only: bool,
     pub(crate) since_ms: u64,
+    /// The hash of its key for invitations, if it got one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    invite_hash: Option<String>,
+}
+
+impl BrowserSession {
+    /// Whether this is the browser's key for invitations.
+    pub(crate) fn has_invite_key(&self, key: &str) -> bool {
+        self.invite_hash.as_deref().is_some_and(|own| is_hash_of(own, key))
+    }
+}
+
+/// A browser that has just signed in, with the secrets that only it gets.
+pub(crate) struct NewSession {
+    pub(crate) session: BrowserSession,
+    pub(crate) cookie: String,
+    /// Browsers also send the cookie to other servers on this device, so it must not suffice to become a member. The
+    /// page keeps this key in its own storage.
+    pub(crate) invite_key: Option<String>,
 }
 
 struct OneTimeCode {
@@ -76,37 +95,38 @@ impl BrowserSessions {
         Ok(code)
     }
 
-    /// Signs a browser in if the code is valid. Returns the secret for its cookie.
+    /// Signs a browser in if the code is valid. `is_private`: nobody else can read the answer.
     pub(crate) fn sign_in(
         &mut self,
         code: &str,
         browser: &str,
-    ) -> Option<Result<(String, BrowserSession), SignInError>> {
+        is_private: bool,
+    ) -> Option<Result<NewSession, SignInError>> {
         let hash = hash(code);
         let place = self.codes.iter().position(|code| code.hash == hash && code.made.elapsed() < CODE_TTL)?;
         let code = self.codes.remove(place);
-        Some(self.start(code.read_only, browser))
+        Some(self.start(code.read_only, browser, is_private))
     }
 
-    fn start(&mut self, read_only: bool, browser: &str) -> Result<(String, BrowserSession), SignInError> {
-        let (text, hash) = secret()?;
+    fn start(&mut self, read_only: bool, browser: &str, is_private: bool) -> Result<NewSession, SignInError> {
+        let (cookie, hash) = secret()?;
         let hash = hash.to_hex().to_string();
         let id = hash[..8].to_owned();
         let since_ms = clock::now().wall_ms;
-        let session = BrowserSession { id, hash, browser: browser.to_owned(), read_only, since_ms };
+        let (invite_key, invite_hash) = (is_private && !read_only).then(secret).transpose()?.unzip();
+        let invite_hash = invite_hash.map(|hash| hash.to_hex().to_string());
+        let session = BrowserSession { id, hash, browser: browser.to_owned(), read_only, since_ms, invite_hash };
         if self.known.len() >= SESSIONS_MAX {
             self.known.remove(0);
         }
         self.known.push(session.clone());
         self.save()?;
-        Ok((text, session))
+        Ok(NewSession { session, cookie, invite_key })
     }
 
     /// The session of a cookie.
     pub(super) fn find(&self, text: &str) -> Option<BrowserSession> {
-        let hash = hash(text);
-        let is_own = |session: &&BrowserSession| blake3::Hash::from_hex(&session.hash).is_ok_and(|own| own == hash);
-        self.known.iter().find(is_own).filter(|session| !is_over(session)).cloned()
+        self.known.iter().find(|session| is_hash_of(&session.hash, text)).filter(|session| !is_over(session)).cloned()
     }
 
     /// The browsers that are signed in, the oldest first.
@@ -158,6 +178,10 @@ fn hash(text: &str) -> blake3::Hash {
     blake3::hash(text.trim().to_ascii_uppercase().as_bytes())
 }
 
+fn is_hash_of(hex: &str, text: &str) -> bool {
+    blake3::Hash::from_hex(hex).is_ok_and(|own| own == hash(text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -167,10 +191,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut sessions = BrowserSessions::load(dir.path());
         let code = sessions.code(true).unwrap();
-        assert!(sessions.sign_in("AAAA", "x").is_none());
-        let (secret, session) = sessions.sign_in(&code.to_lowercase(), "Firefox").expect("a valid code").unwrap();
+        assert!(sessions.sign_in("AAAA", "x", true).is_none());
+        let signed_in = sessions.sign_in(&code.to_lowercase(), "Firefox", true).expect("a valid code").unwrap();
+        let NewSession { cookie: secret, session, .. } = signed_in;
         assert!(session.read_only && sessions.find(&secret).is_some());
-        assert!(sessions.sign_in(&code, "Firefox").is_none(), "a code works once");
+        assert!(sessions.sign_in(&code, "Firefox", true).is_none(), "a code works once");
 
         let file = std::fs::read_to_string(dir.path().join(FILE)).unwrap();
         assert!(!file.contains(&secret), "the file must not sign anybody in");
@@ -181,6 +206,21 @@ mod tests {
     }
 
     #[test]
+    fn only_a_private_browser_that_may_change_things_gets_a_key_for_invitations() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut sessions = BrowserSessions::load(dir.path());
+        let mut sign_in = |read_only, is_private| {
+            let code = sessions.code(read_only).unwrap();
+            sessions.sign_in(&code, "", is_private).unwrap().unwrap()
+        };
+        assert!(sign_in(true, true).invite_key.is_none() && sign_in(false, false).invite_key.is_none());
+        let NewSession { cookie, invite_key, .. } = sign_in(false, true);
+        let (key, session) = (invite_key.unwrap(), BrowserSessions::load(dir.path()).find(&cookie).unwrap());
+        assert!(session.has_invite_key(&key) && !session.has_invite_key(&cookie));
+        assert!(!std::fs::read_to_string(dir.path().join(FILE)).unwrap().contains(&key));
+    }
+
+    #[test]
     fn the_oldest_codes_and_sessions_make_room() {
         let dir = tempfile::tempdir().unwrap();
         let mut sessions = BrowserSessions::load(dir.path());
@@ -188,10 +228,10 @@ mod tests {
         for _ in 0..CODES_MAX {
             sessions.code(false).unwrap();
         }
-        assert!(sessions.sign_in(&first, "").is_none());
+        assert!(sessions.sign_in(&first, "", true).is_none());
         for number in 0..=SESSIONS_MAX {
             let code = sessions.code(false).unwrap();
-            sessions.sign_in(&code, &number.to_string()).unwrap().unwrap();
+            sessions.sign_in(&code, &number.to_string(), true).unwrap().unwrap();
         }
         let all = sessions.all();
         assert_eq!((all.len(), all[0].browser.as_str()), (SESSIONS_MAX, "1"));

@@ -1,7 +1,7 @@
 //! The page's files, signing in, and the list of signed-in browsers.
 
 use crate::guard;
-use crate::page::{BrowserSession, CODE_TTL, SESSION_TTL, answer};
+use crate::page::{BrowserSession, CODE_TTL, INVITE_KEY, NewSession, SESSION_TTL, answer};
 use crate::route_table::RouteTable;
 use crate::serve::FromLoopback;
 use crate::state::AppState;
@@ -70,16 +70,17 @@ pub(super) async fn sign_in<N: NodeApi>(
     guard::from_here(&request)?;
     let open = app.page().reached(guard::is_near(&request))?;
     let is_encrypted = request.headers().get(header::ORIGIN).is_some_and(|from| from.as_bytes().starts_with(b"https:"));
-    let browser = browser(request.headers());
+    let (browser, is_private) = (browser(request.headers()), open.is_private(guard::is_near(&request)));
     let body = axum::body::to_bytes(request.into_body(), BODY_BYTES_MAX).await;
     let body =
         body.map_err(|_| ApiProblem::new(ErrorCode::TooLarge, format!("a code has less than {BODY_BYTES_MAX} bytes")))?;
     let shown: SignInRequest = read(&String::from_utf8_lossy(&body))?;
-    let signed_in = open.sessions().sign_in(&shown.code, &browser).ok_or_else(|| {
+    let signed_in = open.sessions().sign_in(&shown.code, &browser, is_private).ok_or_else(|| {
         ApiProblem::new(ErrorCode::Unauthorized, "the code is wrong, was used before, or is too old")
             .hint("`rc-node open` makes a new one")
     })?;
-    let (secret, session) = signed_in.map_err(|error| ApiProblem::new(ErrorCode::Storage, error.to_string()))?;
+    let NewSession { session, cookie: secret, invite_key } =
+        signed_in.map_err(|error| ApiProblem::new(ErrorCode::Storage, error.to_string()))?;
     let cookie = format!(
         "{}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={}{}",
         open.cookie(),
@@ -89,6 +90,9 @@ pub(super) async fn sign_in<N: NodeApi>(
     let mut response = Json(session_view(&session, Some(&session))).into_response();
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         response.headers_mut().insert(header::SET_COOKIE, cookie);
+    }
+    if let Some(key) = invite_key.and_then(|key| HeaderValue::from_str(&key).ok()) {
+        response.headers_mut().insert(INVITE_KEY, key);
     }
     Ok(response)
 }
