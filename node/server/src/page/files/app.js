@@ -3,7 +3,10 @@
 import { ask, el, fill, get, notice, place, tick } from "./base.js"
 import { batch, batches } from "./batches.js"
 import { browsers } from "./browsers.js"
+import { secrets, services, software } from "./catalog.js"
+import { device } from "./device.js"
 import { devices } from "./devices.js"
+import { invite, keepInviteKey } from "./invite.js"
 import { overview } from "./overview.js"
 import { schedules } from "./schedules.js"
 import { submit } from "./submit.js"
@@ -11,17 +14,35 @@ import { task } from "./task.js"
 import { tasks } from "./tasks.js"
 import { language, setLanguage, t } from "./words.js"
 
-const VIEWS = { overview, tasks, batches, schedules, devices, submit, browsers, task, batch }
+const VIEWS = {
+  overview,
+  tasks,
+  batches,
+  schedules,
+  services,
+  devices,
+  software,
+  secrets,
+  submit,
+  browsers,
+  task,
+  batch,
+  device,
+  invite,
+}
 const MENU = {
   overview: "Overview",
   tasks: "Tasks",
   batches: "Batches",
-  schedules: "Schedules",
-  devices: "Devices",
   submit: "Submit",
+  schedules: "Schedules",
+  services: "Services",
+  software: "Software",
+  secrets: "Secrets",
+  devices: "Devices",
   browsers: "Browsers",
 }
-const PARENTS = { task: "tasks", batch: "batches" }
+const PARENTS = { task: "tasks", batch: "batches", device: "devices", invite: "devices" }
 // Without news, for what changes by itself.
 const IDLE_MS = 15000
 
@@ -43,7 +64,8 @@ const NEWS = [
 const pause = (rows = 0) => Math.max(1000, 20 * rows, online * (50 + 3 * rows))
 
 const main = document.getElementById("main")
-let device = "rc-node"
+const lost = document.getElementById("lost")
+let ownName = ""
 let online = 1
 let view,
   news,
@@ -68,7 +90,8 @@ function menu(name) {
       "a",
       { class: "brand", href: "/" },
       el("img", { src: "/page/icon.svg", alt: "", width: 28, height: 28 }),
-      el("span", {}, device),
+      "rc-node",
+      el("small", {}, ownName),
     ),
     el("nav", { "aria-label": t("Views") }, Object.entries(MENU).map(entry), el("a", { href: "/docs" }, t("Manual"))),
     el("button", { type: "button", lang: other[0], onclick: change }, other[1]),
@@ -78,19 +101,22 @@ function menu(name) {
 // Opens the view of the address.
 function open(isNew = true) {
   const query = Object.fromEntries(new URLSearchParams(location.search))
-  const name = query.view in VIEWS ? query.view : "overview"
+  const name = Object.keys(VIEWS).includes(query.view) ? query.view : "overview"
   view?.abort.abort()
   const abort = new AbortController()
   document.documentElement.lang = language()
   menu(name)
   const body = el("div", { class: `view ${name}` })
   fill(main, body)
+  fill(lost)
   const made = VIEWS[name](body, query, abort.signal)
   view = { ...made, abort }
   document.title = `${made.title} – rc-node`
   // The requests leave first: the focus makes the browser lay the page out.
   update()
-  if (isNew) main.focus({ preventScroll: false })
+  if (!isNew) return
+  main.focus({ preventScroll: true })
+  scrollTo(0, 0)
 }
 
 // Asks for everything that the view shows. News from now on belong to the next update.
@@ -102,9 +128,11 @@ async function update() {
   last = Date.now()
   try {
     if (!news) await listen()
-    await work?.()
+    await work?.(pause(view.rows?.()))
+    fill(lost)
   } catch (error) {
-    if (!abort.signal.aborted && error.status !== 401) notice(error.message)
+    // The warning stays, because an old "all right" would be a lie.
+    if (!abort.signal.aborted && error.status !== 401) fill(lost, error.message)
   }
   // Another view has an update of its own.
   if (abort.signal.aborted) return
@@ -136,6 +164,8 @@ function deaf() {
 function listen() {
   news = new EventSource("/v1/events")
   for (const kind of NEWS) news.addEventListener(kind, soon)
+  // A stream that breaks may mean that the node is gone.
+  news.addEventListener("open", ({ target }) => target.addEventListener("error", soon))
   return new Promise((done) => (news.onopen = news.onerror = done))
 }
 
@@ -151,7 +181,7 @@ async function begin() {
   if (code) {
     // The code must not stay in the browser's history.
     history.replaceState(null, "", location.pathname + location.search)
-    await ask("POST", "/v1/session", { code }).catch((error) => notice(error.message))
+    await ask("POST", "/v1/session", { code }).then(keepInviteKey, (error) => notice(error.message))
   }
   const listening = news ?? listen()
   const status = await get("/v1/cluster").catch((error) => {
@@ -162,7 +192,7 @@ async function begin() {
   await listening
   shown = true
   online = status.peers_up
-  device = status.distinct_name ?? status.name
+  ownName = status.distinct_name ?? status.name
   open()
 }
 
@@ -173,6 +203,7 @@ function signedOut() {
   document.title = "rc-node"
   document.documentElement.lang = language()
   fill(document.getElementById("top"))
+  fill(lost)
   fill(
     main,
     el(

@@ -4,13 +4,15 @@ import { t } from "./words.js"
 
 const SVG = "http://www.w3.org/2000/svg"
 
+const present = (children) => children.flat(Infinity).filter((child) => (child ?? false) !== false)
+
 function build(node, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) node.addEventListener(name.slice(2), value)
     else if (value === true) node.setAttribute(name, "")
     else if (value !== undefined && value !== null && value !== false) node.setAttribute(name, value)
   }
-  node.append(...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false))
+  node.append(...present(children))
   return node
 }
 
@@ -28,11 +30,10 @@ function change(node, work) {
 }
 
 export const fill = (node, ...children) =>
-  change(node, () =>
-    node.replaceChildren(
-      ...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false),
-    ),
-  )
+  change(node, () => {
+    node.textContent = ""
+    node.append(...present(children))
+  })
 
 // Shows a list. What is as before keeps its element, so that a thousand rows cost little when one changes.
 export function keep(node, items, make) {
@@ -66,6 +67,8 @@ export async function ask(method, path, body, options = {}) {
     headers,
     body: isJson ? JSON.stringify(body) : body,
     signal: options.signal,
+  }).catch(() => {
+    throw new Error(t("The node did not answer at {0}. This page is out of date.", hour(Date.now())))
   })
   if (response.ok) return response
   const problem = await response.json().catch(() => ({ title: response.statusText }))
@@ -75,13 +78,33 @@ export async function ask(method, path, body, options = {}) {
 
 export const get = async (path, signal) => (await ask("GET", path, undefined, { signal })).json()
 
+const answers = new Map()
+document.addEventListener("changed", () => answers.clear())
+
+// An answer that may be `ageMs` old, for questions that cost the node more than their news is worth.
+export async function recent(path, ageMs, signal) {
+  const known = answers.get(path)
+  if (known && Date.now() - known.at < ageMs) return known.answer
+  const answer = await get(path, signal)
+  answers.set(path, { answer, at: Date.now() })
+  return answer
+}
+
 // The metrics, which get new values every 15 seconds.
-export async function metrics(period, signal) {
-  const known = metrics[period]
-  if (known && Date.now() - known.at < 15000) return known.series
-  const series = await get(`/v1/series?period=${period}`, signal)
-  if (series.to) metrics[period] = { series, at: Date.now() }
-  return series
+export const metrics = (period, signal) => recent(`/v1/series?period=${period}`, 15000, signal)
+
+// Calls `each` with the JSON lines of an answer as they arrive.
+export async function lines(response, each) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
+  let rest = ""
+  for (;;) {
+    const { done, value } = await reader.read()
+    if (done) return
+    const parts = value.split("\n")
+    parts[0] = rest + parts[0]
+    rest = parts.pop()
+    for (const line of parts.filter(Boolean)) each(JSON.parse(line))
+  }
 }
 
 export const part = encodeURIComponent
@@ -94,6 +117,51 @@ export function place(values) {
 }
 
 export const link = (values, ...children) => el("a", { href: place(values), "data-key": place(values) }, ...children)
+
+export const go = (values) => document.dispatchEvent(new CustomEvent("navigate", { detail: place(values) }))
+
+// A text of the page or the API, in which backticks mark code.
+export const prose = (text) => text.split("`").map((part, at) => (at % 2 ? el("code", {}, part) : part))
+
+// A word as a shell needs it.
+export const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`)
+
+// A table. A column is its heading and a function from an item to its cell. `show` replaces the items.
+export function table(columns, items = []) {
+  const cell =
+    (item) =>
+    ([label, content], at) =>
+      el(at ? "td" : "th", at ? { "data-label": label !== t("Actions") && label } : { scope: "row" }, content(item))
+  const rows = el("tbody")
+  const head = columns.map(([label]) => el("th", { scope: "col" }, label))
+  const node = el("div", { class: "table" }, el("table", {}, el("thead", {}, el("tr", {}, head)), rows))
+  node.show = (items) => {
+    node.hidden = !items.length
+    keep(rows, items, (item) => el("tr", {}, columns.map(cell(item))))
+  }
+  node.show(items)
+  return node
+}
+
+// Labels with their values. Unknown values are left out.
+export const facts = (rows) =>
+  el(
+    "dl",
+    { class: "facts" },
+    rows.filter(([, value]) => value).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value))),
+  )
+
+export const heading = (level, title, ...beside) =>
+  el("div", { class: "heading" }, el(level, {}, title), el("div", { class: "buttons" }, beside))
+
+export const empty = (text) => el("p", { class: "empty" }, prose(text))
+
+// A bar for a share from 0 to 1. The number stands beside it, so screen readers skip it.
+export function meter(share, kind = "") {
+  const bar = el("span", { class: kind })
+  bar.style.width = `${Math.min(100, 100 * share)}%`
+  return el("span", { class: "meter", "aria-hidden": "true" }, bar)
+}
 
 // A search field whose words stand in the address, and a function that tells whether an object has all of them.
 export function search(query, changed) {
@@ -150,6 +218,22 @@ export function button(label, action, attributes = {}) {
   return el("button", { type: "button", "data-key": label, onclick: press, ...attributes }, label)
 }
 
+// A button that sends one request about the thing with this name.
+export const order = (label, name, method, path, body) =>
+  button(label, () => ask(method, path, body), { "data-key": `${label} ${path}`, "aria-label": `${label}: ${name}` })
+
+// Two steps for what cannot be undone.
+export const removal = (warning, name, ...request) =>
+  el(
+    "details",
+    { class: "removal" },
+    el("summary", { "aria-label": `${t("Remove")}: ${name}` }, t("Remove")),
+    el("p", { class: "small" }, warning),
+    order(t("Remove for good"), name, ...request),
+  )
+
+export const ENDED = ["completed", "failed", "timeout", "cancelled"]
+
 const WORDS = {
   pending: "waiting",
   queued: "waiting",
@@ -160,7 +244,7 @@ const WORDS = {
 }
 
 // A state with a sign of its own: nobody has to tell colours apart.
-export function state(word) {
+export function state(word, count) {
   const sign = {
     completed: "✓",
     failed: "✕",
@@ -169,17 +253,20 @@ export function state(word) {
     running: "▶",
     working: "▶",
     idle: "●",
+    ready: "●",
+    failing: "✕",
+    stopped: "○",
     dead: "○",
   }[word]
-  return el("span", { class: `state ${word}` }, `${sign ?? "…"} ${t(WORDS[word] ?? word)}`)
+  return el("span", { class: `state ${word}` }, [sign ?? "…", count, t(WORDS[word] ?? word)].filter(Boolean).join(" "))
 }
 
 export function seconds(value) {
   if (value === undefined || value === null) return "–"
-  if (value < 1) return `${Math.round(value * 1000)} ms`
-  if (value < 90) return `${Number(value.toFixed(value < 10 ? 1 : 0))} s`
-  if (value < 5400) return `${Math.round(value / 60)} min`
-  return value < 172800 ? `${Math.round(value / 3600)} h` : `${Math.round(value / 86400)} d`
+  if (value < 1) return t("{0} ms", Math.round(value * 1000))
+  if (value < 90) return t("{0} s", Number(value.toFixed(value < 10 ? 1 : 0)))
+  if (value < 5400) return t("{0} min", Math.round(value / 60))
+  return value < 172800 ? t("{0} h", Math.round(value / 3600)) : t("{0} d", Math.round(value / 86400))
 }
 
 export const between = (from, to) => (from ? (Date.parse(to ?? new Date()) - Date.parse(from)) / 1000 : undefined)
@@ -193,8 +280,12 @@ function clock(time, say) {
   return node
 }
 
-export const ago = (time) => (time ? clock(time, () => t("{0} ago", seconds(Math.max(0, between(time))))) : "–")
+export const ago = (time) =>
+  time ? clock(time, () => t("{0} ago", seconds(Math.max(1, Math.round(between(time)))))) : "–"
 export const took = (from, to) => (from && !to ? clock(from, () => seconds(between(from))) : seconds(between(from, to)))
+
+// The time of day, without the browser's slow first local date.
+export const hour = (ms, length = 5) => new Date(ms).toTimeString().slice(0, length)
 
 export function tick() {
   for (const node of document.getElementsByTagName("time")) {

@@ -1,6 +1,29 @@
-// Batches and flows: their progress, and a flow as a graph that fills in.
+// Batches and flows: their progress, their results with downloads, and a flow as a graph that fills in.
 
-import { ago, ask, button, el, fill, get, link, part, search, seconds, state, svg } from "./base.js"
+import {
+  ago,
+  ask,
+  button,
+  el,
+  empty,
+  fill,
+  get,
+  heading,
+  link,
+  meter,
+  notice,
+  part,
+  place,
+  search,
+  seconds,
+  state,
+  svg,
+  table,
+  visible,
+} from "./base.js"
+import { csv, save, zip } from "./downloads.js"
+import { allTasks, rowsOf, tabulate } from "./results.js"
+import { download } from "./task.js"
 import { t } from "./words.js"
 
 const BOX = { width: 150, height: 44, x: 190, y: 62 }
@@ -8,55 +31,41 @@ const BOX = { width: 150, height: 44, x: 190, y: 62 }
 const BOXES_MAX = 200
 const ROWS_MAX = 500
 
-function progress(batch) {
-  const share = Math.round(batch.progress * 100)
-  return el(
-    "span",
-    { class: "progress" },
-    el("progress", { max: 100, value: share, "aria-label": t("Progress") }),
-    ` ${share} %`,
-  )
-}
+// The table shows the beginning; the downloads have all.
+const [CELL_CHARS_MAX, FIELDS_SHOWN, FILES_SHOWN] = [300, 12, 5]
+// A browser holds the archive until it is saved.
+const [ARCHIVE_BYTES_MAX, ARCHIVE_FILES_MAX] = [1e9, 65000]
+
+const progress = (batch) =>
+  el("span", { class: "progress" }, meter(batch.progress), `${Math.floor(batch.progress * 100)} %`)
 
 const counts = (batch) =>
   Object.entries(batch.by_status)
     .filter(([, count]) => count)
-    .map(([word, count]) => [el("span", {}, `${count} `, state(word)), " "])
+    .map(([word, count]) => [state(word, count), " "])
 
 export function batches(body, query, signal) {
-  const rows = el("div")
-  let found = []
-  const [filter, fits] = search(query, () => show())
-  body.append(el("h1", {}, t("Batches and flows")), filter, rows)
-  const row = (batch) =>
-    el(
-      "tr",
-      {},
-      el(
-        "th",
-        { scope: "row" },
+  const rows = table([
+    [
+      t("Name"),
+      (batch) => [
         link({ view: "batch", id: batch.batch_id }, batch.name ?? batch.batch_id.slice(0, 10)),
-        el("small", {}, t(batch.kind)),
-      ),
-      el("td", { "data-label": t("Progress") }, progress(batch)),
-      el("td", { "data-label": t("Tasks") }, batch.total),
-      el("td", { "data-label": t("Failed") }, batch.failed),
-      el("td", { "data-label": t("Submitted") }, ago(batch.submitted_at)),
-    )
-  const show = () => {
-    const head = ["Name", "Progress", "Tasks", "Failed", "Submitted"].map((label) =>
-      el("th", { scope: "col" }, t(label)),
-    )
-    fill(
-      rows,
-      found.length
-        ? el("table", {}, el("thead", {}, el("tr", {}, head)), el("tbody", {}, found.filter(fits).map(row)))
-        : el("p", {}, t("There are no batches yet.")),
-    )
-  }
+        batch.kind === "flow" && el("small", {}, t("flow")),
+      ],
+    ],
+    [t("Progress"), progress],
+    [t("Tasks"), counts],
+    [t("Submitted"), (batch) => ago(batch.submitted_at)],
+  ])
+  const none = el("div")
+  let found = []
+  const show = () => rows.show(found.filter(fits))
+  const [filter, fits] = search(query, show)
+  body.append(heading("h1", t("Batches and flows"), filter), rows, none)
   const update = async () => {
     found = await get("/v1/batches?limit=100", signal)
     show()
+    fill(none, !found.length && empty(t("No batches yet. `rc-node batch submit` makes one.")))
   }
   return { title: t("Batches and flows"), update, rows: () => 10 * found.length }
 }
@@ -113,63 +122,135 @@ function graph(tasks) {
   )
 }
 
-export function batch(body, query, signal) {
-  const id = part(query.id ?? "last")
-  const [head, content] = [el("div"), el("div")]
-  body.append(head, content)
-  const row = (task) =>
+function results({ parameters, fields, rows }) {
+  const clip = (text = "") => visible(text.length > CELL_CHARS_MAX ? `${text.slice(0, CELL_CHARS_MAX)}…` : text)
+  const column = (name) => [name, ({ cells }) => clip(cells[name])]
+  const has = (name) => rows.some(({ cells }) => cells[name])
+  const files = ({ files }) =>
+    files.length > 0 &&
     el(
-      "tr",
+      "ul",
       {},
-      el(
-        "th",
-        { scope: "row" },
-        task.task_id
-          ? link(
-              { view: "task", id: task.task_id },
-              task.name ?? task.input ?? String(task.index ?? task.task_id.slice(0, 10)),
-            )
-          : (task.name ?? ""),
-      ),
-      el("td", { "data-label": t("State") }, state(task.status)),
-      el("td", { "data-label": t("Device") }, task.device ?? "–"),
-      el("td", { "data-label": t("Error") }, task.error?.message ?? ""),
+      files.slice(0, FILES_SHOWN).map((file) => el("li", {}, download(file))),
+      files.length > FILES_SHOWN && el("li", {}, "…"),
     )
+  const columns = [
+    [t("Task"), ({ index, cells }) => link({ view: "task", id: cells.task_id }, cells.name || `#${index + 1}`)],
+    ...parameters.filter((name) => name !== "name").map(column),
+    [t("State"), ({ cells }) => state(cells.status)],
+    [t("Device"), ({ cells }) => cells.device],
+    ...fields.slice(0, FIELDS_SHOWN).map(column),
+    (has("output") || has("error")) && [
+      t("Output"),
+      ({ cells }) =>
+        [
+          cells.output && el("pre", {}, clip(cells.output)),
+          cells.error && el("pre", { class: "failed" }, clip(cells.error)),
+        ].filter(Boolean),
+    ],
+    rows.some((row) => row.files.length) && [t("Files"), files],
+  ]
+  return table(columns.filter(Boolean), rows)
+}
+
+// Reads all results, and lets `make` turn them into a file.
+async function saveAll(batch, ending, make, signal) {
+  const tasks = await allTasks(batch.batch_id, signal)
+  const told = (count) => notice(t("Reading {0} of {1} results", count, tasks.length))
+  const rows = await rowsOf(tasks, { isWhole: ending === "csv", told, signal })
+  save(`${batch.name ?? batch.batch_id}.${ending}`, await make(rows, signal))
+  const missing = batch.total - rows.filter((row) => row.files).length
+  notice(missing ? t("Saved, but {0} tasks have no result now.", missing) : t("Saved."))
+}
+
+function asCsv(read) {
+  const { parameters, fields, rows } = tabulate(read)
+  const head = [...parameters, "status", "device", ...fields, "output", "error", "task_id"]
+  return csv([head, ...rows.map(({ cells }) => head.map((name) => cells[name] ?? ""))])
+}
+
+function asZip(rows, signal) {
+  let files = rows.flatMap(({ index, files = [] }) => files.map((file) => ({ ...file, index })))
+  if (!files.length) throw new Error(t("The tasks have left no files."))
+  // Files of one name, or a file and a folder, must not replace each other.
+  const names = new Set(files.map(({ path }) => path.toLowerCase()))
+  const clash =
+    names.size < files.length || [...names].some((path) => path.includes("/") && names.has(path.split("/")[0]))
+  if (clash) files = files.map((file) => ({ ...file, path: `${file.index + 1}/${file.path}` }))
+  let total = 0
+  return zip(files, async ({ blob, bytes = 0, path }) => {
+    if (total + bytes > ARCHIVE_BYTES_MAX || files.length > ARCHIVE_FILES_MAX)
+      throw new Error(t("These files are too much for a browser; fetch them with the command line."))
+    notice(t("Fetching {0}", path))
+    const content = new Uint8Array(
+      await (await ask("GET", `/v1/blobs/${part(blob)}`, undefined, { signal })).arrayBuffer(),
+    )
+    total += content.length
+    return content
+  })
+}
+
+export function batch(body, query, signal) {
+  let id = part(query.id ?? "last")
+  const [head, summary, picture, choices, content, rest] = Array.from({ length: 6 }, () => el("div"))
+  body.append(head, summary, picture, choices, content, rest)
   const limit = Math.min(ROWS_MAX, Number(query.limit) || 30)
-  let tasks = []
+  const which = query.tasks === "failed" ? "failed" : "all"
+  let found,
+    rows = []
+  const choice = (value, label) =>
+    el("a", { href: place({ ...query, tasks: value }), "aria-current": value === which && "true" }, label)
+  const downloads = [
+    button(t("Download CSV"), () => saveAll(found, "csv", asCsv, signal)),
+    button(t("Download files"), () => saveAll(found, "zip", asZip, signal)),
+  ]
   const update = async () => {
-    const found = await get(`/v1/batches/${id}?tasks=all&limit=${limit}`, signal)
-    const isFlow = found.kind === "flow"
-    tasks = isFlow ? (await get(`/v1/flows/${id}`, signal)).tasks : found.tasks
-    const isOver = found.completed + found.failed + found.cancelled >= found.total
+    found = await get(`/v1/batches/${id}?tasks=${which}&limit=${limit}`, signal)
+    id = found.batch_id
+    const isOver = found.completed + found.failed + found.cancelled + found.forgotten >= found.total
     fill(
       head,
-      el("h1", {}, found.name ?? t(found.kind)),
-      el("p", {}, progress(found), " ", counts(found)),
-      found.description && el("p", {}, found.description),
-      found.eta_seconds && el("p", { class: "small" }, t("about {0} left", seconds(found.eta_seconds))),
-      el(
-        "p",
-        { class: "buttons" },
+      heading(
+        "h1",
+        found.name ?? t(found.kind),
         found.failed > 0 && button(t("Retry what failed"), () => ask("POST", `/v1/batches/${id}/retry-failed`)),
         !isOver && button(t("Cancel"), () => ask("DELETE", `/v1/batches/${id}`), { class: "danger" }),
+        downloads,
       ),
     )
-    const labels = ["Task", "State", "Device", "Error"].map((label) => el("th", { scope: "col" }, t(label)))
     fill(
-      content,
-      isFlow && tasks.length <= BOXES_MAX && graph(tasks),
-      el("table", {}, el("thead", {}, el("tr", {}, labels)), el("tbody", {}, tasks.map(row))),
+      summary,
+      el(
+        "p",
+        {},
+        progress(found),
+        " ",
+        counts(found),
+        found.eta_seconds > 0 && el("small", {}, t("about {0} left", seconds(found.eta_seconds))),
+      ),
+      found.description && el("p", {}, found.description),
+    )
+    fill(
+      choices,
+      heading("h2", t("Results"), found.failed > 0 && [choice("all", t("all")), choice("failed", t("failed"))]),
+    )
+    if (found.kind === "flow" && found.total <= BOXES_MAX)
+      fill(picture, graph((await get(`/v1/flows/${id}`, signal)).tasks))
+    const known = rows
+    rows = await rowsOf(found.tasks ?? [], { known, signal })
+    if (rows.length !== known.length || rows.some((row, at) => row !== known[at]))
+      fill(content, results(tabulate(rows)))
+    fill(
+      rest,
       found.more &&
-        !isFlow &&
         el(
           "p",
           {},
-          t("Only the first {0} are shown.", tasks.length),
+          t("Only the first {0} are shown.", rows.length),
           " ",
-          limit < ROWS_MAX && link({ ...query, limit: ROWS_MAX }, t("Show more")),
+          limit < ROWS_MAX && link({ ...query, limit: Math.min(ROWS_MAX, 4 * limit) }, t("Show more")),
         ),
     )
   }
-  return { title: t("Batch"), update, rows: () => 2 * tasks.length }
+  return { title: t("Batch"), update, rows: () => 2 * rows.length }
 }

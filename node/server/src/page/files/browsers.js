@@ -1,13 +1,13 @@
 // The signed-in browsers.
 
-import { ago, ask, button, el, fill, get, part } from "./base.js"
+import { ago, ask, button, el, fill, get, part, prose } from "./base.js"
 import { t } from "./words.js"
 
 export function browsers(body, _query, signal) {
   const rows = el("ul", { class: "cards" })
   body.append(
     el("h1", {}, t("Signed-in browsers")),
-    el("p", {}, t("`rc-node open --phone` signs in another one.")),
+    el("p", {}, prose(t("`rc-node open --phone` signs in another one."))),
     rows,
   )
   const update = async () => {

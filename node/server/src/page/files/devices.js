@@ -1,26 +1,19 @@
-// The devices as cards, with their load and what their owners may order.
+// The devices as cards, with their load and what every member may order.
 
-import { ask, button, el, fill, get, keep, metrics, part, search, state } from "./base.js"
-import { chart } from "./charts.js"
+import { el, get, heading, keep, link, meter, order, removal, search, state } from "./base.js"
 import { t } from "./words.js"
 
-const percent = (value) => (value === null || value === undefined ? undefined : `${Math.round(value)} %`)
-
-function facts(peer) {
-  const memory = peer.memory_total_gb ? 100 * (1 - peer.memory_available_gb / peer.memory_total_gb) : undefined
-  const battery =
-    peer.battery_level === null
-      ? undefined
-      : `${percent(peer.battery_level)}${peer.charging ? ` ${t("charging")}` : ""}`
-  const rows = {
-    tasks: peer.max_concurrent_tasks && `${peer.active_tasks} / ${peer.max_concurrent_tasks}`,
-    speed: peer.speed,
-    cpu: percent(peer.cpu_usage),
-    memory: percent(memory),
-    battery: battery,
-    temperature: peer.temperature_c === null ? undefined : `${Math.round(peer.temperature_c)} °C`,
-  }
-  return Object.entries(rows).filter(([, value]) => value)
+// Rows of a label, a share and a text. The last readings of an offline device say nothing about now.
+function load(peer) {
+  const percent = (label, value, more = "") =>
+    Number.isFinite(value) && [label, Math.round(value) / 100, `${Math.round(value)} %${more}`]
+  const { active_tasks: active, max_concurrent_tasks: slots } = peer
+  return [
+    slots && [t("Tasks"), active / slots, `${active} / ${slots}`],
+    percent(t("CPU"), peer.cpu_usage),
+    percent(t("Memory"), 100 * (1 - (peer.memory_available_gb ?? NaN) / peer.memory_total_gb)),
+    percent(t("Battery"), peer.battery_level, peer.charging ? " ↑" : ""),
+  ].filter((row) => row && peer.state !== "dead")
 }
 
 // What a card shows of a device. Of the rest, much changes all the time.
@@ -30,133 +23,60 @@ export const shown = (peer) => ({
   me: peer.me,
   state: peer.state,
   blocked: peer.blocked,
-  kind: [peer.platform, peer.arch, peer.version && `· rc-node ${peer.version}`].filter(Boolean).join(" "),
-  facts: facts(peer),
-  types: peer.task_types,
+  kind: [peer.platform, peer.arch].filter(Boolean).join(" "),
+  load: load(peer),
   why: (peer.blocked_causes ?? []).map((cause) => cause.text).join("; "),
 })
 
-// A device; `more` has what only its own page shows.
+export const whyIdle = (device) => device.why && el("p", { class: "alert" }, t("takes no work: {0}", device.why))
+
 export const card = (device, ...more) =>
   el(
     "li",
     { class: "card device" },
-    el("h3", {}, device.name, device.me && el("small", {}, ` ${t("this device")}`)),
-    el("p", {}, state(device.state), " ", el("small", {}, device.kind)),
-    device.why && el("p", { class: "why" }, t("takes no work: {0}", device.why)),
+    el("h3", {}, link({ view: "device", id: device.id }, device.name), state(device.state)),
+    el("p", { class: "small" }, device.kind, device.me && ` · ${t("this device")}`),
+    whyIdle(device),
     el(
-      "dl",
-      {},
-      device.facts.map(([name, value]) => el("div", {}, el("dt", {}, t(name)), el("dd", {}, value))),
+      "div",
+      { class: "load" },
+      device.load.map(([label, share, text]) => [el("span", {}, label), meter(share), el("span", {}, text)]),
     ),
     ...more,
   )
 
-export function devices(body, query, signal) {
-  const cards = el("ul", { class: "cards large" })
-  const rules = el("section", { class: "card" })
-  const [filter, fits] = search(query, () => linesOf && show(linesOf))
-  body.append(el("h1", {}, t("Devices")), filter, cards, rules)
-  let peers = []
-  let lines, linesOf, removing
-  // The lines of a device are drawn once for each set of metrics.
-  const draw = (id, series) => {
-    if (linesOf !== series) [lines, linesOf] = [new Map(), series]
-    const line = (name, values) =>
-      values?.some((value) => value !== null) && chart({ name, unit: "%", values }, series.step_seconds)
-    const load = series.devices.find((device) => device.device_id === id)
-    if (!lines.has(id)) lines.set(id, [line("cpu", load?.cpu_usage), line("memory", load?.memory_usage)])
-    return lines.get(id)
+// The buttons for a device. Their elements stay, so that a new reading does not close an open question.
+export function orders() {
+  const made = new Map()
+  return ({ id, name, state, blocked }) => {
+    const own = (label, word) => order(label, name, "POST", `/v1/peers/${id}/${word}`)
+    const is = (word) => blocked.includes(word) || state === word
+    if (state !== "dead")
+      return [
+        is("paused") ? own(t("Resume"), "resume") : own(t("Pause"), "pause"),
+        is("draining") ? own(t("Take work again"), "undrain") : own(t("Drain"), "drain"),
+      ]
+    const warning = t("For a device that never comes back. Tasks that only it has are lost.")
+    if (!made.has(id)) made.set(id, removal(warning, name, "POST", `/v1/peers/${id}/forget`))
+    return made.get(id)
   }
-  const show = (series) => {
-    keep(
-      cards,
-      peers
-        .map(shown)
-        .filter(fits)
-        .map((device) => ({ ...device, to: series.to })),
-      (device) => {
-        const own = (label, word) =>
-          button(t(label), () => ask("POST", `/v1/peers/${part(device.id)}/${word}`), {
-            "data-key": `${word}${device.id}`,
-            "aria-label": `${t(label)}: ${device.name}`,
-          })
-        const is = (word) => device.blocked.includes(word) || device.state === word
-        // Two steps, because it cannot be undone.
-        const removal = el(
-          "details",
-          { open: removing === device.id, ontoggle: ({ target }) => (removing = target.open && device.id) },
-          el("summary", { "data-key": `remove${device.id}` }, t("Remove")),
-          el("p", { class: "small" }, t("For a device that never comes back. Tasks that only it has are lost.")),
-          own("Remove for good", "forget"),
-        )
-        return card(
-          device,
-          draw(device.id, series),
-          el("p", { class: "small" }, t("runs: {0}", device.types.join(", ") || "–")),
-          device.state === "dead"
-            ? removal
-            : el(
-                "p",
-                { class: "buttons" },
-                is("paused") ? own("Resume", "resume") : own("Pause", "pause"),
-                is("draining") ? own("Take work again", "undrain") : own("Drain", "drain"),
-              ),
-        )
-      },
-    )
-  }
-  const update = async () => {
-    const [found, series, policy] = await Promise.all([
-      get("/v1/peers", signal),
-      metrics("1h", signal),
-      get("/v1/policy", signal).catch(() => undefined),
-    ])
-    peers = found
-    filter.hidden = peers.length < 8 && !filter.value
-    show(series)
-    // Nobody loses what they are typing.
-    if (policy && !(document.activeElement.tagName === "INPUT" && rules.contains(document.activeElement)))
-      fill(rules, el("h2", {}, t("Owner's limits of this device")), limits(policy))
-  }
-  return { title: t("Devices"), update }
 }
 
-// One field for each limit that is set, and one for a new one.
-function limits(policy) {
-  const save = (name, input) => () => ask("PATCH", "/v1/policy", { [name()]: input.value.trim() || null })
-  const row = (limit) => {
-    const input = el("input", { value: limit.value, "aria-label": limit.name, "data-key": limit.name })
-    return el(
-      "p",
-      { class: "limit" },
-      el("code", {}, limit.name),
-      input,
-      button(
-        t("Save"),
-        save(() => limit.name, input),
-        { "data-key": `save ${limit.name}` },
-      ),
+export function devices(body, query, signal) {
+  const [cards, buttons] = [el("ul", { class: "cards" }), orders()]
+  let peers = []
+  const show = () =>
+    keep(cards, peers.map(shown).filter(fits), (device) =>
+      card(device, el("div", { class: "buttons" }, buttons(device))),
     )
+  const [filter, fits] = search(query, show)
+  const rules = el("a", { href: "/?view=device&show=rules", class: "button" }, t("Owner's rules"))
+  const add = el("a", { href: "/?view=invite", class: "button main" }, t("Add a device"))
+  body.append(heading("h1", t("Devices"), filter, rules, add), cards)
+  const update = async () => {
+    peers = await get("/v1/peers", signal)
+    filter.hidden = peers.length < 8 && !filter.value
+    show()
   }
-  const name = el("input", { placeholder: "battery.min", "aria-label": t("name"), "data-key": "new name" })
-  const value = el("input", { placeholder: "30", "aria-label": t("value"), "data-key": "new value" })
-  return [
-    policy.limits.map(row),
-    el(
-      "p",
-      { class: "limit" },
-      name,
-      value,
-      button(
-        t("Add"),
-        save(() => name.value.trim(), value),
-      ),
-    ),
-    el(
-      "p",
-      { class: "small" },
-      t("An empty value restores the default, `off` removes the limit. `rc-node help owner-policy` explains them."),
-    ),
-  ]
+  return { title: t("Devices"), update }
 }

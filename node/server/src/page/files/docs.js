@@ -1,12 +1,9 @@
 // The manual and the description of the API, for everybody who reaches the node. The manual is in English.
 
-import { ask, el, fill, get } from "./base.js"
+import { ask, el, fill, get, prose } from "./base.js"
 
 const main = document.getElementById("main")
 const API = "api"
-
-// A description of the API, in which backticks mark code.
-const inline = (text) => text.split("`").map((part, at) => (at % 2 ? el("code", {}, part) : part))
 
 // Lets a table scroll, and labels its cells for narrow screens, which show no headings.
 function fitTable(table) {
@@ -78,7 +75,7 @@ function fields(rows) {
               {},
               el("th", { scope: "row" }, el("code", {}, name)),
               el("td", {}, type(schema)),
-              el("td", {}, inline(about ?? "")),
+              el("td", {}, prose(about ?? "")),
             ),
           ),
         ),
@@ -91,7 +88,7 @@ function api({ info, paths, components }) {
   const groups = {}
   for (const [path, methods] of Object.entries(paths)) {
     for (const [method, route] of Object.entries(methods)) {
-      groups[route.tags[0]] ??= []
+      groups[route.tags[0]] = groups[route.tags[0]] ?? []
       groups[route.tags[0]].push([`${method.toUpperCase()} ${path}`, route])
     }
   }
@@ -105,7 +102,7 @@ function api({ info, paths, components }) {
       "details",
       {},
       el("summary", {}, el("code", {}, name), ` ${route.summary}`),
-      route.description && el("p", {}, inline(route.description)),
+      route.description && el("p", {}, prose(route.description)),
       fields([
         ...route.parameters.map((one) => [one.name, one.schema, one.description ?? ""]),
         ...content(route.requestBody ?? {}).map(([schema, kind]) => ["body", schema, kind]),
@@ -121,14 +118,14 @@ function api({ info, paths, components }) {
     )
   const shape = ([name, schema]) => [
     el("h3", { id: name }, name),
-    schema.description && el("p", {}, inline(schema.description)),
+    schema.description && el("p", {}, prose(schema.description)),
     schema.properties
       ? fields(Object.entries(schema.properties).map(([field, one]) => [field, one, one.description]))
       : el("p", {}, type(schema)),
   ]
   return [
     el("h1", {}, "All routes"),
-    el("p", {}, inline(info.description)),
+    el("p", {}, prose(info.description)),
     el(
       "p",
       {},

@@ -1,62 +1,66 @@
 // The schedules: when each is due next, and how its latest run went.
 
-import { ago, ask, button, el, fill, get, keep, link, part, search, state } from "./base.js"
-import { t } from "./words.js"
+import { ago, el, empty, facts, fill, get, heading, keep, link, order, part, removal, search, state } from "./base.js"
+import { language, t } from "./words.js"
 
 const SHOWN = 5
 
 export function schedules(body, query, signal) {
   const cards = el("ul", { class: "cards large" })
-  const none = el("p")
+  const none = el("div")
   let found = []
   const show = () => keep(cards, found.filter(fits), card)
   const [filter, fits] = search(query, show)
-  body.append(el("h1", {}, t("Schedules")), filter, cards, none)
+  body.append(heading("h1", t("Schedules"), filter), cards, none)
   const time = (at) =>
-    el("time", { datetime: at }, new Date(at).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))
-  const run = ({ status, task_id: task, batch_id: batch, at, detail, cause }) => [
+    el(
+      "time",
+      { datetime: at },
+      new Date(at).toLocaleString(language() === "zh" ? "zh" : [], { dateStyle: "medium", timeStyle: "short" }),
+    )
+  const run = ({ status, task_id: task, batch_id: batch, at, detail, cause }, trouble) => [
     task || batch
       ? link(task ? { view: "task", id: task } : { view: "batch", id: batch }, state(status))
       : state(status),
     " ",
     ago(at),
-    detail && el("small", {}, ` ${cause?.text ?? detail}`),
+    detail && !trouble && el("small", {}, ` ${cause?.text ?? detail}`),
   ]
   const card = (schedule) => {
-    const order = (label, method, path = "") =>
-      button(t(label), () => ask(method, `/v1/schedules/${part(schedule.name)}${path}`), {
-        "data-key": `${label} ${schedule.name}`,
-        "aria-label": `${t(label)}: ${schedule.name}`,
-        class: method === "DELETE" && "danger",
-      })
+    const { name, paused, trouble } = schedule
+    const path = `/v1/schedules/${part(name)}`
     return el(
       "li",
       { class: "card" },
-      el("h2", {}, schedule.name),
-      el("p", {}, el("code", {}, schedule.when), el("small", {}, ` ${schedule.zone}`)),
-      el("p", { class: "small" }, schedule.runs),
-      schedule.paused
-        ? el("p", {}, state("paused"))
-        : el(
-            "ul",
-            { "aria-label": t("Next") },
-            schedule.next.slice(0, SHOWN).map((at) => el("li", {}, time(at))),
-          ),
-      schedule.trouble && el("p", { class: "failed" }, schedule.trouble.detail),
-      schedule.last && el("p", {}, t("Latest run"), ": ", run(schedule.last)),
+      el("h2", {}, name, " ", paused && state("paused")),
+      el("pre", { tabindex: 0 }, schedule.runs),
+      trouble && el("p", { class: "alert bad" }, trouble.detail),
+      facts([
+        [t("When"), [el("code", {}, schedule.when), ` ${schedule.zone}`]],
+        [t("Latest run"), schedule.last && run(schedule.last, trouble)],
+        [
+          t("Next"),
+          !paused &&
+            el(
+              "ul",
+              { "aria-label": t("Next") },
+              schedule.next.slice(0, SHOWN).map((at) => el("li", {}, time(at))),
+            ),
+        ],
+      ]),
       el(
-        "p",
+        "div",
         { class: "buttons" },
-        order("Run now", "POST", "/run"),
-        schedule.paused ? order("Resume", "POST", "/resume") : order("Pause", "POST", "/pause"),
-        order("Remove", "DELETE"),
+        order(t("Run now"), name, "POST", `${path}/run`),
+        paused ? order(t("Resume"), name, "POST", `${path}/resume`) : order(t("Pause"), name, "POST", `${path}/pause`),
+        removal(t("The schedule and its history are deleted."), name, "DELETE", path),
       ),
     )
   }
   const update = async () => {
     found = await get("/v1/schedules", signal)
     show()
-    fill(none, !found.length && t("`rc-node schedule add` makes one."))
+    fill(none, !found.length && empty(t("No schedules yet. `rc-node schedule add` makes one.")))
   }
   return { title: t("Schedules"), update, rows: () => 10 * found.length }
 }

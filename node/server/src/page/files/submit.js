@@ -1,6 +1,6 @@
 // Submits a command with its files, a task of any type, or a template.
 
-import { ask, button, el, fill, get, notice, part, place, size } from "./base.js"
+import { ask, button, el, fill, get, go, notice, part, prose, size } from "./base.js"
 import { t } from "./words.js"
 
 // The fields of the built-in types, with an example. A type without any here gets JSON.
@@ -16,7 +16,6 @@ const PRIORITIES = ["urgent", "high", "normal", "low", "background"]
 const TEMPLATE = "flow_template"
 
 const field = (label, input, ...more) => el("label", {}, label, input, ...more)
-const go = (values) => document.dispatchEvent(new CustomEvent("navigate", { detail: place(values) }))
 const option = (value, label = value) => el("option", { value }, label)
 
 // What every task may have, and the function that reads it.
@@ -229,7 +228,7 @@ export function submit(body, _query, signal) {
       el("h2", {}, t("Templates")),
       kept.length
         ? kept.map((task, at) => template(task, flows[at].payload))
-        : el("p", {}, t("`rc-node template add` stores a flow here, as a form.")),
+        : el("p", {}, prose(t("`rc-node template add` stores a flow here, as a form."))),
     )
   }
   return { title: t("Submit"), update }

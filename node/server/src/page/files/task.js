@@ -1,12 +1,32 @@
-// One task: why it is where it is, its attempts, its output as it comes, and its result.
+// One task: its command and why it failed or waits, then its output as it comes, its result and its attempts.
 
-import { ago, ask, button, el, fill, get, link, part, size, state, took, visible } from "./base.js"
+import {
+  ENDED,
+  ago,
+  ask,
+  button,
+  el,
+  facts,
+  fill,
+  get,
+  go,
+  heading,
+  lines,
+  link,
+  part,
+  quoted,
+  size,
+  state,
+  table,
+  took,
+  visible,
+} from "./base.js"
 import { t } from "./words.js"
 
-const ENDED = ["completed", "failed", "timeout", "cancelled"]
 // More than anybody reads; the command line shows all.
 const OUTPUT_MAX = 200000
 const ROWS_MAX = 500
+const LAST_LINES = 6
 const PICTURE = /\.(png|jpe?g|gif|webp|avif|bmp)$/i
 const PICTURE_BYTES_MAX = 20e6
 // How pictures begin, in base64.
@@ -60,76 +80,38 @@ function reason({ task, placement, chosen, runner_up: next, rows }) {
   return task.cause?.text ?? t("No device can run it now.")
 }
 
-function why(explained) {
-  const row = (device) =>
-    el(
-      "tr",
-      {},
-      el("th", { scope: "row" }, device.device, device.chosen && ` ✓`),
-      el(
-        "td",
-        { "data-label": t("Fits") },
-        device.unmet.length ? device.causes.map((cause) => cause.text).join("; ") : t("yes"),
-        device.fetch && `; ${device.fetch.text}`,
-      ),
-      el("td", { "data-label": t("Score") }, device.score.toFixed(2)),
-      el("td", { "data-label": t("Slots") }, `${device.active_tasks} / ${device.max_concurrent_tasks}`),
-    )
-  return el(
+const why = (explained) =>
+  el(
     "details",
     {},
     el("summary", {}, reason(explained)),
-    el(
-      "table",
-      {},
-      el(
-        "thead",
-        {},
-        el(
-          "tr",
-          {},
-          ["Device", "Fits", "Score", "Slots"].map((head) => el("th", { scope: "col" }, t(head))),
-        ),
-      ),
-      el("tbody", {}, explained.rows.map(row)),
+    table(
+      [
+        [t("Device"), (device) => [device.device, device.chosen && " ✓"]],
+        [
+          t("Fits"),
+          (device) => [
+            device.unmet.length ? device.causes.map((cause) => cause.text).join("; ") : t("yes"),
+            device.fetch && `; ${device.fetch.text}`,
+          ],
+        ],
+        [t("Score"), (device) => device.score.toFixed(2)],
+        [t("Slots"), (device) => `${device.active_tasks} / ${device.max_concurrent_tasks}`],
+      ],
+      explained.rows,
     ),
   )
-}
 
 // A list of objects becomes a table, a text stays as it is, all else is JSON.
 function value(result) {
   const isRow = (row) => row && typeof row === "object" && !Array.isArray(row)
   if (Array.isArray(result) && result.length && result.every(isRow)) {
     const names = [...new Set(result.slice(0, ROWS_MAX).flatMap(Object.keys))].slice(0, 30)
-    const cell = (row, name) =>
-      el(
-        "td",
-        { "data-label": name },
-        row[name] === undefined ? "" : typeof row[name] === "string" ? row[name] : JSON.stringify(row[name]),
-      )
-    return el(
-      "table",
-      {},
-      el(
-        "thead",
-        {},
-        el(
-          "tr",
-          {},
-          names.map((name) => el("th", { scope: "col" }, name)),
-        ),
-      ),
-      el(
-        "tbody",
-        {},
-        result.slice(0, ROWS_MAX).map((row) =>
-          el(
-            "tr",
-            {},
-            names.map((name) => cell(row, name)),
-          ),
-        ),
-      ),
+    const cell = (value) => (typeof value === "string" ? value : JSON.stringify(value))
+    // The index keeps equal rows apart.
+    return table(
+      names.map((name) => [name, ([, row]) => cell(row[name])]),
+      [...result.slice(0, ROWS_MAX).entries()],
     )
   }
   return el(
@@ -139,32 +121,35 @@ function value(result) {
   )
 }
 
+export const download = ({ path, blob }) =>
+  el("a", { href: `/v1/blobs/${part(blob)}`, download: path.split("/").pop() }, path)
+
 function file({ path, blob, bytes }) {
   const address = `/v1/blobs/${part(blob)}`
   const isPicture = PICTURE.test(path) && bytes < PICTURE_BYTES_MAX
   return el(
     "li",
     {},
-    el("a", { href: address, download: path.split("/").pop() }, path),
+    download({ path, blob }),
     ` ${size(bytes)}`,
     isPicture && el("img", { src: address, alt: path, loading: "lazy" }),
   )
 }
 
+// The files that a task has left, with its output if that was too long for the result.
+export const filesOf = ({ result }) =>
+  [
+    ...(Array.isArray(result?.files) ? result.files : []),
+    result?.files_archive && { ...result.files_archive, path: "files.tar" },
+    ...["stdout", "stderr"].map((name) => ({ path: `${name}.txt`, blob: result?.[`${name}_blob`] })),
+  ].filter((file) => file?.blob && file.path)
+
 function outcome(result) {
-  const inner = result.result
-  const files = [
-    ...(inner?.files ?? []),
-    inner?.files_archive && { ...inner.files_archive, path: "files.tar" },
-    ...["stdout", "stderr"]
-      .filter((name) => inner?.[`${name}_blob`])
-      .map((name) => ({ path: `${name}.txt`, blob: inner[`${name}_blob`] })),
-  ].filter(Boolean)
+  const [inner, files] = [result.result, filesOf(result)]
   const isCommand = inner?.return_code !== undefined
   const picture = Object.entries(MAGIC).find(([begin]) => result.stdout_base64?.startsWith(begin))
   const whole = new Blob([JSON.stringify(result, null, 2)], { type: "application/json" })
   return [
-    result.error && el("p", { class: "why" }, `${t(result.error.class)}: ${result.error.message}`),
     files.length > 0 && el("ul", { class: "files" }, files.map(file)),
     picture &&
       el(
@@ -188,8 +173,6 @@ async function follow(id, output, signal) {
     signal,
     headers: { Accept: "application/jsonl" },
   })
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
-  let rest = ""
   const write = (line) => {
     const isLow = output.scrollHeight - output.scrollTop - output.clientHeight < 40
     if (line.event === "output")
@@ -203,54 +186,48 @@ async function follow(id, output, signal) {
     while (output.textContent.length > OUTPUT_MAX && output.childNodes.length > 1) output.firstChild.remove()
     if (isLow) output.scrollTop = output.scrollHeight
   }
-  for (;;) {
-    const { done, value: text } = await reader.read()
-    if (done) return
-    const parts = (rest + text).split("\n")
-    rest = parts.pop()
-    for (const line of parts.filter(Boolean)) write(JSON.parse(line))
-  }
+  await lines(response, write)
+}
+
+const commandOf = ({ payload }) => {
+  const line = Array.isArray(payload?.argv)
+    ? payload.argv.map(String).map(quoted).join(" ")
+    : (payload?.command ?? payload?.expression)
+  return typeof line === "string" ? line : undefined
+}
+
+// The cause of a failure. An exit code says little, so the last lines of output follow it.
+function failure({ error, status, device }, result) {
+  const said = visible(result?.stderr?.trim() || result?.stdout?.trim() || "")
+  return el(
+    "section",
+    { class: "alert bad" },
+    el("h2", {}, status === "timeout" ? t("Timed out") : t("Failed"), device && ` · ${device}`),
+    el("p", {}, error.message),
+    said && el("pre", { tabindex: 0 }, said.split("\n").slice(-LAST_LINES).join("\n").slice(-2000)),
+  )
 }
 
 export function task(body, query, signal) {
-  const id = query.id ?? "last"
-  const [head, attempts, explained, result] = [el("div"), el("section"), el("section"), el("section")]
+  let id = part(query.id ?? "last")
+  const [head, command, cause, about, attempts, explained, result, payload] = Array.from({ length: 8 }, () => el("div"))
   const output = el("pre", { tabindex: 0, class: "output", "aria-label": t("Output") })
-  const written = el("section", {}, el("h2", {}, t("Output")), output)
-  body.append(head, explained, attempts, written, result)
-  let isShown = false,
-    whyShown = ""
-  follow(id, output, signal)
-    .catch(() => undefined)
-    .finally(() => !signal.aborted && document.dispatchEvent(new Event("changed")))
-  const update = async () => {
-    const now = await get(`/v1/tasks/${part(id)}`, signal)
-    const isOver = ENDED.includes(now.status)
-    const extra = now.extra ?? {}
+  const written = el("section", { hidden: true }, el("h2", {}, t("Output")), output)
+  body.append(head, command, cause, about, written, result, attempts, explained, payload)
+  const begin = (now) => {
+    // `last` and names may mean another task later.
+    id = now.task_id
+    follow(id, output, signal)
+      .catch(() => undefined)
+      .finally(() => !signal.aborted && document.dispatchEvent(new Event("changed")))
+    const line = commandOf(now)
     fill(
-      head,
-      el("h1", {}, extra.name ?? now.task_type ?? now.task_id),
-      el("p", {}, state(now.status), now.progress ? ` ${now.progress} % ${now.progress_text ?? ""}` : ""),
-      now.cause && el("p", { class: "why" }, now.cause.text),
-      el(
-        "p",
-        { class: "small" },
-        `${now.task_type} · ${now.task_id} · `,
-        ago(now.submitted_at),
-        ` · ${t("by {0}", now.submitter ?? now.acceptor ?? "–")}`,
-        now.batch && [" · ", link({ view: "batch", id: now.batch.batch_id }, t("batch"))],
-      ),
-      el(
-        "p",
-        { class: "buttons" },
-        isOver
-          ? now.status !== "completed" &&
-              button(t("Retry"), async () => {
-                await ask("POST", `/v1/tasks/${part(now.task_id)}/retry`)
-                isShown = false
-              })
-          : button(t("Cancel"), () => ask("DELETE", `/v1/tasks/${part(now.task_id)}`), { class: "danger" }),
-      ),
+      command,
+      line &&
+        el("pre", { tabindex: 0, class: "command", "aria-label": t("Command") }, visible(line).slice(0, OUTPUT_MAX)),
+    )
+    fill(
+      payload,
       el(
         "details",
         {},
@@ -258,16 +235,49 @@ export function task(body, query, signal) {
         el("pre", { tabindex: 0 }, visible(JSON.stringify(now.payload, null, 2) ?? "").slice(0, OUTPUT_MAX)),
       ),
     )
-    fill(attempts, now.attempts.length > 0 && [el("h2", {}, t("Attempts")), timeline(now)])
-    if (whyShown !== now.status) {
-      whyShown = now.status
-      fill(explained, why(await get(`/v1/tasks/${part(id)}/explain`, signal)))
-    }
-    if (isOver && !isShown) {
-      isShown = true
-      fill(result, el("h2", {}, t("Result")), outcome(await get(`/v1/tasks/${part(id)}/result`, signal)))
-    }
+  }
+  const retry = async () => {
+    await ask("POST", `/v1/tasks/${id}/retry`)
+    go({ view: "task", id })
+  }
+  let shown
+  const update = async () => {
+    const now = await get(`/v1/tasks/${id}`, signal)
+    if (!payload.firstChild) begin(now)
+    const isOver = ENDED.includes(now.status)
+    const last = now.attempts[now.attempts.length - 1]
+    fill(
+      head,
+      heading(
+        "h1",
+        [now.extra?.name ?? (now.task_type === "command" ? t("Command") : now.task_type), " ", state(now.status)],
+        isOver
+          ? now.status !== "completed" && button(t("Retry"), retry)
+          : button(t("Cancel"), () => ask("DELETE", `/v1/tasks/${id}`), { class: "danger" }),
+      ),
+    )
+    fill(
+      about,
+      facts([
+        [t("Progress"), !isOver && now.progress && `${now.progress} % ${now.progress_text ?? ""}`],
+        [t("Device"), now.device && link({ view: "device", id: now.device_id }, now.device)],
+        [t("Took"), last?.started_at && took(last.started_at, last.finished_at)],
+        [t("Submitted"), [ago(now.submitted_at), ` · ${t("by {0}", now.submitter ?? now.acceptor ?? "–")}`]],
+        [t("Batch"), now.batch && link({ view: "batch", id: now.batch.batch_id }, now.batch.batch_id.slice(0, 10))],
+        ["ID", now.task_id],
+      ]),
+    )
+    fill(attempts, last && [el("h2", {}, t("Attempts")), timeline(now)])
     written.hidden = isOver && !output.textContent
+    if (!isOver) fill(cause, now.cause && el("p", { class: "alert" }, now.cause.text))
+    if (shown === now.status) return
+    const hasFailed = now.error && now.status !== "cancelled"
+    if (isOver) fill(cause, hasFailed ? failure(now) : now.cause && el("p", { class: "alert" }, now.cause.text))
+    const ended = isOver && (await get(`/v1/tasks/${id}/result`, signal))
+    if (ended && hasFailed) fill(cause, failure(now, ended))
+    fill(result, ended && [el("h2", {}, t("Result")), outcome(ended)])
+    fill(explained, why(await get(`/v1/tasks/${id}/explain`, signal)))
+    shown = now.status
   }
   return { title: t("Task"), update }
 }

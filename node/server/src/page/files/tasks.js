@@ -1,6 +1,6 @@
 // The list of tasks, with filters that stand in the address.
 
-import { ago, el, fill, get, keep, link, place, state, took } from "./base.js"
+import { ago, el, fill, get, go, link, state, table, took } from "./base.js"
 import { t } from "./words.js"
 
 const STATES = ["pending", "running", "completed", "failed", "timeout", "cancelled"]
@@ -8,29 +8,23 @@ const MOST = 1000
 
 const about = (task) => task.name ?? task.command ?? task.task_type ?? task.task_id.slice(0, 10)
 
-// A table, and the function that shows tasks in it.
-export function list() {
-  const cell = (label, ...content) => el("td", { "data-label": t(label) }, ...content)
-  const hasBegun = (task) => task.finished_at || ["running", "assigned"].includes(task.status)
-  const row = (task) =>
-    el(
-      "tr",
-      {},
-      el(
-        "th",
-        { scope: "row" },
+const hasBegun = (task) => task.finished_at || ["running", "assigned"].includes(task.status)
+
+// A table for tasks.
+export const list = () =>
+  table([
+    [
+      t("Task"),
+      (task) => [
         link({ view: "task", id: task.task_id }, about(task)),
-        about(task) !== task.task_type && el("small", {}, task.task_type ?? ""),
-      ),
-      cell("State", state(task.status), task.progress ? ` ${task.progress} %` : ""),
-      cell("Device", task.device ?? "–"),
-      cell("Submitted", ago(task.submitted_at)),
-      cell("Took", hasBegun(task) ? took(task.started_at, task.finished_at) : "–"),
-    )
-  const head = ["Task", "State", "Device", "Submitted", "Took"].map((label) => el("th", { scope: "col" }, t(label)))
-  const rows = el("tbody")
-  return [el("table", {}, el("thead", {}, el("tr", {}, head)), rows), (tasks) => keep(rows, tasks, row)]
-}
+        task.name && el("small", {}, task.command ?? task.task_type),
+      ],
+    ],
+    [t("State"), (task) => [state(task.status), task.progress ? ` ${task.progress} %` : ""]],
+    [t("Device"), (task) => task.device],
+    [t("Submitted"), (task) => ago(task.submitted_at)],
+    [t("Took"), (task) => hasBegun(task) && took(task.started_at, task.finished_at)],
+  ])
 
 export function tasks(body, query, signal) {
   const result = el("div", { role: "region", "aria-live": "off", "aria-label": t("Tasks") })
@@ -60,13 +54,11 @@ export function tasks(body, query, signal) {
   )
   form.addEventListener("submit", (event) => {
     event.preventDefault()
-    document.dispatchEvent(
-      new CustomEvent("navigate", { detail: place({ view: "tasks", ...Object.fromEntries(new FormData(form)) }) }),
-    )
+    go({ view: "tasks", ...Object.fromEntries(new FormData(form)) })
   })
-  const [table, show] = list()
+  const shown = list()
   const rest = el("p")
-  result.append(table, rest)
+  result.append(shown, rest)
   body.append(el("h1", {}, t("Tasks")), form, result)
   const words = (query.q ?? "").toLowerCase().split(/\s+/).filter(Boolean)
   let rows = 0
@@ -80,8 +72,7 @@ export function tasks(body, query, signal) {
     const text = (task) =>
       [task.task_id, task.name, task.command, task.task_type, task.device, task.submitter].join(" ").toLowerCase()
     const fit = found.filter((task) => words.every((word) => text(task).includes(word)))
-    table.hidden = !fit.length
-    show(fit.slice(0, limit))
+    shown.show(fit.slice(0, limit))
     const more = (words.length ? fit.length > limit : found.length === limit) && limit < MOST
     fill(
       rest,
