@@ -1,34 +1,47 @@
 """The web page in a real browser, served by three nodes."""
 
+import csv
 import json
 import os
+import platform
+import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
+import zipfile
 from pathlib import Path
 
 from support import PATIENCE, QUIET, Node, environment, needs
 
-needs("chromium", "playwright", "axe_playwright_python")
+needs("chromium", "playwright", "axe_playwright_python", "numpy", "zxingcpp")
 
+import numpy  # noqa: E402
+import zxingcpp  # noqa: E402
 from axe_playwright_python.sync_playwright import Axe  # noqa: E402
 from playwright.sync_api import expect, sync_playwright  # noqa: E402
 
 MARKUP = "<img src=x onerror=alert(1)>"
 # A picture of one pixel.
 DOT = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
-VIEWS = ("overview", "tasks", "batches", "schedules", "devices", "submit", "browsers")
+VIEWS = ("overview", "tasks", "batches", "schedules", "services", "devices", "software", "secrets", "submit")
+VIEWS += ("browsers", "device", "invite")
 
 
-class PageTest(unittest.TestCase):
+class PageCase(unittest.TestCase):
+    """Tests that share a browser, and nodes of these names."""
+
+    names = ("one", "two", "three")
+    options = ("--allow", "command")
+
     @classmethod
     def setUpClass(cls):
         cls.home = Path(tempfile.mkdtemp(prefix="rc-page-"))
         cls.addClassCleanup(shutil.rmtree, cls.home, ignore_errors=True)
         first = cls.start("one", ticket=None)
         ticket = cls.run_node(first, "invite").strip()
-        cls.nodes = [first, cls.start("two", ticket), cls.start("three", ticket)]
+        cls.nodes = [first, *(cls.start(name, ticket) for name in cls.names[1:])]
         cls.client = first.client()
         cls.addClassCleanup(cls.client.close)
         playwright = sync_playwright().start()
@@ -40,7 +53,7 @@ class PageTest(unittest.TestCase):
     @classmethod
     def start(cls, name, ticket):
         tags = ["--tag", "movable"] if ticket else []
-        node = Node(cls.home, "--allow", "command", *tags, name=name, ticket=ticket)
+        node = Node(cls.home, *cls.options, *tags, name=name, ticket=ticket)
         # Some tests end nodes by themselves.
         cls.addClassCleanup(lambda: node.process.poll() is None and node.stop())
         return node
@@ -76,6 +89,8 @@ class PageTest(unittest.TestCase):
         found = [one for one in Axe().run(page).response["violations"] if one["impact"] in ("serious", "critical")]
         return [(one["id"], node["html"][:200]) for one in found for node in one["nodes"]]
 
+
+class PageTest(PageCase):
     def test_a_browser_without_a_session_is_refused(self):
         address = self.run_node(self.nodes[0], "open", "--print").strip()
         for is_first in (True, False):
@@ -156,7 +171,7 @@ class PageTest(unittest.TestCase):
         page.locator("details[open]").get_by_role("button", name="Run").click()
         expect(page.locator(".graph g.completed")).to_have_count(2)
         page.get_by_role("link", name="greet").click()
-        expect(page.locator("pre").filter(has_text='"message": "good evening"').last).to_be_visible()
+        expect(page.locator("pre").filter(has_text='"message": "good evening"').first).to_be_visible()
 
     def test_a_schedule_is_run_and_paused(self):
         self.run_node(self.nodes[0], "schedule", "add", "nightly", "0 2 * * *", "--type", "echo", "-p", "message=hi")
@@ -210,6 +225,40 @@ class PageTest(unittest.TestCase):
                 self.client.submit("echo", {})
         self.assertTrue(card.evaluate("card => card.isConnected"), "a card was drawn anew without a change")
 
+    def test_charts_have_a_scale_and_times(self):
+        page = self.browser(timezone_id="Asia/Shanghai")
+        series = page.request.get(f"{self.nodes[0].url}/v1/series").json()
+        series.update(to="2026-01-31T10:00:00.000Z", step_seconds=900)
+        for measure in series["series"]:
+            measure["values"] = [0, 7, None, 3, 5]
+        page.route("**/v1/series*", lambda route: route.fulfill(json=series))
+        page.reload()
+        expect(page.locator(".chart")).to_have_count(4)
+        labels = page.locator(".chart").first.locator("span")
+        expect(labels).to_have_text(["Running tasks", "5", "8", "4", "0", "17:00", "17:30", "18:00"])
+        page.get_by_text("All charts").click()
+        expect(page.locator(".chart")).to_have_count(len(series["series"]))
+
+    def test_a_late_schedule_and_a_failed_check_are_not_all_right(self):
+        page = self.browser()
+        late = {"name": "report", "trouble": {"kind": "late", "detail": "a run still waits after 1 h"}}
+        page.route("**/v1/schedules", lambda route: route.fulfill(json=[late]))
+        page.route("**/v1/services", lambda route: route.fulfill(status=504, json={"title": "too slow"}))
+        page.reload()
+        for title in ("The schedule report is late", "Could not be checked: Services"):
+            expect(page.get_by_role("heading", name=title)).to_be_visible()
+
+    def test_software_is_listed_with_its_devices(self):
+        page = self.browser()
+        packages = [{"name": "jq", "version": "1.8"}, {"name": "libgcc", "version": "16"}]
+        jq = {"id": "0a", "with": ["jq>=1"], "current": True, "platforms": [{"packages": packages}]}
+        listed = {"software": [{**jq, "installed": [{"device": "one", "bytes": 8e6}]}], "activities": [], "devices": []}
+        page.route("**/v1/software", lambda route: route.fulfill(json=listed))
+        self.go(page, "software")
+        expect(page.get_by_role("row", name="jq>=1 jq 1.8 one (8 MB)")).to_be_visible()
+        self.go(page, "device&id=one")
+        expect(page.locator(".facts").last).to_have_text("jq>=18 MB")
+
     def test_the_manual_and_the_routes_need_no_session(self):
         context = self.chromium.new_context(locale="en-GB")
         self.addCleanup(context.close)
@@ -243,12 +292,105 @@ class PageTest(unittest.TestCase):
         written = self.client.submit("command", {"argv": ["printf", f"{MARKUP}\\033[2J\\n"]}, name=MARKUP)
         for task in (shown, written):
             self.client.wait(task)
+        self.client.wait(self.client.submit("command", {"command": "false"}, name=MARKUP))
         for view in ("overview", "tasks", f"task&id={shown}", f"task&id={written}"):
             self.go(page, view)
             expect(page.get_by_text(MARKUP).first).to_be_visible()
         expect(page.locator("pre.output")).to_contain_text(f"{MARKUP}␛[2J")
         self.go(page, f"task&id={shown}")
-        expect(page.locator("pre").filter(has_text=f'"message": "{MARKUP}"').last).to_be_visible()
+        expect(page.locator("pre").filter(has_text=f'"message": "{MARKUP}"').first).to_be_visible()
+
+    def test_a_batch_has_outputs_and_downloads(self):
+        outputs = ['{"loss": 0.10, "seed": 9007199254740993}', "=1+1", f'-2,"{MARKUP}"\n中', "-2.5"]
+        tasks = [
+            {
+                "task_type": "command",
+                "payload": {"argv": ["sh", "-c", 'printf %s "$0" | tee é.txt', output], "out": ["é.txt"]},
+                "metadata": {"parameters": [["@rate", str(number)]]},
+            }
+            for number, output in enumerate(outputs)
+        ]
+        batch = self.client.request("POST", "/v1/batches", {"tasks": tasks})["batch_id"]
+        page = self.browser(None, "--read-only")
+        self.go(page, f"batch&id={batch}")
+        expect(page.get_by_role("link", name="é.txt")).to_have_count(4)
+        expect(page.get_by_role("row").nth(1)).to_contain_text(re.compile(r"#10.*completed.*0\.109007199254740993"))
+        expect(page.get_by_text(MARKUP)).to_be_visible()
+        self.assertEqual(self.findings(page), [])
+
+        def download(label):
+            with page.expect_download() as started:
+                page.get_by_role("button", name=label).click()
+            return started.value.path()
+
+        with open(download("Download CSV"), encoding="utf-8-sig", newline="") as file:
+            rows = list(csv.DictReader(file))
+        self.assertEqual(list(rows[0]), ["'@rate", "status", "device", "loss", "seed", "output", "error", "task_id"])
+        self.assertEqual((rows[0]["loss"], rows[0]["seed"]), ("0.10", "9007199254740993"))
+        self.assertEqual([row["output"] for row in rows], ["", "'=1+1", f"'{outputs[2]}", "-2.5"])
+        with zipfile.ZipFile(download("Download files")) as archive:
+            files = {name: archive.read(name).decode() for name in archive.namelist()}
+        self.assertEqual(files, {f"{number}/é.txt": output for number, output in enumerate(outputs, 1)})
+        self.run_node(self.nodes[0], "open", "--end", "all")
+
+    def test_the_owners_rules_are_one_form(self):
+        page = self.browser(self.nodes[2])
+        self.go(page, "devices")
+        page.get_by_role("link", name="Owner's rules").click()
+
+        def changed():
+            with self.nodes[2].client() as client:
+                limits = client.get("/v1/policy")["limits"]
+            return {limit["name"]: limit["value"] for limit in limits if limit["source"] == "policy set"}
+
+        def press(label):
+            with page.expect_response(lambda answer: answer.request.method == "PATCH"):
+                page.get_by_role("button", name=label).click()
+
+        cool = page.get_by_label(re.compile("Stop above a temperature.*°C"))
+        cool.fill("500")
+        page.get_by_label(re.compile("Send files.*MB/s")).fill("2.5")
+        press("Save")
+        expect(page.locator("form").get_by_role("alert")).to_contain_text("1 to 125 °C")
+        expect(page.locator("form input")).to_have_count(len(self.client.get("/v1/policy")["limits"]))
+        expect(page.locator("form label > span:first-child").filter(has_text=re.compile("^[a-z]"))).to_have_count(0)
+        cool.fill("")
+        press("Save")
+        self.assertEqual(changed().keys(), {"temp.max", "upload.max"})
+        page.reload()
+        expect(page.get_by_label("Send files")).to_have_value("2.5")
+        expect(cool).to_have_value("")
+        press("Restore the defaults")
+        self.assertEqual(changed(), {})
+
+    def test_only_the_owners_browser_adds_a_device(self):
+        looking = self.browser(None, "--read-only")
+        self.go(looking, "invite")
+        expect(looking.get_by_text("may not add devices")).to_be_visible()
+        looking.close()
+        self.run_node(self.nodes[0], "open", "--end", "all")
+
+        page = self.browser()
+        page.get_by_role("link", name="Add a device").click()
+        page.get_by_role("button", name="Show the words").click()
+        pixels = page.get_by_role("img", name="QR code").evaluate(
+            """async picture => {
+                await picture.decode()
+                const canvas = new OffscreenCanvas(240, 240).getContext("2d")
+                canvas.drawImage(picture, 0, 0, 240, 240)
+                return canvas.getImageData(0, 0, 240, 240).data.filter((_, at) => at % 4 == 0).join()
+            }"""
+        )
+        scanned = zxingcpp.read_barcode(numpy.array(pixels.split(","), numpy.uint8).reshape(240, 240)).text
+        expect(page.locator(".words")).to_have_text(f"rc-node join {self.client.get('/v1/invitations')['words']}")
+        self.assertEqual(self.findings(page), [])
+        self.assertEqual(page.request.get(f"{self.nodes[0].url}/v1/invitations").status, 403, "the cookie alone")
+        page.get_by_role("button", name="End the invitation").click()
+        expect(page.get_by_role("button", name="Show the words")).to_be_visible()
+        self.assertIsNone(self.client.get("/v1/invitations"))
+        new = self.start("five", scanned)
+        expect(page.get_by_role("link", name="five has joined")).to_be_visible()
+        new.stop()
 
     def test_everybody_can_use_it(self):
         self.client.call("echo", {"message": "hi"})
@@ -263,11 +405,97 @@ class PageTest(unittest.TestCase):
                 self.assertEqual(self.findings(page), [], view)
                 wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")
                 self.assertLessEqual(wide, 0, f"{view} is wider than the screen")
+                for entry in page.get_by_role("navigation").get_by_role("link").all() if view == "overview" else ():
+                    expect(entry).to_be_in_viewport(ratio=1)
                 if directory := os.environ.get("RC_PAGE_PICTURES"):
                     name = f"{view.split('&')[0]}-{settings['color_scheme']}.png"
                     page.screenshot(path=Path(directory, name), full_page=True)
         page.get_by_role("button", name="中文").click()
         expect(page.get_by_role("link", name="概览")).to_be_visible()
+
+
+class OverviewTest(PageCase):
+    names = ("one", "two")
+    options = ("--allow", "command,serve", "--blobs-max-bytes", "1MB")
+
+    def test_troubles_come_first_and_go_when_they_are_mended(self):
+        def post(path, **body):
+            return self.client.request("POST", f"/v1/{path}", body or None)
+
+        page = self.browser()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Everything is all right")
+        sections = ["Running now", "Devices", "Metrics of this device"]
+        expect(page.locator(".heading h2")).to_have_text(sections)
+        expect(page.locator(".card.device")).to_have_count(2)
+
+        self.nodes[1].stop()
+        backup = {"task_type": "command", "payload": {"argv": ["sh", "-c", "echo no such folder >&2; exit 23"]}}
+        post("schedules", name="backup", when="0 2 1 1 *", task=backup)
+        post("schedules/backup/run")
+        fails = {"task_type": "command", "payload": {"command": "exit 3"}}
+        self.client.wait(self.client.submit(**fails, name="build"))
+        # So many that they would push the other failures out of a short list.
+        self.client.submit_batch([fails] * 21, name="sweep")
+        self.client.submit("echo", {}, name="render", requirements={"required_tags": ["gpu"]})
+        post("services", name="web", task={**fails, "requirements": {"required_tags": ["gpu"]}})
+        self.client.submit("command", {"command": "sleep 600"}, name="training")
+        big = self.client.submit("command", {"command": "head -c 950000 /dev/urandom >big", "out": ["big"]})
+        self.client.wait(big)
+        post("secrets/API_KEY", value="hunter2", devices=["one"])
+        page.reload()
+        titles = ["The schedule backup has failed", "The service web is down", "sweep: 21 of 21 tasks have failed"]
+        titles += ["build has failed", "No device can run render", "The store of one is full", "two is offline"]
+        expect(page.locator(".trouble h2")).to_have_text(titles)
+        expect(page.get_by_role("heading", level=1)).to_have_text("7 things need attention")
+        expect(page.locator(".trouble").filter(has=page.get_by_role("link")).locator(".small")).to_have_count(7)
+        expect(page.get_by_role("row", name="training")).to_contain_text("running")
+        self.assertEqual(self.findings(page), [])
+
+        with self.subTest("Chrome 80"):
+            self.in_old_chrome(
+                *("overview=7 things need attention", "tasks=training", "task&id=build=exited with code 3"),
+                *("batches=21 failed", "batch&id=last=exited with code 3", "schedules=Latest run", "services=0 of 1"),
+                *("software=No software yet", "secrets=API_KEY", "devices=offline", "device=results take"),
+                *("invite=Show the words", "submit=Templates", "browsers=this browser"),
+            )
+
+        page.locator(".trouble").first.get_by_role("link").click()
+        first = page.locator(".view pre, .view h2")
+        for place, text in enumerate(["sh -c 'echo no such folder >&2; exit 23'", "Failed · one", "no such folder"]):
+            expect(first.nth(place)).to_have_text(text)
+        self.go(page, "secrets")
+        expect(page.get_by_role("row", name="API_KEY one")).to_be_visible()
+        self.assertNotIn("hunter2", page.content())
+        self.go(page, "device")
+        about = self.client.get("/v1/cluster")
+        for text in (self.nodes[0].address, f"rc-node {about['version']}", "cores", "not allowed software"):
+            expect(page.locator(".cards")).to_contain_text(text)
+        page.get_by_label("Remove: big").click()
+        page.get_by_role("button", name="Remove for good: big").click()
+        expect(page.get_by_role("link", name="big")).to_have_count(0)
+        for view, name in (("services", "web"), ("schedules", "backup")):
+            self.go(page, view)
+            page.get_by_label(f"Remove: {name}").click()
+            page.get_by_role("button", name=f"Remove for good: {name}").click()
+            expect(page.get_by_role("heading", name=name)).to_have_count(0)
+
+        self.go(page, "overview")
+        expect(page.locator(".trouble h2")).to_have_text([*titles[2:5], titles[6]])
+        for title in (*titles[2:5], titles[6]):
+            page.get_by_role("button", name=f"Dismiss: {title}").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Nothing new needs attention")
+        self.nodes[0].kill()
+        expect(page.get_by_role("alert")).to_contain_text("out of date")
+        expect(page.get_by_role("heading", level=1)).to_be_hidden()
+
+    def in_old_chrome(self, *views):
+        if platform.machine() != "x86_64":
+            self.skipTest("Qt 5.15.0 has no wheel for this processor")
+        needs("PyQt5")
+        address = self.run_node(self.nodes[0], "open", "--print").strip()
+        script = [sys.executable, str(Path(__file__).with_name("old_chrome.py")), address, *views]
+        done = subprocess.run(script, env=environment(self.home), capture_output=True, text=True)
+        self.assertRegex(done.stdout, r"\A.* Chrome/80\..*\n\Z", done.stderr)
 
 
 if __name__ == "__main__":
