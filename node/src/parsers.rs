@@ -53,6 +53,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("flow_file", flow_file),
     ("holes", placeholders),
     ("shell_line", shell_line),
+    ("sweep_table", rc_node_sweep::fuzz_tables),
     ("requirements_file", rc_node_model::software_request::fuzz_requirements),
     ("script_header", rc_node_model::software_request::fuzz_script),
 ];

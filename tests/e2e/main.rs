@@ -87,6 +87,7 @@ mod stats;
 mod storage;
 mod stragglers;
 mod survival;
+mod sweeps;
 mod templates;
 mod terminal;
 mod trace;

@@ -14,7 +14,7 @@ use std::process::Command;
 const COMMANDS: [&str; 2] = ["--allow", "command"];
 
 /// A shell in `dir` whose `rc-node` is that of a device.
-fn screen(device: &Device, dir: &Path) -> Option<Screen> {
+pub fn screen(device: &Device, dir: &Path) -> Option<Screen> {
     let (command, programs) = (device.command(&[]), device.program.parent().expect("a directory").display());
     let path = format!("PATH={programs}:{}", std::env::var("PATH").expect("a PATH"));
     let mut login = ["env", "-C", dir.to_str().expect("text"), &path].map(String::from).to_vec();

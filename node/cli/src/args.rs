@@ -14,7 +14,7 @@ mod service;
 mod task;
 mod verbs;
 
-pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
+pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
 pub(super) use blob::{BlobArgs, BlobVerb, RmArgs};
 pub(super) use cluster::{
     DemoArgs, DoctorArgs, InviteArgs, JoinArgs, LeaveArgs, NameArgs, OpenArgs, PeersArgs, StatusArgs,

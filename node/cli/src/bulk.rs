@@ -1,12 +1,14 @@
-//! Builds the request for many tasks from a file, from lines or from a range of numbers. Tasks are made one at a time,
+//! Builds the request for many tasks from a file, a table, lines or a range of numbers. Tasks are made one at a time,
 //! so that a million of them take no more memory than their input. Errors name the place in the input.
 
 mod files;
 mod range;
 #[cfg(test)]
 mod tests;
+mod values;
 
 use range::NumberRange;
+use values::CommandValues;
 
 use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
 use super::error::{CliError, ExitKind};
@@ -24,6 +26,7 @@ use rc_node_model::api::{
 };
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
+use rc_node_sweep::ParameterTable;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -58,6 +61,7 @@ struct BatchDocument<'a> {
 enum TaskSource<'a> {
     Numbers(NumberRange),
     Lines(Vec<&'a str>),
+    Table(Box<ParameterTable>),
     /// The name of a file, its text, and the tasks in that.
     Json(&'a str, &'a str, Vec<&'a RawValue>),
 }
@@ -81,8 +85,11 @@ impl<'a> BatchInput<'a> {
                 format!("--array {one} is a single task with the number {one}; for {one} tasks: --array 1-{one}");
             ProgressReporter::stderr().notice(&notice);
         }
-        check_strings(args)?;
-        let reads_lines = args.array.is_none() && args.file.as_deref().is_none_or(|file| file == STDIN);
+        if args.csv.is_none() {
+            check_strings(args)?;
+        }
+        let reads_lines =
+            args.array.is_none() && args.file.as_ref().or(args.csv.as_ref()).is_none_or(|file| file == STDIN);
         if reads_lines && args.files.stdin.as_deref().is_some_and(|stdin| stdin == STDIN) {
             let hint = "give the lines in a FILE, or the commands' input with --stdin FILE";
             return Err(CliError::usage(
@@ -91,6 +98,7 @@ impl<'a> BatchInput<'a> {
             ));
         }
         let source = match (&args.array, args.each_line) {
+            _ if let Some(file) = &args.csv => TaskSource::Table(Box::new(values::read_table(file, args)?)),
             (Some(array), _) => TaskSource::Numbers(NumberRange::parse(array)?),
             (None, true) => {
                 check_count(list_of(text).count())?;
@@ -98,20 +106,20 @@ impl<'a> BatchInput<'a> {
             }
             (None, false) if !args.argv.is_empty() => {
                 return Err(CliError::usage(
-                    "a command needs --each-line or --array",
-                    "put --each-line or --array FROM-TO before the --",
+                    "a command needs --csv, --each-line or --array",
+                    "put --csv TABLE, --each-line or --array FROM-TO before the --",
                 ));
             }
             (None, false) if args.files.is_given() => {
                 return Err(CliError::usage(
-                    "--in, --data, --out, --stdin, --env and --with need --each-line or --array",
+                    "--in, --data, --out, --stdin, --env and --with need --csv, --each-line or --array",
                     "for tasks from a file, write `in`, `data`, `out`, `stdin`, `env` and `with` into each payload",
                 ));
             }
             (None, false) => {
                 let Some(file) = args.file.as_deref() else {
                     let hint = "e.g. rc-node batch submit tasks.jsonl, or rc-node batch submit --array 1-20 -- echo {}";
-                    return Err(CliError::usage("a FILE with tasks, --each-line or --array is required", hint));
+                    return Err(CliError::usage("a FILE with tasks, --csv, --each-line or --array is required", hint));
                 };
                 let file = if file == STDIN { "standard input" } else { file };
                 let (own, tasks) = of_file(file, text)?;
@@ -133,22 +141,36 @@ impl<'a> BatchInput<'a> {
         match &self.source {
             TaskSource::Numbers(range) => range.count,
             TaskSource::Lines(lines) => lines.len(),
+            TaskSource::Table(table) => table.count(),
             TaskSource::Json(.., tasks) => tasks.len(),
         }
     }
 
-    /// The number, the line or the JSON text of a task.
+    /// The number of `--in` options that name other files for each command.
+    pub(super) fn own_inputs(&self) -> usize {
+        let is_own = |flag: &str| {
+            if let TaskSource::Table(table) = &self.source { table.is_named_in(flag) } else { is_in(flag) }
+        };
+        self.args.files.ins.iter().filter(|flag| is_own(&flag.to_string_lossy())).count()
+    }
+
+    /// The number, the line or the JSON text of a task, or the place of its row.
     fn value(&self, index: usize) -> Cow<'a, str> {
         match &self.source {
             TaskSource::Numbers(range) => range.get(index).into(),
             TaskSource::Lines(lines) => lines[index].into(),
+            TaskSource::Table(table) => table.place(index).into(),
             TaskSource::Json(.., tasks) => tasks[index].get().into(),
         }
     }
 
     /// The place of a task in the input.
     fn place(&self, index: usize) -> String {
-        let TaskSource::Json(file, text, tasks) = &self.source else { return format!("{:?}", self.value(index)) };
+        let (file, text, tasks) = match &self.source {
+            TaskSource::Json(file, text, tasks) => (file, text, tasks),
+            TaskSource::Table(table) => return table.place(index),
+            _ => return format!("{:?}", self.value(index)),
+        };
         let line =
             |task: &RawValue| 1 + text[..task.get().as_ptr().addr() - text.as_ptr().addr()].matches('\n').count();
         match line(tasks[index]) {
@@ -163,8 +185,15 @@ impl<'a> BatchInput<'a> {
         let wrong = |error: serde_json::Error| {
             refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
-        let mut task = match self.source {
+        let mut task = match &self.source {
             TaskSource::Json(..) => serde_json::from_str(&self.value(index)).map_err(wrong)?,
+            TaskSource::Table(table) => {
+                let row = table.row(index);
+                let mut payload = CommandPayload::of_argv(row.argv(&self.args.argv)?);
+                files::apply(files, &self.args.files, &CommandValues::Row(&row), &mut payload)
+                    .map_err(|error| CliError { what: format!("{}: {}", table.place(index), error.what), ..error })?;
+                RawObject::of(&TaskRequest { metadata: Some(row.metadata()?), ..TaskRequest::command(&payload) })?
+            }
             _ => command(&self.args.argv, &self.value(index), index as u64 + 1, &self.args.files, files)?,
         };
         task.apply(&self.flags)?;
@@ -180,15 +209,18 @@ impl<'a> BatchInput<'a> {
         self.write_task(0, files, &mut body)?;
         let bytes = (body.len() - begin).saturating_mul(count);
         // Commands are alike, except that only some carry their files. The node would say the same much later.
-        if bytes > BATCH_BYTES_MAX && !files.has_inline() && !matches!(self.source, TaskSource::Json(..)) {
+        if bytes > BATCH_BYTES_MAX
+            && !files.has_inline()
+            && !matches!(self.source, TaskSource::Json(..) | TaskSource::Table(_))
+        {
             let (bytes, limit) = (show_size(bytes as u64), show_size(BATCH_BYTES_MAX as u64));
             let why = format!("the {count} commands of the batch have {bytes}; the limit is {limit}");
             return Err(CliError::usage(why, "put a long script into a file, and send that with --in"));
         }
         for index in 1..count {
             if count > TASKS_PER_REQUEST_MAX || body.len() > JSON_BYTES_MAX {
-                // Finds the files of the others.
-                let mut rest = (index..count).filter(|_| self.args.files.is_given());
+                // Finds the files of the others, and the mistakes in their rows.
+                let mut rest = (index..count).filter(|_| self.args.files.is_given() || self.args.csv.is_some());
                 return rest.try_for_each(|index| self.write_task(index, files, &mut Vec::new())).map(|()| None);
             }
             body.push(b',');
@@ -267,7 +299,7 @@ fn refused(place: &str, error: InvalidRequest) -> CliError {
     CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
 }
 
-/// Reads the file or the standard input that the tasks are made of; empty if they come from a range.
+/// Reads the file or the standard input that the tasks are made of; empty for a range or a table.
 pub(super) fn read(args: &BatchSubmitArgs) -> Result<String, CliError> {
     match args.file.as_deref().or(args.each_line.then_some(STDIN)) {
         Some(file) => InputText::open(Path::new(file), !args.each_line)?.read(BATCH_BYTES_MAX as u64),
@@ -280,8 +312,8 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
     let broken = |error: &serde_json::Error| {
         let (line, column) = place_of(error, text);
         let why = format!("{file}:{line}:{column}: is not JSON: {}", json_cause(error, text));
-        let hint =
-            "write a JSON list of tasks, or one task per line; for a command for each line: --each-line -- CMD {}";
+        let hint = "write a JSON list of tasks, or one task per line; for a command for each line: --each-line -- CMD {}; \
+             for a table: --csv FILE -- CMD {COLUMN}";
         CliError::new(ExitKind::Usage, "the batch is not valid", why, hint)
     };
     let raws: Vec<&RawValue> = if text.trim_start().starts_with('[') {
@@ -336,6 +368,6 @@ fn command(
         words.push(value.to_owned());
     }
     let mut payload = CommandPayload::of_argv(words);
-    files::apply(files, flags, value, number, &mut payload)?;
+    files::apply(files, flags, &CommandValues::One(value, number), &mut payload)?;
     RawObject::of(&TaskRequest::command(&payload))
 }

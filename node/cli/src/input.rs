@@ -23,7 +23,7 @@ const BEGINNING_BYTES: u64 = 1 << 20;
 
 /// A file or standard input, as far as it has been read.
 pub(super) struct InputText {
-    name: String,
+    pub(super) name: String,
     source: Box<dyn Read + Send>,
     /// The length of a regular file, else 0.
     known_bytes: u64,
@@ -78,12 +78,14 @@ impl InputText {
         Ok(self.known_bytes <= max && self.read_up_to(max).map(|()| self.bytes.len() as u64 <= max)?)
     }
 
+    /// All bytes, if there are at most `max`.
+    pub(super) fn bytes(&mut self, max: u64) -> Result<Vec<u8>, CliError> {
+        if self.fits(max)? { Ok(std::mem::take(&mut self.bytes)) } else { Err(self.too_large(max)) }
+    }
+
     /// The whole text, if it has at most `max` bytes.
     pub(super) fn read(mut self, max: u64) -> Result<String, CliError> {
-        if !self.fits(max)? {
-            return Err(self.too_large(max));
-        }
-        text::decode(std::mem::take(&mut self.bytes)).map_err(|error| self.not_text(error))
+        text::decode(self.bytes(max)?).map_err(|error| self.not_text(error))
     }
 
     /// The whole text, if it has no more than the node's longest payload and `rest`. Asks the node only for a text that

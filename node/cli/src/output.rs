@@ -121,6 +121,12 @@ impl<W: Write> FormatPrinter<W> {
         self.text(&text)
     }
 
+    /// Prints a table whose headings come from its data.
+    pub(super) fn grid(&mut self, head: &[String], rows: &[Vec<StyledCell>]) -> Result<(), CliError> {
+        let head: Vec<_> = head.iter().map(|name| name.replace(char::is_control, " ").to_uppercase()).collect();
+        self.text(&table::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows, &self.style, true))
+    }
+
     /// Prints one line for each row, without headings, for output that grows: words for a table, otherwise as in a
     /// list.
     pub(super) fn lines<T: TableRow>(&mut self, rows: &[T]) -> Result<(), CliError> {

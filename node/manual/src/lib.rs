@@ -71,6 +71,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "secrets"
     "storage"
     "batches-and-flows"
+    "sweeps"
     "schedules"
     "services"
     "placement"

@@ -89,3 +89,14 @@ fn an_old_device_cannot_have_the_late_task_of_a_revoked_one_run() {
 fn a_crowd_of_old_and_new_devices_starts_at_once() {
     crate::crowd::starts_and_returns(Some(&release().0));
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_keeps_the_parameters_of_a_sweep() {
+    let mut trio = crate::trio::Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program = release().0;
+        }
+    });
+    crate::sweeps::outlives_its_device(&mut trio);
+}

@@ -369,6 +369,13 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 "HTTP/1.0 404 No\r\n\r\nuntil the end",
             ])
         },
+        "sweep_table" => || {
+            texts(&[
+                "sep=;\r\nT\r\na;;a b\r\n-1.000,5;\"x\"\"\n\";=1\n",
+                "a,b\n$(x),2\n",
+                "x\n{\"a\":{\"b\":NaN},\"c\":[1]}",
+            ])
+        },
         "http_allow" => || texts(&["192.168.1.0/24:8080", "[fd00::]/8", "127.0.0.1:9000", "::1"]),
         "task_request" => || {
             texts(&[

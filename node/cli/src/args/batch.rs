@@ -10,6 +10,8 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
+  rc-node batch submit --csv params.csv -- sim --rate {rate}
+  rc-node batch results last --wait -o csv > results.csv
   rc-node batch submit tasks.jsonl --name thumbnails --wait
   rc-node batch submit numbers.txt --each-line -- factor {}
   rc-node batch submit --array 1-1000 --name factors -- factor {}
@@ -27,6 +29,7 @@ pub(crate) enum BatchVerb {
     /// Submit many tasks at once and print the batch's id
     #[command(after_help = "\
 Examples:
+  rc-node batch submit --csv params.csv --in sim.py --wait -- python3 sim.py --rate {rate}
   rc-node batch submit tasks.json --wait
   rc-node batch submit - --name nightly < tasks.jsonl
   rc-node batch submit numbers.txt --each-line --timeout 20s -- factor {}
@@ -34,7 +37,8 @@ Examples:
   rc-node batch submit --array 1-1000 -- factor {}
   ls photos/*.jpg | rc-node batch submit --each-line --in {} --out 'small-*' \\
       --wait -- convert {} -resize 800x small-{/}
-{} is replaced with the line or the number; without {}, it becomes the last argument. With --in or \
+With --csv, {NAME} is replaced with the cell of the column NAME, and {#} with the row's number. \
+Otherwise {} is replaced with the line or the number; without {}, it becomes the last argument. With --in or \
 --out, commands and files also know {.}, {/}, {//}, {/.} and {#}, as in `rc-node map`.
 With a shell, write {} after the script; inside it, the shell could run parts of a file's name as commands:
   rc-node batch submit --each-line --in {} -- sh -c 'wc -l \"$1\"' sh {}")]
@@ -68,6 +72,22 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Print a row for each task, in order, with its parameters, its status and its output
+    #[command(after_help = "\
+Examples:
+  rc-node batch results last
+  rc-node batch results last --wait -o csv > results.csv
+If an output is a JSON object, or ends with a line that is one, its fields become columns.")]
+    Results {
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+        #[arg(value_name = "BATCH", value_parser = id)]
+        id: String,
+        #[command(flatten)]
+        wait: WaitFlag,
+        /// Output format
+        #[arg(short, long, value_enum, ignore_case = true, default_value_t = ResultsFormat::Table, value_name = "FORMAT")]
+        output: ResultsFormat,
+    },
     /// Retry a batch's or flow's failed and timed-out tasks
     #[command(
         after_help = "Examples:\n  rc-node batch retry-failed last --wait\n  rc-node batch retry-failed last --cancelled"
@@ -90,7 +110,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
-        /// Where to save them
+        /// Where to save them; with {#} in it, each task gets a directory with its number
         #[arg(value_name = "DIR", default_value = ".")]
         dir: PathBuf,
         #[command(flatten)]
@@ -105,6 +125,23 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         #[command(flatten)]
         output: OutputArgs,
     },
+}
+
+/// The formats of `batch results`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ResultsFormat {
+    /// A table, with the first lines of each output
+    Table,
+    /// A table with ids and whole outputs
+    Wide,
+    /// For spreadsheets, with commas; text that looks like a formula gets a ' before it
+    Csv,
+    /// The same with tabs
+    Tsv,
+    /// A JSON list of objects
+    Json,
+    /// One JSON object per line
+    Jsonl,
 }
 
 /// Selects the tasks of a batch to list.
@@ -168,6 +205,13 @@ pub(crate) struct BatchSubmitArgs {
     /// text; - is standard input
     #[arg(value_name = "FILE", conflicts_with = "array")]
     pub(crate) file: Option<String>,
+    /// Run the command once for each row of this CSV or TSV table, with {COLUMN} replaced by the row's cell; - is
+    /// standard input
+    #[arg(long, visible_alias = "tsv", value_name = "TABLE", requires = "argv", conflicts_with_all = ["file", "array", "each_line"])]
+    pub(crate) csv: Option<String>,
+    /// Pass numbers of the table such as 1.234,5 as 1234.5
+    #[arg(long, requires = "csv")]
+    pub(crate) decimal_comma: bool,
     /// Run the command once for each line of FILE [default FILE: standard input]
     #[arg(long, requires = "argv")]
     pub(crate) each_line: bool,

@@ -1,13 +1,15 @@
 //! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
 
+mod files;
+mod results;
 mod stall;
 
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
-use crate::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
+use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
 use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
-use crate::files::{FileSaver, LocalInputs, inline_room};
+use crate::files::{LocalInputs, inline_room};
 use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
@@ -16,16 +18,16 @@ use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::stored::SendOptions;
 use crate::watch::NoFitReason;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use files::fetch;
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
 use rc_node_model::endpoint::{ApiCall, ApiEndpoint};
 use rc_node_model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, RESULT, RETRY_BATCH, RetryQuery,
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, RETRY_BATCH, RetryQuery,
     SUBMIT_BATCH, SubmitQuery,
 };
 use rc_node_model::trace::TraceContext;
-use rc_scheduler::Status;
 use stall::BatchStallDetector;
+use std::io::IsTerminal;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -43,8 +45,6 @@ const UNFIT_SHOWN: usize = 3;
 const LISTED: u32 = 100;
 /// Most batches in a list.
 const BATCHES_MAX: u32 = 200;
-/// Number of tasks whose files are fetched at the same time.
-const AT_ONCE: usize = 8;
 
 pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliError> {
     match args.verb {
@@ -64,6 +64,16 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
                     Ok(ExitKind::Ok.code())
                 }
             }
+        }
+        BatchVerb::Results { mut id, wait, output } => {
+            let (mut session, mut code) = (NodeSession::daemon(place).await?, ExitKind::Ok.code());
+            if let Some(timeout) = wait.wait {
+                match wait_over(&mut session, &id, timeout, "batch").await? {
+                    BatchWaitOutcome::Code(code) => return Ok(code),
+                    BatchWaitOutcome::Over(view) => (code, id) = (over_code(&view), view.batch_id),
+                }
+            }
+            results::print(&mut session, &id, output, u32::MAX).await.map(|()| code)
         }
         BatchVerb::RetryFailed { id, cancelled, wait, output } => {
             let mut session = NodeSession::daemon(place).await?;
@@ -132,8 +142,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let mut session = NodeSession::daemon(place).await?;
     if !files.is_empty() {
         if key.is_none() {
-            let own = args.files.ins.iter().filter(|flag| crate::replacement::is_in(&flag.to_string_lossy()));
-            files.read_small(inline_room(&mut session.client).await, own.count())?;
+            files.read_small(inline_room(&mut session.client).await, input.own_inputs())?;
         }
         files.upload(place).await?;
         body = input.json(&mut files)?;
@@ -276,13 +285,20 @@ async fn wait_for<W: std::io::Write>(
     match wait_over(session, id, timeout, "batch").await? {
         BatchWaitOutcome::Code(code) => Ok(code),
         BatchWaitOutcome::Over(view) => {
+            let shows_outputs = output.format() == OutputFormat::Table && std::io::stdout().is_terminal();
+            if shows_outputs {
+                // The batch's outcome counts, also if an output is missing.
+                match results::print(session, &view.batch_id, ResultsFormat::Table, LISTED).await {
+                    Err(error) if error.exit == ExitKind::Failed => error.print(),
+                    printed => printed?,
+                }
+                output.text("\n")?;
+            }
             let view = look(session, &view.batch_id, tasks, limit).await?;
             output.look_at_the_clock();
             print(output, &view)?;
-            if output.format() == OutputFormat::Table {
-                let id = &view.batch_id;
-                let hint = format!("a task's output: rc-node result ID; the ids: rc-node batch show {id} --tasks all");
-                ProgressReporter::stderr().notice(&hint);
+            if output.format() == OutputFormat::Table && !shows_outputs {
+                ProgressReporter::stderr().notice(&format!("the outputs: rc-node batch results {}", view.batch_id));
             }
             Ok(over_code(&view))
         }
@@ -371,41 +387,6 @@ pub(super) async fn wait_over(
     }
     progress.clear();
     Ok(BatchWaitOutcome::Over(Box::new(view)))
-}
-
-/// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
-/// the same name.
-async fn fetch(
-    place: &NodePaths,
-    session: &mut NodeSession,
-    id: &str,
-    dir: &Path,
-    backup: BackupFlag,
-) -> Result<(), CliError> {
-    let view = look(session, id, TaskSelection::All, u32::MAX).await?;
-    let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
-    let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
-    let saver = FileSaver::new(place, !backup.no_backup);
-    let fetch = async |task: &str| {
-        let mut client = session.client.another();
-        let view = client.call(RESULT.of(task)).await?;
-        saver.save(client, &view, dir).await
-    };
-    stream::iter(over.map(|task| fetch(&task.task_id))).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-    let files = saver.end()?;
-    let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
-    ProgressReporter::stderr().notice(&format!("{what} written to {}", dir.display()));
-    if let failed @ 1.. = view.failed + view.cancelled {
-        ProgressReporter::stderr().notice(&format!(
-            "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
-        ));
-    }
-    let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
-    if open > 0 {
-        ProgressReporter::stderr()
-            .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
-    }
-    Ok(())
 }
 
 fn print_done<W: std::io::Write>(

@@ -225,6 +225,12 @@ pub(super) async fn see_through(
         }
         ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
             let finished = finish(&session.client, &view, &seen).await;
+            // An error names the device itself.
+            let device = view.device.as_ref().filter(|_| finished.is_ok() && progress.is_terminal());
+            if let Some(device) = device {
+                let below = if seen.within_line { "\n" } else { "" };
+                progress.notice(&format!("{below}rc-node: ran on {device}"));
+            }
             if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
                 let hint = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code));
@@ -251,7 +257,8 @@ pub(super) async fn see_through(
                     let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
                     CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
                 };
-                let bars = ProgressReporter::stderr().with_bars(true).after_output(seen.within_line);
+                let bars =
+                    ProgressReporter::stderr().with_bars(true).after_output(seen.within_line && device.is_none());
                 let (files, client) = (OutputFiles::of(view.result.as_deref()), || session.client.another());
                 tokio::select! {
                     saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, Path::new("."))) => saved.map_err(ours)?,

@@ -152,6 +152,11 @@ impl CommandOutput {
         (self.stdout.bytes, self.stderr.bytes)
     }
 
+    /// Forgets the standard error, so that a long one is not fetched.
+    pub(super) fn drop_stderr(&mut self) {
+        self.stderr = ResultStream::default();
+    }
+
     /// Removes the standard error, and returns its last lines.
     pub(super) fn take_last_lines(&mut self, lines: usize) -> String {
         let text = String::from_utf8_lossy(&std::mem::take(&mut self.stderr.bytes)).into_owned();

@@ -1,0 +1,55 @@
+//! `batch files`: writes the files that the commands of a batch have left.
+
+use super::look;
+use crate::args::{BackupFlag, TaskSelection};
+use crate::error::CliError;
+use crate::files::FileSaver;
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rc_node_model::api::BatchTaskView;
+use rc_node_model::routes::RESULT;
+use rc_scheduler::Status;
+use std::path::Path;
+
+/// Number of tasks whose files are fetched at the same time.
+const AT_ONCE: usize = 8;
+
+/// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
+/// the same name.
+pub(super) async fn fetch(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    id: &str,
+    dir: &Path,
+    backup: BackupFlag,
+) -> Result<(), CliError> {
+    let view = look(session, id, TaskSelection::All, u32::MAX).await?;
+    let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
+    let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
+    let saver = FileSaver::new(place, !backup.no_backup);
+    let fetch = async |task: &BatchTaskView| {
+        let mut client = session.client.another();
+        let view = client.call(RESULT.of(&task.task_id)).await?;
+        let numbered = dir.to_str().map(|dir| dir.replace("{#}", &(task.index + 1).to_string()));
+        saver.save(client, &view, numbered.as_deref().map_or(dir, Path::new)).await
+    };
+    stream::iter(over.map(&fetch)).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+    let files = saver.end().map_err(|error| match error.why.contains("result of another task") {
+        true => CliError { hint: format!("a directory for each task: rc-node batch files {id} 'run-{{#}}'"), ..error },
+        false => error,
+    })?;
+    let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
+    ProgressReporter::stderr().notice(&format!("{what} written to {}", dir.display()));
+    if let failed @ 1.. = view.failed + view.cancelled {
+        ProgressReporter::stderr().notice(&format!(
+            "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
+        ));
+    }
+    let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
+    if open > 0 {
+        ProgressReporter::stderr()
+            .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
+    }
+    Ok(())
+}
