@@ -88,9 +88,11 @@ Examples:
   rc-node --allow command                  run a node on this device, which may run commands
   rc-node invite                           show three words for another device
   rc-node join canal ozone lizard          on that device: join this cluster
-  rc-node submit echo -p message=hi --wait
-  rc-node exec -- uname -a
+  rc-node exec -- uname -a                 run a command on the best device
+  rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
 
+`rc-node help COMMAND` shows the options of a command. Those of a node, such as --allow and --name, are in \
+`rc-node help run`; they also work without `run`.
 Exit codes: 0 ok, 1 failed, 2 invalid arguments, 3 not found, 4 not allowed, 5 no node runs here, \
 6 not ended yet, 7 accepted but no suitable device now, 8 ambiguous id, 9 some tasks failed.
 Settings come from flags, then RC_NODE_* variables, then the config file, then defaults."
@@ -228,7 +230,7 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Show everything that happened to a task, with device and attempt
     #[command(after_help = "Examples:\n  rc-node history last\n  rc-node history last -o json")]
     History(IdArgs),
-    /// Submit many tasks at once
+    /// Submit many tasks at once, e.g. one for each row of a table, and collect their results
     Batch(BatchArgs),
     /// Run tasks that depend on each other and use each other's results
     Flow(FlowArgs),

@@ -62,7 +62,7 @@ fn parse() -> Result<command::CliArgs, CliError> {
     if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
         return Ok(frequent.into());
     }
-    let parsed = manual::with_topics(grammar()).try_get_matches();
+    let parsed = manual::with_overview(grammar()).try_get_matches();
     match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),
         Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),

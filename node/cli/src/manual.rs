@@ -1,16 +1,28 @@
-//! `rc-node help TOPIC` prints a page of the manual, and `rc-node help` lists the topics after the commands.
+//! `rc-node help TOPIC` prints a page of the manual, and `rc-node help` lists the commands and the topics.
 
 #[cfg(test)]
 mod tests;
 
 use super::error::{CliError, ExitKind};
 use super::output::{FormatPrinter, OutputFormat, OutputStyle};
+use super::width::prose;
 use clap::Command;
-use rc_node_manual::{ManualPage, PAGES, to_terminal};
+use rc_node_manual::{ManualPage, PAGES, sections, to_terminal};
 use std::ffi::OsString;
 
 /// Longer lines are hard to read.
 const COLUMNS_MAX: usize = 120;
+const HELP_COLUMNS_MAX: usize = 100;
+
+/// The headings of the help, each with its verbs.
+const PURPOSES: [(&str, &str); 6] = [
+    ("Everyday commands", "exec map batch ps logs result cancel peers status open doctor"),
+    ("Set up devices", "demo run invite join service config policy name leave completions"),
+    ("More ways to run work", "submit watch schedule flow template serve forward mcp"),
+    ("Follow and examine tasks", "show wait attach retry workdir history explain plan sched"),
+    ("Software, secrets and data", "software secret task blob rm"),
+    ("Monitor the cluster", "notify events stats metrics"),
+];
 
 /// The page that these arguments ask for; `None` leaves them to clap, which knows the verbs.
 pub(super) fn asked_for(args: impl Iterator<Item = OsString>) -> Option<&'static ManualPage> {
@@ -37,12 +49,38 @@ pub(super) fn print(page: &ManualPage) -> Result<u8, CliError> {
     Ok(ExitKind::Ok.code())
 }
 
-/// The command line with the topics in its help: all of them in the long one, and where to find them in the short one.
-pub(super) fn with_topics(command: Command) -> Command {
+/// The visible verbs under their headings. A verb that [`PURPOSES`] lacks comes last.
+fn verbs_by_purpose(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
+    let mut rest: Vec<_> = command.get_subcommands().filter(|verb| !verb.is_hide_set()).collect();
+    let mut take = |name: &str| rest.iter().position(|verb| verb.get_name() == name).map(|at| rest.remove(at));
+    let mut groups =
+        Vec::from(PURPOSES.map(|(purpose, names)| (purpose, names.split(' ').filter_map(&mut take).collect())));
+    groups.extend((!rest.is_empty()).then_some(("Other commands", rest)));
+    groups
+}
+
+/// The command line with its overview: the verbs by purpose, and the manual's topics in the long help. The options of a
+/// node are left to the help of `run`.
+pub(super) fn with_overview(command: Command) -> Command {
+    let columns = OutputStyle::of_stdout().columns.unwrap_or(HELP_COLUMNS_MAX).min(HELP_COLUMNS_MAX);
+    let mut verbs = String::new();
+    for (purpose, group) in verbs_by_purpose(&command) {
+        let row = |verb: &&Command| {
+            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+            prose(&format!("  {:11}  {about}\n", verb.get_name()), columns, 15)
+        };
+        verbs += &format!("{purpose}:\n{}\n", group.iter().map(row).collect::<String>());
+    }
+    let template =
+        format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{verbs}Options:\n{{options}}{{after-help}}");
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let short = format!("{help}\nManual: `rc-node help TOPIC`; `rc-node help` lists the topics.");
-    let width = PAGES.iter().map(|page| page.topic.len()).max().unwrap_or(0);
-    let rows = PAGES.iter().map(|page| format!("\n  {:width$}  {}", page.topic, page.title()));
-    let long = format!("{help}\n\nManual: rc-node help TOPIC{}", rows.collect::<String>());
-    command.after_help(short).after_long_help(long)
+    let mut long = format!("{help}\n\nManual: rc-node help TOPIC");
+    let width = topics().map(str::len).max().unwrap_or(0);
+    for (section, pages) in sections() {
+        long += &format!("\n\n{section}:");
+        long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, page.title())));
+    }
+    let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
+    command.help_template(template).after_help(short).after_long_help(long)
 }

@@ -16,6 +16,10 @@ pub use terminal::to_terminal;
 pub struct ManualPage {
     /// The name of its file, without the ending.
     pub topic: &'static str,
+    /// The part of the manual that lists it; empty for the index.
+    pub section: &'static str,
+    /// Its contents in a few words; empty if the title says enough.
+    pub summary: &'static str,
     /// Its source.
     pub markdown: &'static str,
     /// The output of `build.rs`.
@@ -40,56 +44,81 @@ impl ManualPage {
     }
 }
 
-macro_rules! pages {
-    ($($topic:literal)+) => {
-        &[$(ManualPage {
+macro_rules! page {
+    ($section:literal, $topic:literal $(, $summary:literal)?) => {
+        ManualPage {
             topic: $topic,
+            section: $section,
+            summary: concat!($($summary)?),
             markdown: include_str!(concat!("../../docs/", $topic, ".md")),
             deflated_html: include_bytes!(concat!(env!("OUT_DIR"), "/", $topic, ".html.deflate")),
-        },)+]
+        }
     };
 }
 
-/// All pages of `node/docs`, in the order in which they are listed.
+macro_rules! pages {
+    ($($section:literal { $($topic:literal $(: $summary:literal)?)* })+) => {
+        &[page!("", "README"), $($(page!($section, $topic $(, $summary)?),)*)+]
+    };
+}
+
+/// The page that lists all others. A test of the command line generates it from [`PAGES`].
+pub static INDEX: &ManualPage = &PAGES[0];
+
+/// The parts of the manual, each with its pages.
+pub fn sections() -> impl Iterator<Item = (&'static str, &'static [ManualPage])> {
+    PAGES[1..].chunk_by(|one, next| one.section == next.section).map(|pages| (pages[0].section, pages))
+}
+
+/// All pages of `node/docs`, in the order in which they are listed. A page may have a summary for the index.
 pub static PAGES: &[ManualPage] = pages! {
-    "getting-started"
-    "configuration"
-    "phone"
-    "away-from-home"
-    "laptop"
-    "tasks"
-    "running-commands"
-    "retries"
-    "requirements"
-    "task-json"
-    "conventions"
-    "built-in-types"
-    "task-types"
-    "files"
-    "software"
-    "checkpoints"
-    "secrets"
-    "storage"
-    "batches-and-flows"
-    "sweeps"
-    "schedules"
-    "services"
-    "placement"
-    "owner-policy"
-    "sandbox"
-    "web-page"
-    "watching"
-    "notifications"
-    "http-api"
-    "python"
-    "celery"
-    "temporal"
-    "assistants"
-    "security"
-    "troubleshooting"
-    "upgrading"
-    "glossary"
-    "architecture"
-    "figures"
-    "retire-cluster"
+    "Tutorial" {
+        "getting-started": "install, join, find each other, stop, leave"
+        "phone": "Termux, starting at boot, battery, what Android withholds"
+        "laptop": "the lid, sleep, the battery, Macs"
+        "away-from-home": "one forwarded port, dynamic DNS, WireGuard, Tailscale"
+    }
+    "Cookbook" {
+    }
+    "Concepts" {
+        "tasks": "states, results, how long they are kept"
+        "running-commands": "output, exit codes, terminals"
+        "files": "inputs and results of commands, a command for each of many files"
+        "software": "programs and Python packages that go where the task goes"
+        "batches-and-flows": "many tasks, every device, tasks that use each other's results"
+        "sweeps": "a command for each row of a table, and a table of results"
+        "schedules": "something every night, whichever devices are online"
+        "services": "a web site, a bot or a language model that stays up"
+        "checkpoints": "long jobs that resume on another device"
+        "secrets": "tokens and keys that only named devices can read"
+        "retries": "when a task runs again"
+        "placement": "scores, turns, fast and slow devices"
+        "owner-policy": "battery, hours, pause, drain"
+        "storage": "what devices keep and drop, freeing space, slow links"
+        "sandbox": "what a command can reach"
+        "security": "whom a cluster trusts, and with what"
+        "web-page": "the cluster in a browser and on a phone"
+        "watching"
+        "notifications": "a message when a job fails or a device is in trouble"
+        "architecture": "how it works, and where the code is"
+    }
+    "Reference" {
+        "commands": "every command with its arguments and examples"
+        "configuration": "all settings, the configuration file, running as a service"
+        "conventions"
+        "requirements": "what a task can ask of a device"
+        "task-json": "the fields of a request"
+        "built-in-types": "payloads and results"
+        "task-types": "in any language, as a WebAssembly module, in Rust"
+        "http-api": "routes, errors, the token"
+        "python": "a client, functions on other devices"
+        "celery": "the tasks of an existing application"
+        "temporal": "the activities of a workflow"
+        "assistants": "let an assistant run commands on the devices"
+        "troubleshooting": "from symptom to cause"
+        "upgrading": "what to know when you install a new version"
+        "retire-cluster": "old calls, commands and fields, and what replaces them"
+        "figures": "measurements with their methods"
+        "glossary": "what the words mean"
+    }
 };

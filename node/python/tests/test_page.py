@@ -265,6 +265,7 @@ class PageTest(PageCase):
         page = context.new_page()
         page.goto(f"{self.nodes[0].url}/docs?page=tasks#results")
         expect(page.get_by_role("heading", name="Results", exact=True)).to_be_in_viewport()
+        expect(page.locator("nav strong")).to_contain_text(["Tutorial", "Concepts", "Reference"])
         page.get_by_role("link", name="All routes").click()
         page.get_by_text("POST /v1/tasks Submits tasks").click()
         expect(page.get_by_role("row", name="Idempotency-Key")).to_be_visible()

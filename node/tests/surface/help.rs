@@ -5,7 +5,8 @@ use insta::assert_snapshot;
 
 /// The names in the lists of commands of a help text.
 fn subcommands(help: &str) -> Vec<String> {
-    let list = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let list = help.lines().skip_while(|line| !["Commands:", "Everyday commands:"].contains(line));
+    let list = list.take_while(|line| !["Arguments:", "Options:"].contains(line));
     let names = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     names.filter(|name| !["", "help"].contains(name)).map(str::to_owned).collect()
 }

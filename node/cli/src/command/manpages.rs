@@ -10,7 +10,7 @@ use std::io;
 use std::path::Path;
 
 pub(super) fn manpages(dir: &Path) -> Result<u8, CliError> {
-    let mut command = manual::with_topics(grammar()).disable_help_subcommand(true);
+    let mut command = manual::with_overview(grammar()).disable_help_subcommand(true);
     command.build();
     let written = fs::create_dir_all(dir).and_then(|()| write(&command, dir));
     written.map_err(|error| CliError::file("write manual pages to", dir.display(), &error))?;

@@ -1,6 +1,8 @@
 //! Checks the manual: links and anchors exist, the command line accepts every example, and each page is a topic.
 
 mod defaults;
+#[cfg(all(unix, feature = "mcp"))]
+mod generated;
 mod shell;
 
 use super::*;
@@ -165,15 +167,35 @@ fn the_command_line_accepts_every_example() {
 }
 
 #[test]
-fn every_page_is_a_topic_and_in_the_readme() {
+fn every_page_is_a_topic_and_the_readme_leads_to_them() {
     let names = documents().into_iter().filter(|(path, _)| path.parent().is_some_and(|dir| dir.ends_with("docs")));
     let names: BTreeSet<String> =
         names.map(|(path, _)| path.file_stem().expect("a name").to_string_lossy().into_owned()).collect();
     let topics: BTreeSet<String> = PAGES.iter().map(|page| page.topic.to_owned()).collect();
     assert_eq!(topics, names, "PAGES in node/manual/src/lib.rs has every page of node/docs");
-    let readme = read(&root().join("README.md"));
-    let missing: Vec<_> = names.iter().filter(|name| !readme.contains(&format!("(node/docs/{name}.md)"))).collect();
-    assert!(missing.is_empty(), "README.md does not name {missing:?}");
+    assert!(read(&root().join("README.md")).contains("(node/docs/README.md)"), "README.md links the index");
+}
+
+#[test]
+fn topics_keep_their_names() {
+    let known = "getting-started configuration phone away-from-home laptop tasks running-commands retries requirements \
+                 task-json conventions built-in-types task-types files software checkpoints secrets storage \
+                 batches-and-flows schedules services placement owner-policy sandbox web-page watching notifications \
+                 http-api python celery temporal assistants security troubleshooting upgrading glossary architecture \
+                 figures retire-cluster";
+    for topic in known.split(' ') {
+        assert!(asked_for(["help", topic].map(OsString::from).into_iter()).is_some(), "{topic}");
+    }
+}
+
+#[test]
+fn the_help_groups_all_verbs_and_leaves_the_options_of_a_node_to_run() {
+    let mut command = with_overview(crate::grammar());
+    assert_eq!(verbs_by_purpose(&command).len(), PURPOSES.len(), "a verb has no place in PURPOSES");
+    let help = command.render_long_help().to_string();
+    assert!(help.contains("[COMMAND]\n\nEveryday commands:\n  exec ") && !help.contains("--retention"), "{help}");
+    assert!(command.find_subcommand_mut("run").unwrap().render_help().to_string().contains("--retention"));
+    assert!(command.try_get_matches_from(["rc-node", "--retention", "2h"]).is_ok());
 }
 
 #[test]
@@ -192,8 +214,8 @@ fn help_prints_pages_and_leaves_the_verbs_to_clap() {
         assert!(asked_for(args(other)).is_none(), "{other:?}");
     }
     let verbs: Vec<_> = CliArgs::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    let help = with_topics(CliArgs::command()).render_long_help().to_string();
-    for page @ ManualPage { topic, .. } in PAGES {
+    let help = with_overview(CliArgs::command()).render_long_help().to_string();
+    for page @ ManualPage { topic, .. } in &PAGES[1..] {
         // A page with the name of a verb hides the verb's help, so it must say how to get that.
         let names_help = page.markdown.contains(&format!("`rc-node {topic} --help`"));
         assert!(names_help || !verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");

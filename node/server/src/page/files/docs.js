@@ -4,6 +4,7 @@ import { ask, el, fill, get, prose } from "./base.js"
 
 const main = document.getElementById("main")
 const API = "api"
+const INDEX = "README"
 
 // Lets a table scroll, and labels its cells for narrow screens, which show no headings.
 function fitTable(table) {
@@ -141,15 +142,15 @@ function api({ info, paths, components }) {
 }
 
 async function show() {
-  const topics = await get("/v1/manual")
-  const page = new URLSearchParams(location.search).get("page") ?? topics[0].topic
+  const page = new URLSearchParams(location.search).get("page") ?? INDEX
   const entry = (topic, title) =>
     el("a", { href: `/docs?page=${topic}`, "aria-current": topic === page && "page" }, title)
-  fill(
-    document.getElementById("topics"),
-    topics.map(({ topic, title }) => entry(topic, title)),
-    entry(API, "All routes"),
+  // The menu has the headings and the links of the index.
+  const link = (a) => entry(new URL(a.getAttribute("href"), location).searchParams.get("page"), a.textContent)
+  const menu = (await manual(INDEX)).map((part) =>
+    part.matches("h2") ? el("strong", {}, part.textContent) : [...part.querySelectorAll("li a")].map(link),
   )
+  fill(document.getElementById("topics"), menu.flat(), entry(API, "All routes"))
   fill(main, page === API ? api(await get("/openapi.json")) : await manual(page))
   document.title = `${main.querySelector("h1")?.textContent} – rc-node`
   if (location.hash) document.getElementById(decodeURIComponent(location.hash.slice(1)))?.scrollIntoView()
