@@ -25,7 +25,10 @@ const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
 /// Runs the program with the process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    rc_node_cli::run_with(&DaemonLauncher)
+    let main = || rc_node_cli::run_with(&DaemonLauncher);
+    #[cfg(windows)]
+    let main = || rc_node_sandbox::windows::run_main(main);
+    main()
 }
 
 #[derive(Debug)]
@@ -48,12 +51,12 @@ impl NodeLauncher for DaemonLauncher {
         rc_node_engine::telemetry::init(format);
     }
 
-    #[cfg(all(unix, feature = "wasm"))]
+    #[cfg(feature = "wasm")]
     fn check_module(&self, module: &mut dyn Read, function: Option<&str>, fields: usize) -> Result<(), String> {
         rc_node_runner::handlers::wasm::check_module(module, function, fields)
     }
 
-    #[cfg(not(all(unix, feature = "wasm")))]
+    #[cfg(not(feature = "wasm"))]
     fn check_module(&self, _: &mut dyn Read, _: Option<&str>, _: usize) -> Result<(), String> {
         Ok(())
     }
@@ -71,14 +74,9 @@ struct NodeDaemon {
 impl NodeDaemon {
     async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
         paths::make_private_dir(&settings.node.data_dir).map_err(NodeLaunchError::DataDir)?;
-        let node = settings.node.clone();
+        let mut node = settings.node.clone();
         // Named, so that the node tries its workers before it offers their task types.
-        #[cfg(unix)]
-        let node = {
-            let mut node = node;
-            node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
-            node
-        };
+        node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
         let handle = Node::start(node).await.map_err(launch_error)?.handle();
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {

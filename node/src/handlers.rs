@@ -25,7 +25,6 @@ pub mod ask {
 }
 
 /// `command`: runs a program on the device.
-#[cfg(unix)]
 pub mod command {
     pub use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, sweep_work_root};
 
@@ -58,13 +57,12 @@ pub mod http {
 
 /// `python_eval`: evaluates a Python expression. It needs no Python on the device, and the code cannot reach files or
 /// the network.
-#[cfg(all(unix, feature = "python"))]
+#[cfg(feature = "python")]
 pub mod python {
     pub use rc_node_runner::handlers::python::{PythonEval, WORKER_KIND, serve_worker};
 }
 
 /// Runs a program of the device's owner, in any language, as a task type.
-#[cfg(unix)]
 pub mod script {
     pub use rc_node_runner::handlers::script::ScriptHandler;
 
@@ -86,7 +84,7 @@ pub mod system_info {
 }
 
 /// `wasm`: runs a WebAssembly module, with the same result on every device.
-#[cfg(all(unix, feature = "wasm"))]
+#[cfg(feature = "wasm")]
 pub mod wasm {
     pub use rc_node_runner::handlers::wasm::{ModuleFiles, WORKER_KIND, WasmHandler, fuzz_call, serve_worker};
 
@@ -96,7 +94,7 @@ pub mod wasm {
 
 /// Runs untrusted code in worker processes, so that a crash, a memory bomb or an endless loop ends one worker and not
 /// the node.
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+#[cfg(any(feature = "python", feature = "wasm"))]
 pub mod workers {
     pub use rc_node_runner::handlers::workers::{PoolLimits, WorkerPool};
 }

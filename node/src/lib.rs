@@ -22,15 +22,18 @@ use std::process::ExitCode;
 pub fn worker_main(kind: &str) -> ExitCode {
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();
-    match kind {
-        #[cfg(all(unix, feature = "python"))]
+    let main = || match kind {
+        #[cfg(feature = "python")]
         handlers::python::WORKER_KIND => handlers::python::serve_worker(),
-        #[cfg(all(unix, feature = "wasm"))]
+        #[cfg(feature = "wasm")]
         handlers::wasm::WORKER_KIND => handlers::wasm::serve_worker(),
         #[cfg(unix)]
         sandbox::SPAWNER_KIND => sandbox::serve_spawner(),
         _ => ExitCode::from(2),
-    }
+    };
+    #[cfg(windows)]
+    let main = || rc_node_sandbox::windows::run_main(main);
+    main()
 }
 
 /// Blobs: large data, addressed by its blake3 hash, stored in files, and copied between devices on separate streams.

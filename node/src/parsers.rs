@@ -35,10 +35,10 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     #[cfg(unix)]
     ("activation", rc_node_software::fuzz_activation),
     ("log_frames", rc_node_store::storage::fuzz_decode),
-    #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+    #[cfg(any(feature = "python", feature = "wasm"))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),
     ("payloads", rc_node_model::task_types::fuzz_payloads),
-    #[cfg(all(unix, feature = "wasm"))]
+    #[cfg(feature = "wasm")]
     ("wasm_module", rc_node_runner::handlers::wasm::fuzz_module),
     #[cfg(feature = "http")]
     ("http_answer", rc_node_runner::handlers::http::fuzz_response),

@@ -3,7 +3,6 @@
 
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
-#[cfg(any(unix, test))]
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 const BLOCK_BYTES: usize = 512;
@@ -16,7 +15,6 @@ const NAME_BYTES_MAX: u64 = 64 * 1024;
 const NANOSECONDS: std::ops::Range<usize> = 500..512;
 const SECOND_NS: u64 = 1_000_000_000;
 /// The first size in bytes that does not fit into eleven octal digits.
-#[cfg(any(unix, test))]
 const OCTAL_END: u64 = 1 << 33;
 
 /// A file in the archive.
@@ -34,7 +32,6 @@ pub struct ArchiveEntry {
 
 impl ArchiveEntry {
     /// Writes the entry with its content, which must have the announced length.
-    #[cfg(any(unix, test))]
     pub async fn write(&self, content: impl AsyncRead + Unpin, out: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         if self.path.len() > NAME_BYTES {
             let name = [&self.path, &b"\0"[..]].concat();
@@ -85,7 +82,6 @@ impl ArchiveEntry {
 }
 
 /// Ends an archive.
-#[cfg(any(unix, test))]
 pub async fn finish(out: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
     out.write_all(&[0; 2 * BLOCK_BYTES]).await?;
     out.shutdown().await
@@ -107,7 +103,6 @@ fn padding(bytes: u64) -> &'static [u8] {
     if over == 0 { &[] } else { &ZEROS[over..] }
 }
 
-#[cfg(any(unix, test))]
 fn block(name: &[u8], kind: u8, mode: u32, bytes: u64, modified_ns: i64) -> [u8; BLOCK_BYTES] {
     let mut block = [0; BLOCK_BYTES];
     block[..name.len()].copy_from_slice(name);
@@ -139,7 +134,6 @@ pub fn sum(block: &[u8; BLOCK_BYTES]) -> u64 {
 }
 
 /// Writes a number in octal digits with a NUL behind.
-#[cfg(any(unix, test))]
 fn octal(field: &mut [u8], number: u64) {
     let digits = format!("{number:0width$o}\0", width = field.len() - 1);
     field.copy_from_slice(digits.as_bytes());

@@ -20,12 +20,9 @@ pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
     (total > 0 && available <= total).then_some((total, available))
 }
 
-/// The disk whose mount point is the longest prefix of the path.
+/// The size of the file system that holds `path`, and its free space, in bytes.
 #[cfg(not(unix))]
 pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
-    let path = path.canonicalize().ok()?;
-    let disks = sysinfo::Disks::new_with_refreshed_list().ok()?;
-    let holding = disks.iter().filter(|disk| path.starts_with(disk.mount_point()));
-    let disk = holding.max_by_key(|disk| disk.mount_point().as_os_str().len())?;
+    let disk = fs4::statvfs(path).ok()?;
     Some((disk.total_space(), disk.available_space())).filter(|(total, available)| available <= total)
 }

@@ -25,3 +25,4 @@ pub mod time_of_day;
 pub mod timestamp;
 pub mod units;
 pub mod usage;
+pub mod windows_names;

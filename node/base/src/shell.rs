@@ -117,6 +117,12 @@ impl<T: Copy> ShellLine<T> {
     }
 }
 
+/// Whether a program is a POSIX shell, or a script for one.
+pub fn is_shell_or_script(program: &str) -> bool {
+    let name = program.rsplit('/').next().unwrap_or_default();
+    SHELLS.contains(&name.rsplit('.').next().unwrap_or_default())
+}
+
 /// Whether two words are a shell and the option after which it takes a line.
 pub fn takes_line(program: &str, option: &str) -> bool {
     let is_shell = SHELLS.contains(&program.rsplit('/').next().unwrap_or_default());

@@ -19,7 +19,7 @@ const ASK_PAUSE: Duration = Duration::from_millis(250);
 
 /// The start of an attempt.
 #[derive(Debug, Default)]
-#[cfg_attr(not(unix), expect(dead_code, reason = "only Unix runs commands"))]
+#[cfg_attr(not(unix), expect(dead_code, reason = "only Unix makes checkpoints"))]
 pub(crate) struct ResumePoint {
     /// The checkpoint, which is on this disk; `None` for the beginning.
     pub(crate) from: Option<(CheckpointNote, PinGuard)>,

@@ -115,7 +115,7 @@ pub(super) fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), 
             format!("write {flag} FILE or {flag} FILE:NAME"),
         ));
     }
-    Ok((path.to_owned(), name.to_owned()))
+    Ok((path.to_owned(), if cfg!(windows) { name.replace('\\', "/") } else { name.to_owned() }))
 }
 
 impl LocalInput {

@@ -7,10 +7,8 @@ mod allowed;
 pub mod api;
 mod boot;
 pub mod checkup;
-#[cfg(unix)]
 mod command;
 mod error;
-#[cfg(unix)]
 mod hardware;
 mod hooks;
 pub mod invitations;

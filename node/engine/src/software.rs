@@ -46,7 +46,7 @@ const CACHE_DIR: &str = "software-cache";
 /// The installed software of a device that runs commands.
 #[cfg(unix)]
 pub(crate) type LocalEnvironments = Arc<rc_node_software::EnvironmentStore>;
-/// This system runs no commands.
+/// This system installs no software.
 #[cfg(not(unix))]
 pub(crate) type LocalEnvironments = std::convert::Infallible;
 

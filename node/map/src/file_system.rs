@@ -10,6 +10,8 @@ pub use unix_files::*;
 #[cfg(windows)]
 pub use windows_files::*;
 
+pub use rc_node_base::windows_names::path_bytes;
+
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -43,18 +45,6 @@ pub fn file_name(bytes: Vec<u8>) -> OsString {
 #[cfg(windows)]
 pub fn file_name(bytes: Vec<u8>) -> OsString {
     String::from_utf8_lossy(&bytes).into_owned().into()
-}
-
-/// A path as other devices write it.
-#[cfg(unix)]
-pub fn path_bytes(path: &Path) -> Vec<u8> {
-    path.as_os_str().as_encoded_bytes().to_vec()
-}
-
-/// A path as other devices write it: they separate its parts with slashes.
-#[cfg(windows)]
-pub fn path_bytes(path: &Path) -> Vec<u8> {
-    path.to_string_lossy().replace('\\', "/").into_bytes()
 }
 
 /// The hash that a file has as a blob.

@@ -2,6 +2,7 @@
 //! versions do not know requires one, so coordinators of all versions keep it away from older devices.
 
 use crate::command_payload::CommandPayload;
+use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::Capacity;
 use rc_scheduler::service::SERVICES_CAPABILITY;
@@ -22,9 +23,22 @@ const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     ("terminal", "terminal"),
 ];
 
-/// The capabilities that a device of this version lists.
+/// The capabilities of this version.
 pub fn all() -> impl Iterator<Item = &'static str> {
     FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([Capacity::DATA_CAPABILITY, SERVICES_CAPABILITY])
+}
+
+/// The capabilities that this device lists. Windows can neither give a command a terminal nor ask it to save its state.
+pub fn own() -> impl Iterator<Item = &'static str> {
+    all().filter(|capability| cfg!(unix) || ![CHECKPOINT_CAPABILITY, "terminal"].contains(capability))
+}
+
+/// Whether the payload of a command is a line or a script for a POSIX shell.
+#[must_use]
+pub fn needs_shell(payload: &[u8]) -> bool {
+    let payload: CommandPayload<'_> = serde_json::from_slice(payload).unwrap_or_default();
+    let argv = payload.argv.read().unwrap_or_default();
+    !payload.command.is_unset() || argv.first().is_some_and(|program| is_shell_or_script(program))
 }
 
 /// Whether a permission is a capability.
@@ -51,6 +65,16 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_and_scripts_need_a_shell() {
+        for payload in [r#"{"command":"ls"}"#, r#"{"argv":["/bin/bash","a"]}"#, r#"{"argv":["./build.sh"]}"#] {
+            assert!(needs_shell(payload.as_bytes()), "{payload}");
+        }
+        for payload in [r#"{"argv":["cmd","/c","sh"]}"#, r#"{"argv":["ssh"]}"#, r#"{"argv":["sh/tool"]}"#, "{}"] {
+            assert!(!needs_shell(payload.as_bytes()), "{payload}");
+        }
+    }
 
     #[test]
     fn only_a_field_that_is_set_requires_its_capability() {

@@ -1,22 +1,18 @@
 //! Describes the built-in task types without their handlers, which other devices and builds of this program may lack. A
 //! request is checked before any device is chosen.
 
-#[cfg(unix)]
 pub mod checkpoint;
-#[cfg(unix)]
 pub mod command;
-#[cfg(unix)]
 pub mod data;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
 #[cfg(feature = "http")]
 pub mod http;
-#[cfg(all(unix, feature = "python"))]
+#[cfg(feature = "python")]
 pub mod python;
-#[cfg(unix)]
 mod secrets;
 pub mod sleep;
-#[cfg(all(unix, feature = "wasm"))]
+#[cfg(feature = "wasm")]
 pub mod wasm;
 
 use super::payload_fields::{PayloadCheck, PayloadFields};
@@ -50,25 +46,24 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         ..TypeDescriptor::pure("system_info")
     },
     TypeDescriptor {
-        missing: missing(cfg!(feature = "python"), cfg!(unix)),
-        check: if_built!(all(unix, feature = "python"), python::CHECK),
+        missing: missing(cfg!(feature = "python"), true),
+        check: if_built!(feature = "python", python::CHECK),
         texts: &["expression"],
         line: &["expression"],
         example: Some(("expression", "2**32")),
         ..TypeDescriptor::pure("python_eval")
     },
     TypeDescriptor {
-        missing: missing(cfg!(feature = "wasm"), cfg!(unix)),
-        check: if_built!(all(unix, feature = "wasm"), wasm::CHECK),
+        missing: missing(cfg!(feature = "wasm"), true),
+        check: if_built!(feature = "wasm", wasm::CHECK),
         texts: &["stdin"],
         text_lists: &["env"],
         quantities: &[("pure", Switch)],
         ..TypeDescriptor::pure("wasm")
     },
     TypeDescriptor {
-        missing: missing(true, cfg!(unix)),
         own_limits: false,
-        check: if_built!(unix, command::CHECK),
+        check: Some(command::CHECK),
         texts: &["command", "checkpoint", "cwd", "stdin"],
         text_lists: &["argv", "env", "with"],
         line: &["command", "argv"],

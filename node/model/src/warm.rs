@@ -2,7 +2,6 @@
 
 use crate::command_payload::CommandPayload;
 use crate::task_types::built_in;
-#[cfg(unix)]
 use crate::{payload_fields::PayloadFields, task_error::TaskError, task_types::command::CommandStdin};
 use rc_node_base::text::mentions;
 use rc_node_base::units::{parse_duration, show_duration};
@@ -37,7 +36,6 @@ pub fn parse_idle_time(text: &str) -> Result<Duration, String> {
 }
 
 /// Reads the idle time that a command asks for, if any, and checks its input as far as that is known.
-#[cfg(unix)]
 pub(crate) fn asked_for(
     fields: &PayloadFields<'_>,
     env: &[(&str, std::borrow::Cow<'_, str>)],

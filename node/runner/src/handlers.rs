@@ -5,35 +5,32 @@
 
 mod registry;
 mod setup;
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+#[cfg(any(feature = "python", feature = "wasm"))]
 mod trial;
 
 pub mod echo;
 pub mod sleep;
 pub mod system_info;
 
-#[cfg(unix)]
 pub mod command;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
 #[cfg(feature = "http")]
 pub mod http;
-#[cfg(all(unix, feature = "python"))]
+#[cfg(feature = "python")]
 pub mod python;
-#[cfg(unix)]
 pub mod script;
-#[cfg(all(unix, feature = "wasm"))]
+#[cfg(feature = "wasm")]
 pub mod wasm;
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+#[cfg(any(feature = "python", feature = "wasm"))]
 pub mod workers;
 
 use rc_node_model::handler::TaskHandler;
-#[cfg(unix)]
 use rc_node_sandbox::removal;
 pub(crate) use rc_scheduler::DeviceFault;
 pub use registry::{HandlerRegistry, RegistryError};
 pub use setup::{HandlerSetup, SetupError};
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+#[cfg(any(feature = "python", feature = "wasm"))]
 pub use trial::failing_types;
 
 use std::sync::Arc;
@@ -47,7 +44,7 @@ pub fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHan
     let mut handlers: Vec<Arc<dyn TaskHandler>> =
         vec![Arc::new(echo::EchoHandler), Arc::new(sleep::SleepHandler), Arc::new(system_info)];
     handlers.extend(setup.command.clone());
-    #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+    #[cfg(any(feature = "python", feature = "wasm"))]
     handlers.extend(setup::processes(setup)?);
     #[cfg(feature = "http")]
     handlers.push(setup::http(setup)?);
@@ -58,7 +55,7 @@ pub fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHan
 }
 
 /// This program has no task types that need workers.
-#[cfg(not(all(unix, any(feature = "python", feature = "wasm"))))]
+#[cfg(not(any(feature = "python", feature = "wasm")))]
 pub fn failing_types(
     _: &std::path::Path,
     _: &std::collections::BTreeSet<String>,

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use super::GroupLimits;
 use place::{CgroupParent, CgroupVersion};
 
 /// Period over which the kernel measures CPU time, microseconds.
@@ -46,17 +47,6 @@ impl CgroupController {
             Self::Processes => "pids",
         }
     }
-}
-
-/// Limits on what all processes of one task use together.
-#[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct GroupLimits {
-    /// CPU time, in percent of one core.
-    pub cpu_percent: Option<f64>,
-    /// Memory, bytes.
-    pub memory_bytes: Option<u64>,
-    /// Number of processes and threads.
-    pub processes: Option<u64>,
 }
 
 impl GroupLimits {

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 
 use super::WORK;
-use super::groups::{CgroupController, CgroupFactory, GroupLimits, TaskCgroup};
+use super::groups::{CgroupController, CgroupFactory, TaskCgroup};
 use super::platform::{SpawnerClient, guards_signals};
 use super::report::{SandboxReport, advice};
 use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
-    AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramChannels, ProgramSpec, SandboxTier,
-    SandboxedProcess,
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramChannels, ProgramSpec,
+    SandboxConfig, SandboxTier, SandboxedProcess,
 };
 
 /// Time limit for testing a tier.
@@ -30,17 +30,6 @@ const SPIN: &str = "while :; do :; done";
 /// Time that the kernel has to throttle the test program, and the pause between two checks.
 const THROTTLE_TIME_MAX: Duration = Duration::from_secs(2);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(5);
-
-/// Settings of a shelter.
-#[derive(Debug, Clone)]
-pub struct SandboxConfig {
-    /// The program to start as the spawner. It must call `worker_main`.
-    pub program: PathBuf,
-    /// The directory for work directories. The user that programs run as must be able to reach it by its path.
-    pub work_root: PathBuf,
-    /// The highest tier to use. Lower it for tests and measurements.
-    pub tier_max: SandboxTier,
-}
 
 /// One spawner for programs without network access, and one for those with it.
 #[derive(Default)]

@@ -6,11 +6,12 @@
 //! its pipes.
 //!
 //! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, [`give_back_memory`] and a look at ignored
-//! signals have no safe form.
+//! signals have no safe form. Windows has types of the same names in `windows`, which use job objects.
 
-#![cfg_attr(unix, expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound"))]
+#![expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound")]
 
 mod affinity;
+pub mod directory;
 #[cfg(unix)]
 mod freeze;
 #[cfg(unix)]
@@ -46,6 +47,7 @@ mod pty;
 #[cfg(unix)]
 pub mod removal;
 mod report;
+mod shared;
 #[cfg(unix)]
 mod survivors;
 #[cfg(unix)]
@@ -68,7 +70,10 @@ mod tree;
 mod unsupported;
 #[cfg(unix)]
 mod user;
-#[cfg(unix)]
+#[cfg(windows)]
+pub mod windows;
+#[cfg_attr(windows, path = "windows/work_roots.rs")]
+pub mod work_roots;
 mod worker;
 
 #[cfg(all(
@@ -105,9 +110,9 @@ pub use affinity::pin_thread;
 #[cfg(unix)]
 pub use freeze::{FreezeGuard, TaskProcesses, WriteAccess, WrittenFile};
 #[cfg(unix)]
-pub use groups::{CgroupFactory, GroupLimits, MemoryKills, TaskCgroup};
+pub use groups::{CgroupFactory, MemoryKills, TaskCgroup};
 #[cfg(unix)]
-pub use launcher::{Sandbox, SandboxConfig};
+pub use launcher::Sandbox;
 #[cfg(unix)]
 pub use memory::give_back as give_back_memory;
 #[cfg(target_os = "linux")]
@@ -122,14 +127,19 @@ pub use platform::restrict_worker;
 pub use process::{ProcessExit, SandboxedProcess};
 pub use report::SandboxReport;
 #[cfg(unix)]
+pub use rustix::process::Signal;
+pub use shared::{GroupLimits, SandboxConfig, TreeUsage};
+#[cfg(unix)]
 pub use sys::ignores;
 #[cfg(unix)]
 pub use sys::own_usage;
 #[cfg(unix)]
-pub use tree::TreeUsage;
-#[cfg(unix)]
 pub use user::{TaskUser, may_use_device, task_user};
-#[cfg(unix)]
+#[cfg(windows)]
+pub use windows::{
+    MemoryKills, PlainLauncher, ProcessExit, Sandbox, SandboxedProcess, Signal, SocketSource, TaskCgroup,
+    TaskProcesses, TaskUser, own_usage, removal, restrict_worker, system_variables,
+};
 pub use worker::{WorkerGrants, WorkerRestrictions};
 
 /// Path of the work directory, as a program with its own file system sees it. `/tmp` is a link to it.
@@ -191,7 +201,6 @@ impl SandboxTier {
 }
 
 /// The files and networks that a program may reach. Enforced from [`SandboxTier::Filters`] up.
-#[cfg(unix)]
 #[derive(Debug)]
 pub struct AccessPolicy {
     /// The program's work directory: an absolute path to an existing directory that belongs to the program's user.
@@ -205,7 +214,11 @@ pub struct AccessPolicy {
     /// Most processes and threads at a time, on tiers that can count them per program.
     pub processes_max: u64,
     /// Open `cgroup.procs` files of the control groups to join.
+    #[cfg(unix)]
     pub groups: Vec<std::os::fd::OwnedFd>,
+    /// Further limits of its job object.
+    #[cfg(windows)]
+    pub groups: Vec<GroupLimits>,
 }
 
 /// Limits that the kernel enforces on each process.
@@ -288,14 +301,12 @@ pub enum LaunchError {
 }
 
 /// The umask of programs, unless their files go back to a user who expects another one.
-#[cfg(unix)]
 pub const PRIVATE_UMASK: u32 = 0o077;
 
 /// How long to wait for pipes that a process outside the task's group keeps open.
 pub const PIPE_GRACE: Duration = Duration::from_millis(500);
 
 /// Starts processes.
-#[cfg(unix)]
 #[async_trait::async_trait]
 pub trait ProcessLauncher: Send + Sync {
     /// Starts a program as the leader of its own process group.
@@ -309,14 +320,14 @@ pub trait ProcessLauncher: Send + Sync {
 ///
 /// # Errors
 /// The system does not report the path.
-#[cfg(unix)]
 pub fn own_executable() -> std::io::Result<PathBuf> {
     let link = PathBuf::from("/proc/self/exe");
-    if link.exists() { Ok(link) } else { std::env::current_exe() }
+    if cfg!(unix) && link.exists() { Ok(link) } else { std::env::current_exe() }
 }
 
-/// The variables of this process without which the system's programs fail. Only Android has such: Termux's preloaded
-/// library finds `/usr/bin/env`, and its commands for sensors start Android's runtime.
+/// The variables of this process without which the system's programs fail. On Android, Termux's preloaded library
+/// finds `/usr/bin/env`, and its commands for sensors start Android's runtime.
+#[cfg(unix)]
 #[must_use]
 pub fn system_variables() -> Vec<(OsString, OsString)> {
     const NAMES: [&str; 4] = ["LD_PRELOAD", "LD_LIBRARY_PATH", "PREFIX", "EXTERNAL_STORAGE"];

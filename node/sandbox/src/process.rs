@@ -15,8 +15,7 @@ use super::freeze::{SPARE_GROUP, TaskProcesses};
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
-use super::tree::{self, TreeUsage};
-use super::{SandboxTier, SocketSource, survivors};
+use super::{SandboxTier, SocketSource, TreeUsage, survivors, tree};
 use rc_node_base::usage::ResourceUsage;
 
 /// How a process ended.

@@ -8,19 +8,7 @@ use std::path::Path;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use super::SandboxTier;
-
-/// Usage of all processes of a task together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct TreeUsage {
-    /// Number of processes.
-    pub processes: u32,
-    /// User and system time in microseconds, of running processes and the children they waited for.
-    pub cpu_micros: u64,
-    /// Private and shared memory in bytes. Mapped files do not count; a page shared by several processes counts for
-    /// each.
-    pub memory_bytes: u64,
-}
+use super::{SandboxTier, TreeUsage};
 
 /// Measures the processes of a task. `None` if there are none or they cannot be seen.
 pub(super) fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {

@@ -20,18 +20,13 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 pub struct ProgramPort {
     number: u16,
     /// `None` if the program is in the device's network.
-    #[cfg(unix)]
     sockets: Option<rc_node_sandbox::SocketSource>,
 }
 
 impl ProgramPort {
     /// A port on the loopback of the network in which `sockets` makes them, or else on that of the device.
-    pub const fn new(number: u16, #[cfg(unix)] sockets: Option<rc_node_sandbox::SocketSource>) -> Self {
-        Self {
-            number,
-            #[cfg(unix)]
-            sockets,
-        }
+    pub const fn new(number: u16, sockets: Option<rc_node_sandbox::SocketSource>) -> Self {
+        Self { number, sockets }
     }
 
     /// A port on which nothing listens in the device's network.
@@ -44,7 +39,6 @@ impl ProgramPort {
 
     async fn connect_to(&self, host: IpAddr) -> io::Result<TcpStream> {
         let socket = async {
-            #[cfg(unix)]
             if let Some(sockets) = &self.sockets {
                 return sockets.socket(host.is_ipv6()).await;
             }

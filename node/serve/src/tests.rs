@@ -114,11 +114,7 @@ async fn a_program_that_fails_its_checks_gets_no_connections_and_is_stopped() {
     let (hub, ctx) = (ReplicaHub::default(), TaskContext::detached("task"));
     let options = ServeOptions { port: Some(number), ready: Some("/health".into()), ..ServeOptions::default() };
     let replica = hub.register("service/web/1/0", "task", options);
-    let port = ProgramPort::new(
-        number,
-        #[cfg(unix)]
-        None,
-    );
+    let port = ProgramPort::new(number, None);
     let fall_ill = async {
         while hub.connect("web").await.is_none() {
             hub.changed().await;

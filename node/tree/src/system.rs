@@ -131,7 +131,12 @@ mod windows {
     }
 
     pub(crate) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
-        std::os::windows::fs::symlink_file(path_of(target), path)
+        let target = own_path_of(target);
+        // A link to a directory is of another kind, and the target may be created later.
+        if !path.with_file_name("").join(&target).is_file() {
+            return Err(io::Error::other("it is a symbolic link to no file before it, which Windows cannot make"));
+        }
+        std::os::windows::fs::symlink_file(target, path)
     }
 
     pub(crate) const fn set_mode(_: &Path, _: u32) -> io::Result<()> {

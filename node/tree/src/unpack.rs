@@ -8,6 +8,7 @@ use crate::format::{EntryKind, FileContent, TreeEntry, TreeRoot, split_path};
 use crate::read::{BlobSource, IndexSequence, open_member};
 use crate::system;
 use rc_node_base::file_details::to_nanoseconds;
+use rc_node_base::windows_names::check_name;
 use rc_scheduler::{BlobHash, BlobRef};
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -127,6 +128,7 @@ impl TreeWriter {
             let parent = &self.open[depth];
             if parent.is_skipped { Some(false) } else { parent.taken.get(name).copied() }
         };
+        check_name(name).map_err(unwritten(&entry))?;
         let local = self.local(&entry);
         let mut names = HashMap::new();
         let written = match (&entry.kind, taken) {

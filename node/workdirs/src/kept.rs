@@ -141,6 +141,12 @@ impl KeptDirs {
         kept().inspect_err(|error| tracing::warn!(%error, %task, "cannot keep a work directory")).unwrap_or(false)
     }
 
+    /// Windows keeps no directories.
+    #[cfg(windows)]
+    pub const fn keep(&self, _: TaskId, _: &Path) -> bool {
+        false
+    }
+
     /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Does not touch the
     /// disk if there are none.
     pub fn make_room(&self, needed: u64) {
@@ -205,10 +211,7 @@ fn free_bytes(path: &Path) -> u64 {
 }
 
 fn clear(path: &Path) {
-    #[cfg(unix)]
     let removed = rc_node_sandbox::removal::remove_path(path);
-    #[cfg(not(unix))]
-    let removed = fs::remove_dir_all(path);
     if let Some(error) = removed.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
         tracing::warn!(%error, path = %path.display(), "cannot remove a kept work directory");
     }

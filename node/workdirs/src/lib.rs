@@ -3,7 +3,7 @@
 //! commands have failed.
 
 #![forbid(unsafe_code)]
-#![cfg_attr(not(unix), expect(dead_code, reason = "only Unix runs commands"))]
+#![cfg_attr(not(unix), expect(dead_code, reason = "only Unix keeps work directories"))]
 
 #[cfg(unix)]
 mod answer;

@@ -33,6 +33,7 @@ pub async fn unpack(mut archive: impl AsyncRead + Unpin, dir: &Path) -> io::Resu
         let named = |error: io::Error| {
             io::Error::new(error.kind(), format!("{}: {}", path.display(), strip_os_error_code(&error)))
         };
+        rc_node_base::windows_names::check_name(&entry.path).map_err(named)?;
         let mut file = create(dir, &name, entry.mode).map_err(named)?;
         let (mut partial, mut content) = (PartialFile(Some(path.clone())), (&mut archive).take(entry.bytes));
         while let length @ 1.. = content.read(&mut chunk).await? {

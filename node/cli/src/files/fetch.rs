@@ -53,6 +53,8 @@ pub(crate) fn not_requested(name: &Path) -> CliError {
 
 /// A path of the other device, which must be below its work directory.
 pub(crate) fn device_path(path: &BytePath) -> Result<PathBuf, CliError> {
+    let unwritten = |error| CliError::file("write", path, &error).with_exit(ExitKind::Failed);
+    rc_node_base::windows_names::check_name(&path.0).map_err(unwritten)?;
     let path = PathBuf::from(system::file_name(path.0.clone()));
     if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
 }
@@ -97,7 +99,16 @@ impl OutputFiles {
         place: &NodePaths,
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, CliError> {
-        let mut all = Vec::new();
+        let (mut all, mut taken) = (Vec::new(), std::collections::HashSet::new());
+        let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
+            FileDestination::At(path) | FileDestination::Known(path)
+                if cfg!(windows) && !taken.insert(path.to_string_lossy().to_uppercase()) =>
+            {
+                let why = "the name of another result differs only in case, which Windows takes for the same";
+                Err(CliError::new(ExitKind::Failed, format!("cannot write {}", path.display()), why, ""))
+            }
+            destination => Ok(destination),
+        };
         for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
             let (path, draft) = match router(&device_path(&name)?, Some(blob))? {

@@ -10,6 +10,14 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
     builder.recursive(true);
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    // Outside of the user's profile, a directory inherits access for all users.
+    #[cfg(windows)]
+    if !path.is_dir() {
+        builder.create(path)?;
+        if let Err(error) = rc_node_sandbox::windows::make_private(path) {
+            tracing::warn!(%error, path = %path.display(), "other users may be able to read this directory");
+        }
+    }
     builder.create(path)
 }
 

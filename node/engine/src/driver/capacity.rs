@@ -97,7 +97,7 @@ impl OwnerSettings {
                 .permissions
                 .iter()
                 .cloned()
-                .chain(rc_node_model::capabilities::all().map(str::to_owned))
+                .chain(rc_node_model::capabilities::own().map(str::to_owned))
                 .collect(),
             paths: self.paths.clone(),
             sandbox_level: now.sandbox_level,

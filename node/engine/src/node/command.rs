@@ -2,6 +2,7 @@
 //! the owner grants.
 
 use super::error::NodeError;
+use crate::software::LocalEnvironments;
 use async_trait::async_trait;
 use rc_node_config::NodeConfig;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
@@ -11,20 +12,17 @@ use rc_node_runner::handlers::command::{
     CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
 };
 use rc_node_runner::handlers::script::ScriptHandler;
-use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
+use rc_node_sandbox::directory::FileStatus;
+use rc_node_sandbox::{DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable, work_roots};
+#[cfg(unix)]
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
 use rc_node_workdirs::{KeptDirs, KeptLimits};
 use rc_scheduler::{Capacity, WhyNot};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The temporary directory that systems keep on a disk.
-const LARGE_TEMP_DIR: &str = "/var/tmp";
 
 /// Creates the sandbox and finds out how well it works here, if any programs may run.
 pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>, NodeError> {
@@ -32,24 +30,29 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
     if !config.allow.contains("command") && config.scripts.is_empty() {
         return Ok(None);
     }
-    let work_root = work_root(&config.data_dir).map_err(NodeError::Workers)?;
+    let work_root = work_roots::work_root(&config.data_dir).map_err(NodeError::Workers)?;
     if let Err(error) = sweep_work_root(&work_root) {
         tracing::warn!(%error, "cannot remove the files of earlier commands");
     }
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
     let shelter = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
-    let mut shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
-    if cfg!(target_os = "linux") {
+    let shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
+    #[cfg(target_os = "linux")]
+    let shelter = {
+        use rc_node_sandbox::CgroupFactory;
+        let mut shelter = shelter;
         let key = blake3::hash(config.data_dir.as_os_str().as_encoded_bytes()).to_hex();
         let find = move || CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key[..16]);
         shelter.use_groups(tokio::task::spawn_blocking(find).await?).await;
-    }
+        shelter
+    };
     let (isolation, own_network) = (shelter.tier().text(), shelter.own_network());
     tracing::info!(isolation, own_network, cpu_limits = shelter.limits_cpu(), "sandbox for commands is ready");
-    for shortfall in shelter.shortfalls() {
+    let report = shelter.report();
+    for shortfall in &report.shortfalls {
         tracing::warn!(shortfall, "the sandbox is weaker than it could be");
     }
-    if let Some(advice) = shelter.report().advice {
+    if let Some(advice) = report.advice {
         tracing::warn!(advice, "the sandbox can be made stronger");
     }
     for path in config.software.iter().filter(|path| is_closed(path, shelter.other_user())) {
@@ -70,7 +73,7 @@ pub(crate) async fn after_trial(
     let argv = if cfg!(windows) { ["cmd", "/c", "exit"] } else { ["sh", "-c", "exit"] };
     let error = trial.execute(TaskContext::detached("trial"), json!({ "argv": argv })).await.err();
     // A full disk has no result and passes, and a device without a shell can still run other programs.
-    let lasts = |error: &TaskError| error.result.as_ref().is_some_and(|result| result["exit_code"] != 127);
+    let lasts = |error: &TaskError| error.result.as_ref().is_some_and(|result| result["return_code"] != 127);
     let Some(error) = error.filter(lasts) else { return shelter };
     for task_type in std::mem::take(&mut config.scripts).into_keys().chain(["command".to_owned()]) {
         tracing::warn!("this device does not offer {task_type}, because a trial has failed: {}", error.message);
@@ -82,16 +85,14 @@ pub(crate) async fn after_trial(
 
 /// Opens the work directories of failed commands, also if no commands run now: they have to expire.
 pub(crate) async fn kept_dirs(config: &NodeConfig) -> Result<KeptDirs, NodeError> {
-    let root = match rustix::process::geteuid().is_root() {
-        true => shared_root(&std::env::temp_dir(), &config.data_dir).ok().filter(|root| is_own(root).unwrap_or(false)),
-        false => Some(config.data_dir.join("work")),
-    };
+    let root = work_roots::existing(&config.data_dir);
     let (bytes_max, count_max, time_max) = (config.keep_failed_bytes, config.keep_failed_dirs, config.keep_failed_time);
     let open = move || root.map(|root| KeptDirs::open(&root, KeptLimits { bytes_max, count_max, time_max }));
     Ok(tokio::task::spawn_blocking(open).await?.unwrap_or_default())
 }
 
 /// Opens the installed software, if commands may have any. A node that cannot still does its other work.
+#[cfg(unix)]
 pub(crate) async fn environments(
     config: &mut NodeConfig,
     shelter: Option<Arc<Sandbox>>,
@@ -107,11 +108,18 @@ pub(crate) async fn environments(
     opened.ok()
 }
 
+/// No software is installed on Windows.
+#[cfg(windows)]
+pub(crate) async fn environments(config: &mut NodeConfig, _: Option<Arc<Sandbox>>) -> Option<LocalEnvironments> {
+    config.allow.remove(Capacity::SOFTWARE_PERMISSION);
+    None
+}
+
 /// Creates the handler of `command`.
 pub(crate) fn handler(
     config: &NodeConfig,
     shelter: Arc<Sandbox>,
-    environments: Option<Arc<EnvironmentStore>>,
+    environments: Option<LocalEnvironments>,
 ) -> CommandHandler {
     let granted = |permission: TaskPermission| config.allow.contains(permission.as_str());
     let write = granted(TaskPermission::WriteFiles);
@@ -123,27 +131,14 @@ pub(crate) fn handler(
         paths: config.allowed_paths.iter().filter_map(|path| path.canonicalize().ok()).collect(),
     };
     let work_root = shelter.work_root().to_owned();
-    let data_base = data_base(&config.data_dir, &work_root);
+    let data_base = work_roots::data_base(&config.data_dir, &work_root);
     let handler = CommandHandler::new(shelter, work_root, grants).with_software(&config.software);
     environments.into_iter().fold(handler.with_data_in(&data_base), CommandHandler::with_environments)
 }
 
-/// The directory for the `data` of commands: the work root, unless that is root's and on another file system than the
-/// blobs. `/tmp` is often in memory, where the data could not be linked and would not fit.
-fn data_base(data_dir: &Path, work_root: &Path) -> PathBuf {
-    let device = |path: &Path| path.metadata().ok().map(|about| about.dev());
-    if !rustix::process::geteuid().is_root() || device(data_dir) == device(work_root) {
-        return work_root.to_owned();
-    }
-    let base = shared_root(Path::new(LARGE_TEMP_DIR), data_dir).and_then(|base| make_own(&base).map(|()| base));
-    base.unwrap_or_else(|_| work_root.to_owned())
-}
-
 /// Removes the `data` that an earlier run has left, also if no commands run now: its links would keep removed blobs.
 fn sweep_data(data_dir: &Path) {
-    let shared = [std::env::temp_dir(), LARGE_TEMP_DIR.into()].map(|temp| shared_root(&temp, data_dir));
-    let own = shared.into_iter().flatten().filter(|root| is_own(root).unwrap_or(false));
-    for base in own.chain([data_dir.join("work")]) {
+    for base in work_roots::data_bases(data_dir) {
         if let Err(error) = sweep_work_root(&base.join(DATA_DIR)) {
             tracing::warn!(%error, "cannot remove the data of earlier commands");
         }
@@ -191,6 +186,8 @@ struct OwnProgram {
 impl OwnProgram {
     fn script(&self) -> ScriptHandler {
         let real = |word: &String| Path::new(word).canonicalize().ok().filter(|path| path.is_file());
+        // Interpreters on Windows do not understand canonical paths, and nothing there needs them.
+        let real = |word: &String| real(word).map(|path| if cfg!(windows) { word.into() } else { path });
         let named = |word: &String| Path::new(word).is_absolute().then(|| real(word))?;
         let files: Vec<PathBuf> = self.argv.iter().filter_map(named).collect();
         let text = |word: &String| named(word).and_then(|path| path.to_str().map(str::to_owned));
@@ -209,8 +206,7 @@ impl OwnProgram {
 
     /// A text that changes when one of the program's files does.
     fn version(&self, files: &[PathBuf]) -> String {
-        let abouts = files.iter().filter_map(|file| file.metadata().ok());
-        let marks: Vec<_> = abouts.map(|about| (about.ino(), about.len(), about.ctime(), about.ctime_nsec())).collect();
+        let marks: Vec<_> = files.iter().filter_map(|file| FileStatus::at(file).ok()).collect();
         format!("{} {marks:?}", self.name)
     }
 }
@@ -231,65 +227,5 @@ impl TaskHandler for OwnProgram {
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         self.script().execute(ctx, payload).await
-    }
-}
-
-/// The directory for work directories: below the data directory. For root it is elsewhere, because programs then run as
-/// another user, who cannot enter root's data directory.
-fn work_root(data_dir: &Path) -> io::Result<PathBuf> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(data_dir.join("work"));
-    }
-    let root = shared_root(&std::env::temp_dir(), data_dir)?;
-    make_own(&root)?;
-    Ok(root)
-}
-
-/// The node's directory in one that all users share.
-fn shared_root(shared: &Path, data_dir: &Path) -> io::Result<PathBuf> {
-    let name = blake3::hash(std::path::absolute(data_dir)?.as_os_str().as_encoded_bytes()).to_hex();
-    Ok(shared.join(format!("rc-node-work-{}", &name[..16])))
-}
-
-/// Whether a path is a directory of this user, and not a link to one.
-fn is_own(path: &Path) -> io::Result<bool> {
-    std::fs::symlink_metadata(path).map(|there| there.is_dir() && there.uid() == rustix::process::geteuid().as_raw())
-}
-
-/// Creates a directory that others can pass through, and checks that this user owns it: in a shared directory anyone
-/// could have created it first.
-fn make_own(path: &Path) -> io::Result<()> {
-    use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-    match std::fs::DirBuilder::new().mode(0o711).create(path) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
-    }
-    if !is_own(path)? {
-        return Err(io::Error::other(format!(
-            "{} belongs to another user: remove it, or start the node with another TMPDIR",
-            path.display()
-        )));
-    }
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::os::unix::fs::PermissionsExt;
-
-    #[test]
-    fn a_work_root_of_another_kind_is_refused() {
-        let dir = tempfile::tempdir().unwrap();
-        let (root, file) = (dir.path().join("root"), dir.path().join("file"));
-        make_own(&root).unwrap();
-        make_own(&root).unwrap();
-        assert_eq!(std::fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o711);
-        let link = dir.path().join("link");
-        std::os::unix::fs::symlink(&root, &link).unwrap();
-        std::fs::write(&file, "").unwrap();
-        for bad in [link, file] {
-            assert!(make_own(&bad).is_err(), "{}", bad.display());
-        }
     }
 }

@@ -1,6 +1,5 @@
 //! Prepares this device for work when the node starts: measures it, and creates its sandbox, task types and policy.
 
-#[cfg(unix)]
 use super::command;
 use super::error::NodeError;
 use super::types::{self, OfferedTypes};
@@ -79,47 +78,31 @@ impl LocalDevice {
         let sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir));
         let mut failing = types::withdraw_failing(config).await;
         let mut sampler = sampler.await?;
-        #[cfg(unix)]
         let shelter = command::shelter(config).await?;
-        #[cfg(unix)]
         let shelter = command::after_trial(config, shelter, &mut failing).await;
-        #[cfg(unix)]
         let sandbox = shelter.as_ref().map(|shelter| shelter.report()).unwrap_or_default();
-        #[cfg(not(unix))]
-        let sandbox = SandboxReport::default();
         sampler.set_sandbox_level(sandbox.tier.map_or(0, |tier| tier as u8));
         let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
         let checkpoints = Arc::default();
         let hosts: Arc<MemberAddresses> = Arc::default();
-        #[cfg(unix)]
         let hardware =
             Arc::new(shelter.as_ref().map(|shelter| super::hardware::grants(config, shelter)).unwrap_or_default());
-        #[cfg(unix)]
         let gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
-        #[cfg(unix)]
         let kept = command::kept_dirs(config).await?;
-        #[cfg(not(unix))]
-        let kept = KeptDirs::default();
         let (terminals, replicas) = (TerminalHub::default(), ReplicaHub::default());
         let warm = WarmState::default();
-        #[cfg(unix)]
         let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
-        #[cfg(unix)]
         let scripts =
             shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware, &pool));
-        #[cfg(unix)]
         let environments = command::environments(config, shelter.clone()).await;
-        #[cfg(unix)]
         let command = shelter.map(|shelter| {
             let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
-            let handler =
-                handler.with_kept_dirs(kept.clone()).with_terminals(terminals.clone()).with_replicas(replicas.clone());
-            handler.with_hardware(hardware).with_warm_pool(pool).with_checkpoints(Arc::clone(&checkpoints))
+            #[cfg(unix)]
+            let handler = handler.with_terminals(terminals.clone()).with_checkpoints(Arc::clone(&checkpoints));
+            let handler = handler.with_kept_dirs(kept.clone()).with_replicas(replicas.clone());
+            handler.with_hardware(hardware).with_warm_pool(pool)
         });
-        #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
-        #[cfg(not(unix))]
-        let (command, environments, scripts, enforces, gpus) = (None, None, Vec::new(), BTreeSet::new(), Vec::new());
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;

@@ -9,6 +9,7 @@ use rc_node_device::name::DeviceName;
 use rc_node_model::handler::{TaskHandler, TaskPermission};
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_node_runner::download::UrlOpener;
+use rc_node_runner::handlers::command::CommandHandler;
 use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_in_handlers, url_opener};
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,20 +24,13 @@ pub(crate) struct OfferedTypes {
     pub(crate) url_opener: Option<Arc<dyn UrlOpener>>,
 }
 
-/// The handler that runs programs, if this system supports it.
-#[cfg(unix)]
-type PlatformCommandHandler = rc_node_runner::handlers::command::CommandHandler;
-/// The handler that runs programs, if this system supports it.
-#[cfg(not(unix))]
-type PlatformCommandHandler = rc_node_runner::handlers::echo::EchoHandler;
-
 /// Collects all handlers, including `command`, if available, and the owner's scripts.
 pub(crate) fn registry(
     config: &NodeConfig,
     name: DeviceName,
     (latest, published): (&LatestSample, &PublishedCapacity),
     hosts: &Arc<MemberAddresses>,
-    command: Option<PlatformCommandHandler>,
+    command: Option<CommandHandler>,
     scripts: Vec<Arc<dyn TaskHandler>>,
 ) -> Result<OfferedTypes, NodeError> {
     let (latest, published) = (Arc::clone(latest), published.clone());

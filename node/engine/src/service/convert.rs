@@ -45,6 +45,7 @@ pub(super) async fn convert_part<N: NodeApi>(
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
     super::hardware::require_access(service, &mut tasks).await;
+    super::hardware::require_shell(service, &mut tasks).await;
     let mut after = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
         task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));

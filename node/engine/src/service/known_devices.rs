@@ -30,6 +30,7 @@ struct DeviceTable {
     distinct: HashMap<DeviceId, String>,
     offered: HashSet<String>,
     permissions: HashSet<String>,
+    has_windows: bool,
 }
 
 impl DeviceNames for KnownDevices {
@@ -47,6 +48,11 @@ impl KnownDevices {
     /// Whether the owner of any device grants this permission.
     pub(crate) fn grants(&self, permission: &str) -> bool {
         self.0.permissions.contains(permission)
+    }
+
+    /// Whether any device runs Windows.
+    pub(crate) fn has_windows(&self) -> bool {
+        self.0.has_windows
     }
 
     /// The task types that any device offers.
@@ -91,6 +97,7 @@ impl<N: NodeApi> ClusterService<N> {
             let mut known = DeviceTable::default();
             for peer in peers {
                 let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
+                known.has_windows |= capacity.platform == "windows";
                 known.offered.extend(capacity.task_types);
                 known.permissions.extend(capacity.permissions);
                 known.given.push((peer.id, capacity.name));

@@ -51,7 +51,7 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             #[cfg(unix)]
             SoftwareCall::Install { id, lock, again } => super::installer::begin(&node, id, lock, again).await,
             #[cfg(not(unix))]
-            SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("it runs no commands")),
+            SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("its system installs no software")),
             SoftwareCall::Changed { removed } => {
                 software.signals.cluster_changed();
                 if let Some(local) = software.local.as_ref().filter(|_| !removed.is_empty()) {

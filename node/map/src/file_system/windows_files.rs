@@ -1,8 +1,10 @@
 //! The functions of `unix_files` on Windows, which has no modes, and where a new file inherits who may read it.
 
+use rc_node_base::file_details::{glob_escaped, out_matches};
+use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::io;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
 /// Windows does not mark programs. The mark harms no other file, and without it no program could be sent from here.
@@ -53,4 +55,30 @@ pub fn changed_at(file: &Metadata) -> SystemTime {
 /// The standard library does not tell.
 pub const fn file_id(_: &Metadata) -> Option<super::FileId> {
     None
+}
+
+/// The files that a word with `*` or `?` means, or else the word. Shells on Windows leave that to programs.
+pub fn expanded(word: OsString) -> Vec<OsString> {
+    let (mut found, mut has_pattern) = (vec![PathBuf::new()], false);
+    for part in Path::new(&word).components() {
+        let text = part.as_os_str().to_string_lossy().to_lowercase();
+        if !matches!(part, Component::Normal(_)) || !text.contains(['*', '?']) {
+            found.iter_mut().for_each(|path| path.push(part));
+            continue;
+        }
+        let escaped = |byte: u8| if b"*?".contains(&byte) { vec![byte] } else { glob_escaped(&[byte]) };
+        let pattern: Vec<u8> = text.bytes().flat_map(escaped).collect();
+        let matches = |name: &OsString| {
+            let name = name.to_string_lossy().to_lowercase();
+            (text.starts_with('.') || !name.starts_with('.')) && out_matches(&pattern, name.as_bytes())
+        };
+        let below = |dir: PathBuf| {
+            let entries = Path::new(".").join(&dir).read_dir().into_iter().flatten().flatten();
+            entries.map(|entry| entry.file_name()).filter(matches).map(move |name| dir.join(name))
+        };
+        (found, has_pattern) = (found.into_iter().flat_map(below).collect(), true);
+    }
+    found.retain(|path| has_pattern && path.exists());
+    found.sort_unstable();
+    if found.is_empty() { vec![word] } else { found.into_iter().map(PathBuf::into_os_string).collect() }
 }

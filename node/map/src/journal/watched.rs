@@ -56,7 +56,12 @@ impl MapJournal {
             });
         }
         if !is_first {
+            // On Windows, a lock also keeps this process from reading.
+            #[cfg(windows)]
+            journal.writer()?.unlock().map_err(journal.unwritten())?;
             journal.load(false)?;
+            #[cfg(windows)]
+            journal.writer()?.lock().map_err(journal.unwritten())?;
         }
         Ok(journal)
     }

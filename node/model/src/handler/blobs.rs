@@ -80,7 +80,6 @@ impl TaskContext {
     }
 
     /// Leaves a blob that this device has already, as [`put_blob`](Self::put_blob) does with a new one.
-    #[cfg(unix)]
     #[doc(hidden)]
     pub fn leave_blob(&self, blob: BlobRef) -> Result<BlobRef, TaskError> {
         self.check_room()?;

@@ -168,7 +168,6 @@ impl TaskContext {
 
     /// Shares the suspension of another context of the same attempt. Has an effect only before the context is cloned.
     #[must_use]
-    #[cfg(unix)]
     #[doc(hidden)]
     pub fn with_suspension_of(mut self, other: &Self) -> Self {
         if let Some(shared) = Arc::get_mut(&mut self.shared) {
@@ -322,7 +321,6 @@ impl TaskContext {
     }
 
     /// Marks output of which a worker kept as much as this context does, and says so to those who read it live.
-    #[cfg(unix)]
     #[cfg(any(feature = "python", feature = "wasm"))]
     #[doc(hidden)]
     pub fn output_cut(&self, stream: OutputStream) {

@@ -95,7 +95,7 @@ reasons! {
     InstallingSoftware "installing_software" { step: String } => format!("is {step}"),
     LacksSoftware "lacks_software" { message: String } => message,
     LacksSandbox "lacks_sandbox" { limits: Vec<String> } =>
-        format!("its sandbox cannot enforce {}", list(limits, sandbox_limit)),
+        lacks_sandbox(limits),
     LacksTags "lacks_tags" { tags: Vec<String> } =>
         format!("lacks the tag{} {}", plural(tags.len()), list(tags, |tag| format!("\"{}\"", escaped(tag)))),
     LacksSensors "lacks_sensors" { sensors: Vec<String> } =>
@@ -184,6 +184,14 @@ fn unsuitable(field: &str, needed: &str, actual: &str) -> String {
 }
 
 /// A limit of the sandbox as the user set it.
+/// Every device with a POSIX shell for commands limits the size of files, and no other does. So tasks that need such a
+/// shell require that limit.
+fn lacks_sandbox(limits: &[String]) -> String {
+    let lacks_shell = limits.iter().any(|limit| limit == crate::task_limits::FILE_SIZE);
+    let shell = if lacks_shell { "has no POSIX shell for commands, and " } else { "" };
+    format!("{shell}its sandbox cannot enforce {}", list(limits, sandbox_limit))
+}
+
 fn sandbox_limit(name: &str) -> String {
     match name {
         "cpu" => "--cpu-limit".to_owned(),

@@ -3,8 +3,6 @@
 use rc_node_base::parse_error::{json_cause, reworded, without_place};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +21,7 @@ use crate::secrets::SecretUse;
 use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
+use rc_node_base::windows_names::check_name;
 
 const FIELDS: [&str; 19] = [
     "command",
@@ -292,6 +291,7 @@ fn inputs(
         let shown: String = text.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
         let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
+        check_name(text.as_bytes()).map_err(|why| bad(&format!("cannot be used: {why}")))?;
         let path = if directory && text == "." { Some(PathBuf::new()) } else { relative_path(&text) };
         let path = path.ok_or_else(|| bad(&rule()))?;
         let blob = blob.parse().map_err(|_| bad("needs the hash of a blob"))?;
@@ -325,7 +325,10 @@ pub(super) fn relative_path(text: &str) -> Option<PathBuf> {
 
 /// As [`relative_path`], for any bytes and any length.
 pub fn path_below(bytes: &[u8]) -> Option<PathBuf> {
-    let path = Path::new(OsStr::from_bytes(bytes));
+    #[cfg(unix)]
+    let path = Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(bytes));
+    #[cfg(windows)]
+    let path = Path::new(check_name(bytes).ok().and(str::from_utf8(bytes).ok())?);
     let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
     (plain && !bytes.is_empty() && !bytes.contains(&0) && !bytes.ends_with(b"/")).then(|| path.components().collect())
 }

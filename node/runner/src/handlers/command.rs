@@ -13,12 +13,18 @@
 //! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
+#[cfg(windows)]
+#[path = "command/windows/absent.rs"]
+mod absent;
+#[cfg(unix)]
 mod checkpoint;
 mod conclusion;
 mod data;
+#[cfg(unix)]
 mod environment;
 mod files;
 mod hardware;
+mod launch_error;
 mod missing;
 mod output;
 mod output_spill;
@@ -28,13 +34,18 @@ mod search;
 mod secrets;
 mod software;
 mod supervise;
+#[cfg_attr(windows, path = "command/windows/system.rs")]
+mod system;
+#[cfg(unix)]
 mod terminal;
 mod trees;
+#[cfg(unix)]
 mod warm;
 mod watch;
 mod workdir;
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests;
 
 use std::ffi::OsString;
@@ -45,15 +56,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use checkpoint::CheckpointSlot;
+#[cfg(windows)]
+use absent::{EnvironmentGuard, TerminalSession};
 use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
+use launch_error::{group_failed, not_started};
 use output::StdinFeed;
-use rc_node_base::text::strip_os_error_code;
-use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
@@ -62,8 +72,6 @@ use rc_node_sandbox::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec, Sandbox,
     SandboxTier, SandboxedProcess, TaskCgroup,
 };
-use rc_node_software::{EnvironmentGuard, EnvironmentStore};
-use rc_node_terminal::{TerminalHub, TerminalSession};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
@@ -74,6 +82,10 @@ pub use warm::WarmPool;
 use watch::UsageLimits;
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
+#[cfg(windows)]
+use {absent as checkpoint, absent as terminal, absent as warm};
+#[cfg(unix)]
+use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
@@ -99,14 +111,18 @@ pub struct CommandHandler {
     grants: CommandGrants,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
-    environments: Option<Arc<EnvironmentStore>>,
+    #[cfg(unix)]
+    environments: Option<Arc<rc_node_software::EnvironmentStore>>,
     secrets: Option<Arc<rc_node_secrets::SecretVault>>,
     kept: KeptDirs,
-    terminals: TerminalHub,
+    #[cfg(unix)]
+    terminals: rc_node_terminal::TerminalHub,
     replicas: rc_node_serve::ReplicaHub,
     path: OsString,
+    #[cfg(unix)]
     warm: Option<warm::WarmSettings>,
-    checkpoints: CheckpointSlot,
+    #[cfg(unix)]
+    checkpoints: checkpoint::CheckpointSlot,
 }
 
 /// The way in which the node reaches a program.
@@ -140,13 +156,17 @@ impl CommandHandler {
             grants,
             hardware,
             software,
+            #[cfg(unix)]
             environments: None,
             secrets: None,
             kept: KeptDirs::default(),
-            terminals: TerminalHub::default(),
+            #[cfg(unix)]
+            terminals: rc_node_terminal::TerminalHub::default(),
             replicas: rc_node_serve::ReplicaHub::default(),
-            checkpoints: CheckpointSlot::default(),
+            #[cfg(unix)]
+            checkpoints: Arc::default(),
             path,
+            #[cfg(unix)]
             warm: None,
         }
     }
@@ -169,11 +189,11 @@ impl CommandHandler {
 
     /// The restrictions that this device can enforce on commands, as named in the device record.
     pub fn enforces(&self) -> Vec<&'static str> {
-        let mut held = vec![task_limits::FILE_SIZE];
+        let mut held = Vec::from_iter(cfg!(unix).then_some(task_limits::FILE_SIZE));
         if self.shelter.tier() > SandboxTier::Limits {
             held.extend([task_limits::NETWORK, task_limits::FILESYSTEM]);
         }
-        if cfg!(target_os = "linux") {
+        if cfg!(any(target_os = "linux", windows)) {
             held.push(task_limits::MEMORY);
         }
         if self.shelter.limits_cpu() {
@@ -192,11 +212,11 @@ impl CommandHandler {
             ctx.env().iter().filter(|(k, _)| k != SCOPE_VARIABLE).map(|(k, v)| (k.into(), v.into())).collect();
         env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
-        env.push(("LANG".into(), "C.UTF-8".into()));
-        env.push(("HOME".into(), seen.clone().into()));
+        env.push((system::ENCODING.0.into(), system::ENCODING.1.into()));
+        let home = |below: Option<&str>| below.map_or_else(|| seen.clone(), |below| seen.join(below));
+        env.extend(system::HOME_VARIABLES.map(|(name, below)| (name.into(), home(below).into())));
         // As after `cd` in a shell.
         env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.join(cwd).into())));
-        env.push(("TMPDIR".into(), seen.into()));
         // Last, so that the payload's variables override those above.
         env.extend(payload.env.iter().map(|(k, v)| (k.into(), v.into())));
         ProgramSpec {
@@ -281,7 +301,10 @@ impl TaskHandler for CommandHandler {
     }
 
     async fn execute(&self, ctx: TaskContext, json: Value) -> Result<Value, TaskError> {
+        #[cfg(unix)]
         let mut payload = CheckedCommand::read(&json)?;
+        #[cfg(windows)]
+        let mut payload = absent::read_command(&ctx, &json)?;
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
@@ -292,6 +315,7 @@ impl TaskHandler for CommandHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
+        #[cfg(unix)]
         if let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment) {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
@@ -340,7 +364,7 @@ impl CommandHandler {
         let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
         let channels = ProgramChannels { terminal, sockets };
         let mut process = self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels).await;
-        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.raw_os_error() == Some(libc::ENOEXEC))
+        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
             && let Some(program) = software::through_shell(program)
         {
             process = self.shelter.launch_with_channels(program, &hold, inputs.umask, channels).await;
@@ -355,7 +379,7 @@ impl CommandHandler {
         let bounds = UsageLimits {
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max,
-            files_given: (inputs.files.len() + inputs.directories.len()) as u64,
+            files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_files,
             work: dir.to_owned(),
             kept: self.kept.clone(),
             may_rest: replica::key_of(ctx).is_some(),
@@ -404,42 +428,5 @@ impl CommandHandler {
         }
         ctx.set_device_fault(ctx.device_fault().filter(|_| !runs_once));
         done
-    }
-}
-
-fn group_failed(error: std::io::Error) -> TaskError {
-    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot create a control group for the command: {error}"))
-}
-
-/// A missing program will be missing next time too; a device that lacks room for one more process may have it later.
-fn not_started(error: LaunchError, software: &SoftwareRequest) -> TaskError {
-    let (program, source) = match &error {
-        LaunchError::Spawn { program, source } => (program, source),
-        LaunchError::Directory(why) => {
-            return TaskError::invalid(format!(
-                "cannot change to the directory in `cwd`: {}",
-                strip_os_error_code(why)
-            ));
-        }
-        _ => return TaskError::new(ErrorClass::ResourceExhausted, error.to_string()),
-    };
-    let failed = |code: i32| {
-        let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
-        if code == 127 {
-            why.push_str(&format!(" ({})", missing::hint(program, software)));
-        }
-        // A shell reports this on stderr, and `exec` prints only the output.
-        let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));
-        TaskError::task(why).with_result(result.to_value())
-    };
-    match source.kind() {
-        ErrorKind::NotFound => failed(127),
-        ErrorKind::PermissionDenied => failed(126),
-        ErrorKind::ArgumentListTooLong => TaskError::invalid("the arguments and the environment are too long"),
-        ErrorKind::WouldBlock | ErrorKind::OutOfMemory => {
-            TaskError::new(ErrorClass::ResourceExhausted, error.to_string())
-        }
-        // Includes ENOEXEC: the file is not a program.
-        _ => failed(126),
     }
 }

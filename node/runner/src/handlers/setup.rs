@@ -83,7 +83,7 @@ pub(super) fn http(setup: &HandlerSetup<'_>) -> Result<Arc<super::http::HttpRequ
 }
 
 /// The task types that run in separate worker processes.
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+#[cfg(any(feature = "python", feature = "wasm"))]
 pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHandler>>, SetupError> {
     use super::workers::{PoolLimits, WorkerPool};
     use rc_node_sandbox::{PlainLauncher, ProcessLauncher};
@@ -107,7 +107,7 @@ pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHand
     if wants("wasm") {
         use super::wasm::{WORKER_KIND, WasmHandler};
         let wasm = WasmHandler::new(pool(WORKER_KIND, WasmHandler::pool_limits()));
-        #[cfg(feature = "files")]
+        #[cfg(all(unix, feature = "files"))]
         let wasm = if wants("file_operation") || wants(rc_node_model::handler::TaskPermission::ReadFiles.as_str()) {
             let roots = roots(setup)?;
             wasm.with_files(Arc::new(move |path, bytes_max| roots.read(path, bytes_max)))

@@ -68,6 +68,8 @@ impl NameSource {
                 let hint = "put the command in quotes, and the files right after it: rc-node map 'cp {} {}.bak' *.txt";
                 return Err(CliError::usage(format!("{} is not a file", word.display()), hint));
             }
+            #[cfg(windows)]
+            let typed: Vec<_> = typed.into_iter().flat_map(crate::system::expanded).collect();
             let total = typed.len();
             return Ok(Self::Typed { names: typed.into_iter(), total });
         }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use rustix::process::Signal;
 use serde_json::Value;
 
 use super::files::WorkDirSnapshot;
@@ -15,6 +14,7 @@ use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_sandbox::Signal;
 use rc_scheduler::DeviceFault;
 
 /// With less room than this for its work directory, the failure of a command is blamed on the device.
@@ -36,7 +36,7 @@ pub(super) async fn conclude(
             ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(ctx.limits().memory_bytes_max));
         } else if let limit = ctx.limits().file_bytes_max
             && limit < u64::MAX
-            && code == 128 + libc::SIGXFSZ
+            && code == 128 + Signal::XFSZ.as_raw()
         {
             ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
         } else if code != 0 && file_system_space(&inputs.work).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {

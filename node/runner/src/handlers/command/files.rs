@@ -3,61 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rc_scheduler::BlobRef;
-use rustix::fs::{FileType, Stat};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
+use super::system;
 use super::trees::copy_trees;
 use super::watch::DISK_LIMIT;
 use rc_node_base::archive::{self, ArchiveEntry};
-use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use rc_node_base::units::show_size;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_sandbox::TaskUser;
+use rc_node_sandbox::directory::{FileKind, FileStatus};
 
 /// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
 /// step a change would leave the same time.
 const OLDER: Duration = Duration::from_secs(1);
-
-/// The properties that change when a file is written or replaced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct FileFingerprint {
-    inode: i128,
-    bytes: i128,
-    mode: u32,
-    modified_ns: i64,
-    changed: (i128, i128),
-}
-
-impl FileFingerprint {
-    fn of(file: &Stat) -> Self {
-        Self {
-            inode: file.st_ino.into(),
-            bytes: file.st_size.into(),
-            mode: mode_of(file),
-            modified_ns: modified_ns_of(file),
-            changed: (file.st_ctime.into(), file.st_ctime_nsec.into()),
-        }
-    }
-}
-
-/// The permissions of a file.
-pub(super) fn mode_of(file: &Stat) -> u32 {
-    u32::try_from(i128::from(file.st_mode)).unwrap_or(0) & MODE_BITS
-}
-
-/// The date of a file in nanoseconds since 1970.
-pub(super) fn modified_ns_of(file: &Stat) -> i64 {
-    let date = i128::from(file.st_mtime) * 1_000_000_000 + i128::from(file.st_mtime_nsec);
-    i64::try_from(date).unwrap_or(if date < 0 { i64::MIN } else { i64::MAX })
-}
 
 /// A file as the command found it.
 #[derive(Debug)]
@@ -66,22 +33,23 @@ pub(super) struct CopiedInput {
     pub(super) blob: Option<BlobRef>,
     /// Whether it came inside the payload.
     pub(super) is_inline: bool,
-    mark: FileFingerprint,
+    mark: FileStatus,
+    /// The mode that it came with, if that is known.
+    mode: Option<u32>,
     /// While the file is open, no new one gets its inode.
     _open: Option<File>,
     /// Its type, if it came with a directory.
-    pub(super) in_tree: Option<FileType>,
+    pub(super) in_tree: Option<FileKind>,
 }
 
 impl CopiedInput {
-    pub(super) fn is_unchanged(&self, now: &Stat) -> bool {
-        self.mark == FileFingerprint::of(now)
+    pub(super) fn is_unchanged(&self, now: &FileStatus) -> bool {
+        self.mark == *now
     }
 
     /// Whether its name belongs to another file now.
-    pub(super) fn is_replaced(&self, now: &Stat) -> bool {
-        self.mark.inode != FileFingerprint::of(now).inode
-            || self.in_tree.is_some_and(|given| given != FileType::from_raw_mode(now.st_mode))
+    pub(super) fn is_replaced(&self, now: &FileStatus) -> bool {
+        self.mark.inode != now.inode || self.in_tree.is_some_and(|given| given != now.kind)
     }
 }
 
@@ -102,6 +70,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) directory_dates: BTreeMap<PathBuf, i64>,
     /// The symbolic links to read-only data, which are neither inputs to compare nor outputs.
     pub(super) data_links: BTreeSet<PathBuf>,
+    /// The entries that these links take.
+    pub(super) data_files: u64,
     /// The files with secrets, which are neither.
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
@@ -110,7 +80,9 @@ pub(super) struct WorkDirSnapshot {
 }
 
 pub(super) fn not_copied(error: io::Error) -> TaskError {
-    let message = format!("cannot copy a file of `in` into the work directory: {error}");
+    let is_twin = cfg!(windows) && error.kind() == io::ErrorKind::AlreadyExists;
+    let twin = if is_twin { "; Windows takes names that differ only in case for the same" } else { "" };
+    let message = format!("cannot copy a file of `in` into the work directory: {error}{twin}");
     TaskError::new(ErrorClass::ResourceExhausted, message)
 }
 
@@ -129,7 +101,7 @@ pub(super) async fn copy_inputs(
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
     let locked = user.filter(|_| has_trees);
-    locked.map_or(Ok(()), |_| chown(work, Some(rustix::process::geteuid().as_raw()), None)).map_err(not_copied)?;
+    locked.map_or(Ok(()), |_| system::take_back(work)).map_err(not_copied)?;
     for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
@@ -166,7 +138,7 @@ pub(super) async fn copy_inputs(
     }
     inputs.secret_files.extend(payload.secrets.iter().filter_map(|secret| secret.file.clone()));
     inputs.secret_files.iter().for_each(|path| drop(inputs.files.remove(path)));
-    locked.map_or(Ok(()), |user| chown(work, Some(user.uid), None)).map_err(not_copied)?;
+    system::hand_over(work, locked).map_err(not_copied)?;
     Ok(inputs)
 }
 
@@ -184,6 +156,7 @@ impl WorkDirSnapshot {
             directories,
             directory_dates: BTreeMap::new(),
             data_links: BTreeSet::new(),
+            data_files: 0,
             secret_files: BTreeSet::new(),
             skips_unchanged: false,
             bytes: 0,
@@ -193,6 +166,11 @@ impl WorkDirSnapshot {
     /// The mode of a directory that nobody has chosen one for.
     pub(super) const fn directory_mode(&self) -> u32 {
         MODE_BITS & !self.umask
+    }
+
+    /// The mode of a file. Windows has none, so a file goes back with the one that it came with, or the usual one.
+    pub(super) fn file_mode(&self, path: &Path, about: &FileStatus) -> u32 {
+        about.mode.or_else(|| self.files.get(path)?.mode).unwrap_or(0o666 & !self.umask)
     }
 
     /// Refuses a blob whose copy would exceed the task's limit or fill the disk.
@@ -207,7 +185,7 @@ impl WorkDirSnapshot {
             let message = format!("the files of `in` take more than {}, which {DISK_LIMIT}", show_size(max));
             return Err(TaskError::new(ErrorClass::ResourceExhausted, message));
         }
-        let room = rustix::fs::statvfs(&self.work).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let room = file_system_space(&self.work).map_or(u64::MAX, |(_, free)| free);
         if bytes.saturating_add(COMMAND_SPARE_BYTES) > room {
             return Err(not_copied(io::ErrorKind::StorageFull.into()));
         }
@@ -216,8 +194,8 @@ impl WorkDirSnapshot {
 
     /// Gives a new file or directory to the command's user.
     fn hand_over(&self, path: &Path, mode: u32) -> io::Result<()> {
-        fs::set_permissions(path, PermissionsExt::from_mode(mode))?;
-        self.user.map_or(Ok(()), |user| chown(path, Some(user.uid), Some(user.gid)))
+        system::set_mode(path, mode)?;
+        system::hand_over(path, self.user)
     }
 
     /// Makes a directory with this mode, and those above it.
@@ -238,20 +216,21 @@ impl WorkDirSnapshot {
 
     fn link(&mut self, path: PathBuf, target: &Path) -> io::Result<()> {
         self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
-        symlink(target, self.work.join(&path))?;
+        self.data_files += system::link_data(target, &self.work.join(&path))?;
         self.data_links.insert(path);
         Ok(())
     }
 
     fn create(&mut self, path: &Path) -> io::Result<File> {
         self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
-        File::options().write(true).create_new(true).mode(0o600).open(self.work.join(path))
+        system::create_private(&self.work.join(path))
     }
 
     /// Creates a file that the node writes for the command to read.
+    #[cfg(unix)]
     pub(super) fn create_own(&mut self, path: &Path) -> io::Result<File> {
         let file = self.create(path)?;
-        file.set_permissions(PermissionsExt::from_mode(0o644))?;
+        file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
         Ok(file)
     }
 
@@ -264,7 +243,8 @@ impl WorkDirSnapshot {
         let copied = CopiedInput {
             blob: None,
             is_inline: false,
-            mark: FileFingerprint::of(&rustix::fs::fstat(file)?),
+            mark: FileStatus::of(file)?,
+            mode: Some(mode & MODE_BITS),
             _open: None,
             in_tree: None,
         };
@@ -278,12 +258,14 @@ impl WorkDirSnapshot {
         let mode = input.details.mode.unwrap_or(usual) | if input.executable { 0o100 } else { 0 };
         let modified = input.details.modified_ns.map_or_else(|| SystemTime::now() - OLDER, from_nanoseconds);
         // A program that is open for writing cannot be started.
-        let open = input.details.linked.then(|| File::open(self.work.join(&input.path))).transpose()?;
+        // On Windows, it could not be replaced either, and no number of a file is used twice.
+        let open = (input.details.linked && cfg!(unix)).then(|| File::open(self.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, &file, mode, modified)?;
         *copied = CopiedInput {
             blob: input.inline.is_none().then_some(BlobRef { hash: input.blob, bytes }),
             is_inline: input.inline.is_some(),
             mark: copied.mark,
+            mode: copied.mode,
             _open: open,
             in_tree: None,
         };
@@ -296,19 +278,22 @@ impl WorkDirSnapshot {
         while let Some(dir) = open.pop() {
             for entry in fs::read_dir(self.work.join(&dir))? {
                 let path = dir.join(entry?.file_name());
-                let about = rustix::fs::lstat(self.work.join(&path))?;
-                let (mark, kind) = (FileFingerprint::of(&about), FileType::from_raw_mode(about.st_mode));
-                if kind == FileType::Directory {
-                    self.directories.insert(path.clone(), mark.mode);
+                if self.data_links.contains(&path) {
+                    continue;
+                }
+                let mark = FileStatus::at(&self.work.join(&path))?;
+                if mark.kind == FileKind::Directory {
+                    self.directories.insert(path.clone(), mark.mode.unwrap_or(self.directory_mode()));
                     self.directory_dates.insert(path.clone(), mark.modified_ns);
                     open.push(path);
-                } else if !self.data_links.contains(&path) {
+                } else {
                     self.files.entry(path).or_insert(CopiedInput {
                         blob: None,
                         is_inline: false,
                         mark,
+                        mode: mark.mode,
                         _open: None,
-                        in_tree: Some(kind),
+                        in_tree: Some(mark.kind),
                     });
                 }
             }
@@ -332,10 +317,12 @@ impl WorkDirSnapshot {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
     use rc_node_base::file_details::FileDetails;
     use rc_scheduler::BlobHash;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     /// A change to a file, its name, and whether it replaces the file.
     type Change<'a> = (&'a str, bool, &'a dyn Fn(&Path));
@@ -346,7 +333,7 @@ mod tests {
         let (blob, work) = (dir.path().join("blob"), dir.path().join("work"));
         fs::write(&blob, "text").unwrap();
         fs::create_dir(&work).unwrap();
-        let stat = |file: &Path| rustix::fs::stat(file).unwrap();
+        let stat = |file: &Path| FileStatus::at(file).unwrap();
         let changes: [Change<'_>; 6] = [
             ("written in place", false, &|file| fs::write(file, "next").unwrap()),
             ("renamed over", true, &|file| {
@@ -360,10 +347,10 @@ mod tests {
             ("longer", false, &|file| fs::write(file, "text and more").unwrap()),
             ("private", false, &|file| fs::set_permissions(file, PermissionsExt::from_mode(0o600)).unwrap()),
             ("dated back", false, &|file| {
-                let (before, date) =
-                    (FileFingerprint::of(&stat(file)), fs::metadata(file).unwrap().modified().unwrap());
+                let changed = || fs::metadata(file).map(|about| (about.ctime(), about.ctime_nsec())).unwrap();
+                let (before, date) = (changed(), fs::metadata(file).unwrap().modified().unwrap());
                 // Until the file system's clock moves on, the change leaves no trace.
-                while FileFingerprint::of(&stat(file)).changed == before.changed {
+                while changed() == before {
                     fs::write(file, "next").unwrap();
                     File::options().write(true).open(file).unwrap().set_modified(date).unwrap();
                 }

@@ -6,6 +6,7 @@ use rc_node_model::handler::TaskContext;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::InputFile;
+use rc_node_sandbox::Signal;
 use rc_scheduler::DeviceFault;
 use std::path::Path;
 
@@ -23,11 +24,18 @@ const UNSEEN: &str = "if a device has it outside of /usr and /opt, its owner has
 const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
                             Windows, that line ends with a CR: convert it with `dos2unix`";
 
+/// The same on Windows.
+const ON_WINDOWS: &str = "the device runs Windows: put `cmd /c` before `dir`, `echo` and their like, write `.exe` after \
+                          `sort` and `find`, or send the program with --in";
+/// The exit code of `cmd` for a program that is not there, and of the placeholder that Windows has in place of Python.
+const NOT_FOUND_ON_WINDOWS: i32 = 9009;
+
 /// The advice about a program that a command with this software cannot find.
 pub(super) fn hint(program: &str, software: &SoftwareRequest) -> String {
     let (dir, name) = program.rsplit_once('/').unwrap_or(("", program));
     let entry = software.entry_for_program(name).filter(|_| ["", "/bin", "/usr/bin"].contains(&dir));
     match entry {
+        _ if cfg!(windows) => ON_WINDOWS.to_owned(),
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
         _ if program.starts_with('.') => MISSING_HERE.to_owned(),
         Some(entry) if name == program => format!("try --with {entry}; {UNSEEN}"),
@@ -50,7 +58,7 @@ pub(super) async fn exit_error(
     match lacked(argv, &reporting_scripts(ctx, files, &stderr).await, code, &stderr) {
         None if code == 0 => return None,
         // A shell reports in this way that a program below it was killed, as systems do to free memory.
-        _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),
+        _ if code == 128 + Signal::KILL.as_raw() => ctx.set_device_fault(Some(DeviceFault::Killed)),
         None => {
             let stdout = stdout.text();
             let fatal = stderr.trim_end().lines().next_back().and_then(MissingModule::reported);
@@ -129,6 +137,10 @@ async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], stderr: &str)
 /// `Some` if the command lacked something here, with the name of the program if a shell has reported it. `scripts` are
 /// the [`reporting_scripts`].
 fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
+    // A missing DLL ends a program without a word.
+    if cfg!(windows) && (code == NOT_FOUND_ON_WINDOWS || code == NOT_FOUND && stderr.is_empty()) {
+        return Some(None);
+    }
     let mut programs = stderr.lines().filter_map(reported);
     if code == 0 {
         // A pipeline and a list end with the code of their last command, whatever became of the others.

@@ -3,11 +3,9 @@
 
 use rc_node_base::boxed;
 use std::io;
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
@@ -15,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::output_spill::{OutputSpill, StreamSpill};
+use super::system::{PipeEnd, unread_bytes};
 use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_sandbox::{PIPE_GRACE, SandboxedProcess};
 
@@ -23,6 +22,9 @@ const CHUNK_BYTES: usize = 8 * 1024;
 
 /// Pause before checking again whether live readers have caught up.
 const PAUSE: Duration = Duration::from_millis(2);
+
+/// Where the system does not tell how much a pipe holds, it counts as empty after this time.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Data for a process's stdin.
 #[derive(Debug)]
@@ -80,7 +82,7 @@ impl PipePumps {
         Self { readers: Vec::with_capacity(2), ended, done, writer: None, whole, ctx: ctx.clone() }
     }
 
-    fn read(&mut self, stream: OutputStream, mut pipe: impl AsyncRead + AsFd + Send + Unpin + 'static) {
+    fn read(&mut self, stream: OutputStream, mut pipe: impl AsyncRead + PipeEnd + Send + Unpin + 'static) {
         let spill = if stream == OutputStream::Stdout { &self.whole.stdout } else { &self.whole.stderr }.clone();
         let (ctx, ended, done) = (self.ctx.clone(), self.ended.clone(), self.done.clone());
         let reader = async move { collect(&ctx, (stream, &mut pipe), &spill, (&ended, &done), |_| {}).await };
@@ -113,7 +115,7 @@ impl Drop for PipePumps {
 /// little is left, so it is read without waiting for live readers.
 pub(super) async fn collect(
     ctx: &TaskContext,
-    (stream, pipe): (OutputStream, &mut (impl AsyncRead + AsFd + Unpin)),
+    (stream, pipe): (OutputStream, &mut (impl AsyncRead + PipeEnd + Unpin)),
     spill: &Mutex<StreamSpill>,
     (ended, done): (&CancellationToken, &CancellationToken),
     mut note: impl FnMut(&[u8]),
@@ -126,12 +128,13 @@ pub(super) async fn collect(
             biased;
             () = done.cancelled(), if left.is_none() => None,
             read = pipe.read(&mut buffer[..room]) => Some(read),
+            () = async { sleep(SILENCE_MAX).await }, if cfg!(windows) && left.is_some() => break,
         };
         let chunk = match read {
             Some(Ok(count @ 1..)) => &buffer[..count],
             Some(_) => break,
             None => {
-                left = Some(ioctl_fionread(&*pipe).map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)));
+                left = Some(unread_bytes(&*pipe).unwrap_or(usize::MAX));
                 continue;
             }
         };
@@ -147,6 +150,7 @@ pub(super) async fn collect(
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
     use std::io::Write;

@@ -6,18 +6,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
-use rustix::fs::Stat;
 use serde_json::json;
 
-use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
+use super::files::WorkDirSnapshot;
 use super::search::{open, search};
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
+use rc_node_base::windows_names::path_bytes;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{CommandResult, ResultArchive};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::inline_files::INLINE_BYTES_MAX;
 use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_sandbox::directory::FileStatus;
 
 /// Size of the buffer between reading files and storing the archive.
 const PIPE_BYTES: usize = 256 * 1024;
@@ -62,9 +63,9 @@ pub(super) async fn store_outputs(
         // The submitter fetches all of them at once, and each blob would cost syncs and a round trip.
         let mut bytes = 0;
         let is_small = |path: &PathBuf| {
-            let is_new = |about: &Stat| !inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(about));
+            let is_new = |about: &FileStatus| !inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(about));
             let about = open(&root, &inputs, path).ok().map(|(_, about)| about).filter(is_new);
-            let small = about.and_then(|about| u64::try_from(about.st_size).ok()).filter(|own| *own < PACKED_BYTES_MAX);
+            let small = about.map(|about| about.bytes).filter(|own| *own < PACKED_BYTES_MAX);
             small.inspect(|own| bytes += own).is_some()
         };
         let (small, others): (Vec<_>, Vec<_>) = single.iter().cloned().partition(is_small);
@@ -84,7 +85,7 @@ pub(super) async fn store_outputs(
         let (file, about) = open(&root, &inputs, &path).map_err(|error| unread(&error))?;
         whole(ctx, &path, &about).map_err(|error| unread(&error))?;
         let given = inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)));
-        let bytes = u64::try_from(about.st_size).unwrap_or(u64::MAX);
+        let bytes = about.bytes;
         let blob = if let Some(blob) = given {
             ctx.leave_blob(blob)?
         } else if let Some(left) = room.and_then(|room| room.checked_sub(bytes)) {
@@ -95,13 +96,13 @@ pub(super) async fn store_outputs(
         } else {
             ctx.put_blob(tokio::fs::File::from_std(file)).await?
         };
-        let (mode, modified_ns) = (mode_of(&about), Some(modified_ns_of(&about)));
+        let (mode, modified_ns) = (inputs.file_mode(&path, &about), Some(about.modified_ns));
         files.push(CommandFile {
             blob: blob.hash.to_string(),
             bytes: Some(blob.bytes),
             directory: None,
             executable: (mode & 0o100 != 0).then_some(true),
-            path: path.to_string_lossy().into_owned(),
+            path: String::from_utf8_lossy(&path_bytes(&path)).into_owned(),
         });
         // Not in the entry, because older versions refuse an entry of `in` with further fields.
         search.details.files.push(FileDetails { mode: Some(mode), modified_ns, ..FileDetails::default() });
@@ -119,10 +120,10 @@ pub(super) async fn store_outputs(
                 let (file, about) = open(&root, &inputs, &path)?;
                 whole(ctx, &path, &about)?;
                 let entry = ArchiveEntry {
-                    path: path.into_os_string().into_encoded_bytes(),
-                    bytes: u64::try_from(about.st_size).unwrap_or(0),
-                    mode: mode_of(&about),
-                    modified_ns: modified_ns_of(&about),
+                    path: path_bytes(&path),
+                    bytes: about.bytes,
+                    mode: inputs.file_mode(&path, &about),
+                    modified_ns: about.modified_ns,
                 };
                 entry.write(tokio::fs::File::from_std(file), &mut sink).await?;
             }
@@ -145,9 +146,9 @@ fn unread(error: &io::Error) -> TaskError {
 
 /// Refuses a file that has just reached the limit: a command that ignores the failed write leaves it incomplete. Longer
 /// ones are no output: they were copied in.
-fn whole(ctx: &TaskContext, path: &Path, about: &Stat) -> io::Result<()> {
+fn whole(ctx: &TaskContext, path: &Path, about: &FileStatus) -> io::Result<()> {
     let bytes_max = ctx.limits().file_bytes_max;
-    if u64::try_from(about.st_size).is_ok_and(|bytes| bytes != bytes_max) {
+    if about.bytes != bytes_max {
         return Ok(());
     }
     ctx.set_over_own_limit();

@@ -12,7 +12,6 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::ProgramSpec;
 use rc_node_serve::{LocalReplica, ProgramPort, ReplicaHub, ReplicaStop};
-use rc_node_software::EnvironmentGuard;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -20,7 +19,7 @@ use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::output::StdinFeed;
 use super::supervise::{CommandEnd, CommandEndCause, supervise};
-use super::{CommandHandler, LaunchedCommand, ProgramAccess};
+use super::{CommandHandler, EnvironmentGuard, LaunchedCommand, ProgramAccess};
 
 /// The pause before the second start; it doubles.
 const PAUSE_FIRST: Duration = Duration::from_millis(250);

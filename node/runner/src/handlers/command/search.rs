@@ -6,16 +6,14 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat, unlinkat};
-
-use super::files::{CopiedInput, WorkDirSnapshot, mode_of, modified_ns_of};
+use super::files::{CopiedInput, WorkDirSnapshot};
 use super::warm::TASK_FILE;
 use rc_node_base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
+use rc_node_base::windows_names::path_bytes;
+use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 
 /// Most directory entries that are searched.
 const ENTRIES_MAX: usize = 1_000_000;
@@ -47,8 +45,8 @@ struct OutputSearch<'a> {
 }
 
 /// Returns the open work directory, and the findings for the patterns of `out`.
-pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OwnedFd, FoundOutputs)> {
-    let root = openat(CWD, &inputs.work, DIRECTORY, Mode::empty())?;
+pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OpenDirectory, FoundOutputs)> {
+    let root = OpenDirectory::open(&inputs.work)?;
     let ran_ns = (inputs.began_ns, to_nanoseconds(SystemTime::now()).unwrap_or(i64::MAX));
     let details = OutputDetails { umask: inputs.umask, ran_ns, unmatched: globs.to_vec(), ..OutputDetails::default() };
     let unmet = inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
@@ -67,37 +65,35 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
 fn is_missed(inputs: &WorkDirSnapshot, globs: &[String], path: &Path) -> bool {
     let is_in_tree =
         inputs.files.get(path).map_or(inputs.directory_dates.contains_key(path), |file| file.in_tree.is_some());
-    !is_in_tree || globs.iter().any(|glob| out_matches(glob.as_bytes(), path.as_os_str().as_bytes()))
+    !is_in_tree || globs.iter().any(|glob| out_matches(glob.as_bytes(), &path_bytes(path)))
 }
 
 fn bytes_of(path: &Path) -> BytePath {
-    BytePath(path.as_os_str().as_bytes().to_vec())
+    BytePath(path_bytes(path))
 }
-
-const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC).union(OFlags::RDONLY);
-/// `NONBLOCK`, so that opening a pipe does not wait for a writer.
-const FILE: OFlags =
-    OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::RDONLY).union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
 
 /// Opens a regular file below `root` without following links. Checks the opened file, because the name may have been
 /// replaced since. A second hard link may be a file outside.
-pub(super) fn open(root: &OwnedFd, inputs: &WorkDirSnapshot, path: &Path) -> io::Result<(std::fs::File, Stat)> {
+pub(super) fn open(
+    root: &OpenDirectory,
+    inputs: &WorkDirSnapshot,
+    path: &Path,
+) -> io::Result<(std::fs::File, FileStatus)> {
     let dir = open_parent(root, path)?;
     let name = path.file_name().unwrap_or_default();
-    let file = openat(dir.as_ref().unwrap_or(root), name, FILE, Mode::empty())?;
-    let about = fstat(&file)?;
+    let file = dir.as_ref().unwrap_or(root).file(name)?;
+    let about = FileStatus::of(&file)?;
     match why_not(&about, inputs.files.get(path)) {
-        None => Ok((file.into(), about)),
+        None => Ok((file, about)),
         Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
     }
 }
 
 /// Opens the directory of a file below `root` without following links; `None` if that is `root`.
-fn open_parent(root: &OwnedFd, path: &Path) -> io::Result<Option<OwnedFd>> {
-    let mut dir = None;
+fn open_parent(root: &OpenDirectory, path: &Path) -> io::Result<Option<OpenDirectory>> {
+    let mut dir: Option<OpenDirectory> = None;
     for part in path.parent().into_iter().flat_map(Path::components) {
-        let at = dir.as_ref().unwrap_or(root).as_fd();
-        dir = Some(openat(at, part.as_os_str(), DIRECTORY, Mode::empty())?);
+        dir = Some(dir.as_ref().unwrap_or(root).directory(part.as_os_str())?);
     }
     Ok(dir)
 }
@@ -108,12 +104,15 @@ fn is_plain(glob: &str) -> bool {
 }
 
 /// Whether it is clear without a search that nothing matches `globs`.
+#[cfg(unix)]
 pub(super) fn are_absent(inputs: &WorkDirSnapshot, globs: &[String]) -> bool {
-    let is_absent = |name| rustix::fs::lstat(inputs.work.join(name)).err() == Some(rustix::io::Errno::NOENT);
+    let is_absent =
+        |name| FileStatus::at(&inputs.work.join(name)).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
     globs.iter().all(|glob| is_plain(glob) && is_absent(glob))
 }
 
 /// Removes the new files that match `globs`. Returns `false` if others remain that match and are not as they came.
+#[cfg(unix)]
 pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<bool> {
     let (root, found) = search(inputs, globs)?;
     for path in &found.files {
@@ -122,7 +121,7 @@ pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::
             Some(_) => return Ok(false),
             None => {
                 let dir = open_parent(&root, path)?;
-                unlinkat(dir.as_ref().unwrap_or(&root), path.file_name().unwrap_or_default(), AtFlags::empty())?;
+                dir.as_ref().unwrap_or(&root).remove(path.file_name().unwrap_or_default())?;
             }
         }
     }
@@ -130,53 +129,52 @@ pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::
 }
 
 /// Why a file is not stored; `copied` had its name at the start.
-fn why_not(about: &Stat, copied: Option<&CopiedInput>) -> Option<&'static str> {
+fn why_not(about: &FileStatus, copied: Option<&CopiedInput>) -> Option<&'static str> {
     let is_from_tree = copied.is_some_and(|copied| copied.in_tree.is_some() && !copied.is_replaced(about));
-    match FileType::from_raw_mode(about.st_mode) {
-        FileType::RegularFile if about.st_nlink == 1 || is_from_tree => None,
-        FileType::RegularFile => Some("has a second name (hard link)"),
-        FileType::Symlink => Some("is a symbolic link"),
+    match about.kind {
+        FileKind::Regular if !about.has_other_names || is_from_tree => None,
+        FileKind::Regular => Some("has a second name (hard link)"),
+        FileKind::Link => Some("is a symbolic link"),
         _ => Some("is not a regular file"),
     }
 }
 
 impl OutputSearch<'_> {
     /// The names in a directory, in order.
-    fn names(&mut self, dir: &OwnedFd) -> io::Result<Vec<OsString>> {
+    fn names(&mut self, dir: &OpenDirectory) -> io::Result<Vec<OsString>> {
         let mut names = Vec::new();
-        for entry in Dir::read_from(dir)? {
-            let entry = entry?;
-            let name = OsStr::from_bytes(entry.file_name().to_bytes());
-            if name == "." || name == ".." {
-                continue;
-            }
+        for name in dir.names()? {
             self.entries += 1;
             if self.entries > ENTRIES_MAX {
                 self.found.limit = Some(format!("only the first {ENTRIES_MAX} files and directories were searched"));
                 break;
             }
-            names.push(name.to_owned());
+            names.push(name?);
         }
         names.sort_unstable();
         Ok(names)
     }
 
     /// Searches a directory. Returns whether it is empty.
-    fn walk(&mut self, dir: &OwnedFd, at: &Path, depth: usize) -> io::Result<bool> {
+    fn walk(&mut self, dir: &OpenDirectory, at: &Path, depth: usize) -> io::Result<bool> {
         let names = self.names(dir)?;
         for name in &names {
             // The entry is gone.
-            let Ok(about) = statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) else { continue };
+            let Ok(about) = dir.status(name) else { continue };
             let path = at.join(name);
             self.unmet.remove(path.as_path());
-            if FileType::from_raw_mode(about.st_mode) != FileType::Directory {
+            // On Windows, the data is no symbolic link.
+            if (about.kind == FileKind::Link || cfg!(windows)) && self.inputs.data_links.contains(&path) {
+                continue;
+            }
+            if about.kind != FileKind::Directory {
                 self.file(dir, name, path, &about);
             } else if depth == 0 && self.inputs.is_reused && !self.may_match_below(name) {
                 self.unmet.retain(|input| !input.starts_with(&path));
             } else if depth == DEPTH_MAX {
                 self.found.limit = Some(format!("directories more than {DEPTH_MAX} levels deep were not searched"));
             } else {
-                match openat(dir, name, DIRECTORY, Mode::empty()) {
+                match dir.directory(name) {
                     Ok(below) => {
                         let is_empty = self.walk(&below, &path, depth + 1)?;
                         self.directory(&path, &about, is_empty);
@@ -198,14 +196,14 @@ impl OutputSearch<'_> {
 
     /// Whether any pattern matches.
     fn matches(&mut self, path: &Path) -> bool {
-        let matches = |glob: &String| out_matches(glob.as_bytes(), path.as_os_str().as_bytes());
+        let path = path_bytes(path);
+        let matches = |glob: &String| out_matches(glob.as_bytes(), &path);
         self.found.details.unmatched.retain(|glob| !matches(glob));
         self.globs.iter().any(matches)
     }
 
-    fn file(&mut self, dir: &OwnedFd, name: &OsStr, path: PathBuf, about: &Stat) {
-        let is_link = FileType::from_raw_mode(about.st_mode) == FileType::Symlink;
-        if is_link && self.inputs.data_links.contains(&path) || self.inputs.secret_files.contains(&path) {
+    fn file(&mut self, dir: &OpenDirectory, name: &OsStr, path: PathBuf, about: &FileStatus) {
+        if self.inputs.secret_files.contains(&path) {
             return;
         }
         let copied = self.inputs.files.get(&path);
@@ -225,7 +223,7 @@ impl OutputSearch<'_> {
         if let Some(why) = why_not(about, copied) {
             return self.skip(&path, why);
         }
-        if let Err(error) = openat(dir, name, FILE, Mode::empty()) {
+        if let Err(error) = dir.file(name) {
             return self.skip(&path, &format!("cannot be read: {error}"));
         }
         // The files of an archive are too many to be listed.
@@ -240,11 +238,13 @@ impl OutputSearch<'_> {
     }
 
     /// Lists a directory, unless its files say all about it.
-    fn directory(&mut self, path: &Path, about: &Stat, is_empty: bool) {
-        let (given, mode) = (self.inputs.directories.get(path).copied(), mode_of(about));
-        let modified_ns = self.found.details.chosen_date(modified_ns_of(about));
+    fn directory(&mut self, path: &Path, about: &FileStatus, is_empty: bool) {
+        let given = self.inputs.directories.get(path).copied();
+        let usual = given.unwrap_or(self.inputs.directory_mode());
+        let mode = about.mode.unwrap_or(usual);
+        let modified_ns = self.found.details.chosen_date(about.modified_ns);
         let modified_ns = modified_ns.filter(|date| self.inputs.directory_dates.get(path) != Some(date));
-        let is_usual = mode == given.unwrap_or(self.inputs.directory_mode()) && modified_ns.is_none();
+        let is_usual = mode == usual && modified_ns.is_none();
         if is_usual && (given.is_some() || !is_empty) {
             return;
         }
@@ -261,7 +261,7 @@ impl OutputSearch<'_> {
         let details = &mut self.found.details;
         details.left_count += 1;
         // Programs leave caches and settings in their home directory.
-        if details.left.len() < NAMED_MAX && !path.iter().any(|part| part.as_bytes().starts_with(b".")) {
+        if details.left.len() < NAMED_MAX && !path.iter().any(|part| part.as_encoded_bytes().starts_with(b".")) {
             details.left.push(bytes_of(path));
         }
     }
@@ -274,6 +274,7 @@ impl OutputSearch<'_> {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
     use std::fs;
@@ -294,7 +295,7 @@ mod tests {
         symlink("..", work.join("a/up")).unwrap();
         fs::hard_link(outside.join("secret.txt"), work.join("hard.txt")).unwrap();
         #[cfg(target_os = "linux")]
-        rustix::fs::mknodat(CWD, work.join("pipe.txt"), FileType::Fifo, Mode::RWXU, 0).unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, work.join("pipe.txt"), rustix::fs::Mode::RWXU).unwrap();
         let inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
         let found = |globs: &[&str]| -> Vec<String> {
             let globs: Vec<_> = globs.iter().map(ToString::to_string).collect();

@@ -1,10 +1,10 @@
 //! Programs and modules in places that commands do not see by themselves, such as a home directory. The owner lists
 //! them, and then every command may read them.
 
+use super::system::MetadataExt;
 use rc_node_base::shell::{ShellLine, line_of};
 use rc_node_sandbox::{ProgramSpec, TaskUser};
 use std::ffi::{OsStr, OsString};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Where to look for programs if neither the payload nor the node's environment sets `PATH`. The node's own `PATH`
@@ -66,7 +66,7 @@ impl SoftwarePaths {
 
 /// Whether a path has these permissions.
 fn may(path: &Path, bits: u32) -> bool {
-    std::fs::metadata(path).is_ok_and(|seen| seen.permissions().mode() & bits == bits)
+    std::fs::metadata(path).is_ok_and(|seen| seen.mode() & bits == bits)
 }
 
 /// The directories of a `PATH` that every user can enter.
@@ -88,10 +88,11 @@ fn is_open_to_all(path: &Path) -> bool {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
     use std::fs;
-    use std::os::unix::fs::symlink;
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     #[test]
     fn software_is_found_by_its_names_and_its_programs_come_last() {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use rustix::process::Signal;
-
 use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
@@ -11,7 +9,7 @@ use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
+use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess, Signal};
 
 /// How the command's main process ended.
 pub(super) struct CommandEnd {

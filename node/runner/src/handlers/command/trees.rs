@@ -30,7 +30,10 @@ pub(super) fn not_unpacked(ctx: &TaskContext, failure: TreeFailure<TaskError>) -
             ctx.set_device_fault(None);
             TaskError::invalid(error.to_string())
         }
-        TreeFailure::Tree(error) => not_copied(io::Error::other(error)),
+        TreeFailure::Tree(error) => {
+            let kind = if let TreeError::Write { source, .. } = &error { source.kind() } else { io::ErrorKind::Other };
+            not_copied(io::Error::new(kind, error))
+        }
     }
 }
 

@@ -4,7 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
+use super::system::{MetadataExt, thread_time};
+use rc_node_base::disk_space::{
+    COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES, file_system_space,
+};
 use rc_node_base::units::show_limit;
 use rc_node_sandbox::{MemoryKills, TreeUsage};
 
@@ -104,20 +107,13 @@ pub(super) struct UsageSample {
 impl UsageSample {
     /// Blocks.
     pub(super) fn take(sample: impl FnOnce() -> Option<TreeUsage>, bounds: &UsageLimits) -> Self {
-        let begin = used();
+        let begin = thread_time();
         let usage = sample();
         let is_over = usage.zip(bounds.memory_bytes).is_some_and(|(usage, limit)| usage.memory_bytes > limit);
         let memory = (is_over || bounds.memory_kills.count() > 0).then_some(ExceededLimit::Memory(bounds.memory_bytes));
         let excess = memory.or_else(|| excess_on_disk(bounds));
-        Self { usage, excess, pause: INTERVAL.max(used().saturating_sub(begin) * SHARE) }
+        Self { usage, excess, pause: INTERVAL.max(thread_time().saturating_sub(begin) * SHARE) }
     }
-}
-
-/// CPU time of this thread. The time on the clock would include waiting for a CPU, and on a busy machine
-/// measurements would become so rare that limits are not enforced.
-fn used() -> Duration {
-    use rustix::time::{ClockId, clock_gettime};
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 /// Takes one measurement; `None` if it fails.
@@ -138,8 +134,7 @@ fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
     let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
     bounds.kept.make_room(keep);
     // Checks free space too, because deleted files that are still open do not show up in the directory.
-    let system = rustix::fs::statvfs(&bounds.work).ok()?;
-    let free = system.f_bavail.saturating_mul(system.f_frsize);
+    let (_, free) = file_system_space(&bounds.work)?;
     (free < keep && bytes > 0).then_some(ExceededLimit::FreeSpace(bytes))
 }
 
@@ -147,11 +142,10 @@ fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
 /// Symbolic links are not followed. Directories that cannot be read are skipped: the program cannot write to them
 /// either.
 fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, (bytes_max, files_max): (u64, u64)) -> bool {
-    use std::os::unix::fs::MetadataExt;
     let mut open = vec![dir.to_owned()];
     while let Some(dir) = open.pop() {
         let entries = std::fs::read_dir(dir);
-        if entries.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::ENAMETOOLONG)) {
+        if entries.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::InvalidFilename) {
             return false;
         }
         for entry in entries.into_iter().flatten().flatten() {

@@ -1,11 +1,11 @@
 //! Creates a private work directory for each command and removes it afterwards, unless the command has failed.
 
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::super::removal::remove_path;
+use super::system::{directory_builder, hand_over};
 use rc_node_model::command_result::KEPT_FIELD;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -113,19 +113,17 @@ fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
     let mut has_root = false;
     loop {
         let path = root.join(format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
-        match std::fs::DirBuilder::new().mode(0o700).create(&path) {
+        match directory_builder(0o700).create(&path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound && !has_root => {
                 // The other user needs to pass through the root, but not to list it.
                 let mode = if user.is_some() { 0o711 } else { 0o700 };
-                std::fs::DirBuilder::new().mode(mode).recursive(true).create(root)?;
+                directory_builder(mode).recursive(true).create(root)?;
                 has_root = true;
             }
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
             made => {
                 made?;
-                if let Some(user) = user {
-                    std::os::unix::fs::chown(&path, Some(user.uid), Some(user.gid))?;
-                }
+                hand_over(&path, user)?;
                 return Ok(path);
             }
         }

@@ -6,8 +6,6 @@ use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use rustix::process::{Resource, getrlimit};
-
 use super::engine::{EvalLimits, PrintCollector, evaluate};
 use super::message::{EvalFailure, EvalReply, EvalRequest};
 use crate::handlers::workers::{self, WorkerFrame};
@@ -28,11 +26,12 @@ pub fn serve() -> ExitCode {
     })
 }
 
-/// Where the system sets no limit on memory (macOS), starts a thread that ends the worker as a failed allocation would.
+/// Where the system may set no limit on memory (macOS, Wine), starts a thread that ends the worker as a failed allocation would.
 /// The thread takes a limit in bytes for each evaluation, with a channel that closes at its end.
 fn watch_memory() -> Option<mpsc::Sender<(u64, mpsc::Receiver<()>)>> {
     const LOOK_EVERY: Duration = Duration::from_millis(10);
-    if cfg!(not(target_os = "macos")) && getrlimit(Resource::Data).current.is_some() {
+    #[cfg(all(unix, not(target_os = "macos")))]
+    if rustix::process::getrlimit(rustix::process::Resource::Data).current.is_some() {
         return None;
     }
     let peak = || own_usage().memory_bytes_max.unwrap_or(0);

@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rustix::process::Signal;
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Semaphore;
@@ -20,7 +19,7 @@ use super::frame::WorkerFrame;
 use super::memory_limit;
 use rc_node_base::units::show_limit;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_sandbox::{ProcessLauncher, ProcessLimits, ProgramSpec, SandboxedProcess};
+use rc_node_sandbox::{ProcessLauncher, ProcessLimits, ProgramSpec, SandboxedProcess, Signal};
 
 /// Extra time that the pool gives a worker, so that the worker's own limit fires first and gives the better error.
 const DEADLINE_SLACK: Duration = Duration::from_millis(250);
@@ -114,8 +113,7 @@ impl WorkerPool {
     /// # Errors
     /// The system does not report the path.
     pub fn own_executable() -> io::Result<PathBuf> {
-        let link = PathBuf::from("/proc/self/exe");
-        if link.exists() { Ok(link) } else { std::env::current_exe() }
+        rc_node_sandbox::own_executable()
     }
 
     /// Number of idle workers.
@@ -266,7 +264,8 @@ impl WorkerProcess {
     ) -> Result<WorkerFrame, WorkerFailure> {
         let Self { process, stdin, stdout, .. } = self;
         let exchange = async {
-            stdin.write_all(request).await.map_err(|_| WorkerFailure::Unreached)?;
+            // On Windows, only the flush reports an error.
+            stdin.write_all(request).await.and(stdin.flush().await).map_err(|_| WorkerFailure::Unreached)?;
             loop {
                 let frame = WorkerFrame::read_async(stdout).await.map_err(|_| WorkerFailure::Midway)?;
                 if !frame.part {

@@ -4,9 +4,9 @@
 use std::fs::{self, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use super::super::system::MetadataExt;
 use super::DataExposure;
 
 /// Most files that are looked at for each task, if the kernel reports changes.
@@ -61,7 +61,9 @@ fn walk(top: &Path, mut visit: impl FnMut(&Path, &Metadata)) -> io::Result<()> {
     while let Some(dir) = open.pop() {
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
-            let (path, about) = (entry.path(), entry.metadata()?);
+            let path = entry.path();
+            // On Windows, an entry does not show what was written under another name of the file.
+            let about = if cfg!(windows) { fs::symlink_metadata(&path)? } else { entry.metadata()? };
             visit(&path, &about);
             open.extend(about.is_dir().then_some(path));
         }

@@ -3,14 +3,14 @@
 
 use std::collections::HashMap;
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use rc_scheduler::{BlobHash, BlobRef};
 
+use super::super::system::{MetadataExt, directory_builder, set_mode};
 use super::super::trees::not_unpacked;
 use super::changes::{ChangeDetector, ViewState};
 use super::{DataExposure, blocking, locked, not_ready};
@@ -126,7 +126,7 @@ impl ViewOrder<'_> {
         }
         let (kind, name, exposure) = (self.kind, self.name.clone(), self.exposure);
         let view = blocking(move || {
-            fs::set_permissions(&dir.0, Permissions::from_mode(RUNNABLE))?;
+            set_mode(&dir.0, RUNNABLE)?;
             let changes = ChangeDetector::new(&dir.0, exposure)?;
             let (bytes, is_large, is_small) = (changes.own_bytes(), changes.is_large(), changes.is_small());
             Ok(DataView { kind, name, bytes, is_large, is_small, changes: Mutex::new(changes), dir })
@@ -147,8 +147,7 @@ impl ViewOrder<'_> {
         let Some(about) = blocking(unlinked).await? else { return Ok(()) };
         self.reserve(about.len()).await?;
         // File systems that can share blocks between files do so here.
-        blocking(move || fs::copy(blob, &path).and_then(|_| fs::set_permissions(path, Permissions::from_mode(mode))))
-            .await
+        blocking(move || fs::copy(blob, &path).and_then(|_| set_mode(&path, mode))).await
     }
 
     async fn unpack(&self, root: PathBuf, path: PathBuf) -> Result<(), TaskError> {
@@ -178,15 +177,15 @@ impl ViewOrder<'_> {
 
 /// Creates a directory with a random name in `parent`.
 fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
-    DirBuilder::new().recursive(true).mode(PASSABLE).create(parent)?;
+    directory_builder(PASSABLE).recursive(true).create(parent)?;
     for dir in parent.ancestors().take(2) {
         // The umask may have taken rights away.
-        fs::set_permissions(dir, Permissions::from_mode(PASSABLE))?;
+        set_mode(dir, PASSABLE)?;
     }
     let mut random = [0; 12];
     getrandom::fill(&mut random).map_err(io::Error::other)?;
     let dir = parent.join(data_encoding::HEXLOWER.encode(&random));
-    DirBuilder::new().mode(0o700).create(&dir)?;
+    directory_builder(0o700).create(&dir)?;
     Ok(OwnedDirectory(dir))
 }
 
@@ -202,7 +201,7 @@ fn link(blob: &Path, mode: u32, to: &Path) -> io::Result<bool> {
     }
     let is_linked = fs::hard_link(blob, to).is_ok();
     if is_linked {
-        fs::set_permissions(to, Permissions::from_mode(mode))?;
+        set_mode(to, mode)?;
     }
     Ok(is_linked)
 }

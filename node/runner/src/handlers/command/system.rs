@@ -1,0 +1,63 @@
+//! The calls for the files and pipes of a command that Windows lacks. `windows/system.rs` has the same names.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown, symlink};
+use std::path::Path;
+use std::time::Duration;
+
+use rc_node_sandbox::TaskUser;
+
+pub(super) use std::os::fd::AsFd as PipeEnd;
+pub(super) use std::os::unix::fs::MetadataExt;
+
+/// The variables that name the work directory, each with the part below it.
+pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 2] = [("HOME", None), ("TMPDIR", None)];
+/// The variable that makes programs write UTF-8.
+pub(super) const ENCODING: (&str, &str) = ("LANG", "C.UTF-8");
+
+pub(super) fn directory_builder(mode: u32) -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(mode);
+    builder
+}
+
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+pub(super) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, PermissionsExt::from_mode(mode))
+}
+
+/// Gives a file to the user of commands, if that is not the node's.
+pub(super) fn hand_over(path: &Path, user: Option<TaskUser>) -> io::Result<()> {
+    user.map_or(Ok(()), |user| chown(path, Some(user.uid), Some(user.gid)))
+}
+
+/// Gives a file to the node's user.
+pub(super) fn take_back(path: &Path) -> io::Result<()> {
+    chown(path, Some(rustix::process::geteuid().as_raw()), None)
+}
+
+/// Makes read-only data appear at a path. Returns the number of entries that it takes there.
+pub(super) fn link_data(target: &Path, path: &Path) -> io::Result<u64> {
+    symlink(target, path).map(|()| 1)
+}
+
+/// The bytes in a pipe; `None` if the system never tells.
+pub(super) fn unread_bytes(pipe: impl PipeEnd) -> Option<usize> {
+    rustix::io::ioctl_fionread(pipe).unwrap_or(0).try_into().ok()
+}
+
+/// Whether a file could not be started because it is a script without `#!`.
+pub(super) fn is_bare_script(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::ENOEXEC)
+}
+
+/// CPU time of this thread. The time on the clock would include waiting for a CPU, and on a busy machine
+/// measurements would become so rare that limits are not enforced.
+pub(super) fn thread_time() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}

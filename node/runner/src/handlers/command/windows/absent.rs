@@ -1,0 +1,165 @@
+//! Takes the place of the modules for what commands do not have on Windows: installed software, checkpoints, terminals
+//! and warm processes. The device lists no permission for the first three, so it gets no task that needs them. A warm
+//! command starts anew for each task, as on an older device.
+
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rc_node_base::shell::is_shell_or_script;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_sandbox::{ProgramSpec, SandboxedProcess, TaskProcesses, WindowSize};
+use rc_scheduler::DeviceFault;
+use serde_json::Value;
+
+use super::CommandHandler;
+use super::files::WorkDirSnapshot;
+use super::output_spill::OutputSpill;
+use super::supervise::CommandEnd;
+use crate::warm_state::WarmState;
+
+/// The name that is kept for warm processes on all devices.
+pub(super) const TASK_FILE: &str = ".rc-task.json";
+
+/// Reads a command. One that cannot run here, for the name of a file or for lack of a shell, goes to another device.
+pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCommand, TaskError> {
+    ctx.set_device_fault(Some(DeviceFault::Unable));
+    let payload = CheckedCommand::read(json)?;
+    let why = if is_shell_or_script(&payload.argv[0]) {
+        "the device runs Windows, and has no POSIX shell; start the program itself, or use `cmd /c` or `powershell`"
+    } else if payload.checkpoint.is_some() || payload.terminal.is_some() || !payload.software.is_empty() {
+        "the device runs Windows, where commands have neither checkpoints nor terminals nor --with"
+    } else {
+        ctx.set_device_fault(None);
+        return Ok(payload);
+    };
+    // The first release does not know faults of devices, and retries only such a class.
+    Err(TaskError::new(ErrorClass::ResourceExhausted, why))
+}
+
+/// The pool that stays empty.
+#[derive(Debug)]
+pub struct WarmPool;
+
+impl WarmPool {
+    /// A pool.
+    pub fn new(_: WarmState) -> Arc<Self> {
+        Arc::new(Self)
+    }
+}
+
+#[doc(hidden)]
+impl CommandHandler {
+    #[must_use]
+    pub fn with_warm_pool(self, _: Arc<WarmPool>) -> Self {
+        self
+    }
+
+    #[must_use]
+    pub fn with_warm_program(self, _: Arc<WarmPool>, _: Duration, _: String) -> Self {
+        self
+    }
+
+    #[must_use]
+    pub fn with_environments(self, never: std::convert::Infallible) -> Self {
+        match never {}
+    }
+
+    pub(super) fn environment(&self, _: &TaskContext, _: &CheckedCommand) -> Result<EnvironmentGuard, TaskError> {
+        Ok(EnvironmentGuard)
+    }
+
+    pub(super) async fn blame_environment<T>(&self, _: &TaskContext, _: &EnvironmentGuard, done: T) -> T {
+        done
+    }
+
+    pub(super) async fn accept_terminal(
+        &self,
+        _: &TaskContext,
+        _: &CheckedCommand,
+    ) -> Result<Option<TerminalSession>, TaskError> {
+        Ok(None)
+    }
+
+    pub(super) async fn restore(
+        &self,
+        _: &TaskContext,
+        _: &CheckedCommand,
+        _: &WorkDirSnapshot,
+    ) -> Result<Option<Box<CommandCheckpoints>>, TaskError> {
+        Ok(None)
+    }
+}
+
+pub(super) struct EnvironmentGuard;
+
+impl EnvironmentGuard {
+    pub(super) const fn granted(&self) -> [PathBuf; 0] {
+        []
+    }
+
+    pub(super) const fn variables(&self, _: &OsStr, _: &Path) -> [(OsString, OsString); 0] {
+        []
+    }
+}
+
+/// Never exists.
+pub(super) enum TerminalSession {}
+
+impl TerminalSession {
+    pub(super) const fn term(&self) -> &str {
+        match *self {}
+    }
+
+    pub(super) const fn size(&self) -> WindowSize {
+        match *self {}
+    }
+
+    pub(super) const fn decline(&self) {
+        match *self {}
+    }
+}
+
+pub(super) async fn attend<F: Future>(
+    _: &TaskContext,
+    _: Option<TerminalSession>,
+    process: SandboxedProcess,
+    supervise: impl FnOnce(SandboxedProcess) -> F,
+) -> F::Output {
+    supervise(process).await
+}
+
+/// Never exists.
+pub(super) struct CommandCheckpoints {
+    pub(super) output: OutputSpill,
+    never: std::convert::Infallible,
+}
+
+impl CommandCheckpoints {
+    pub(super) const fn add_variable(&self, _: &mut ProgramSpec) {
+        match self.never {}
+    }
+
+    pub(super) const fn elapsed(&self) -> Duration {
+        match self.never {}
+    }
+
+    pub(super) async fn watch(&mut self, _: &TaskProcesses) {
+        match self.never {}
+    }
+
+    pub(super) async fn stop(&mut self, _: &mut SandboxedProcess, _: &TaskProcesses) {
+        match self.never {}
+    }
+
+    pub(super) async fn starts_again(&mut self, _: &mut CommandEnd, _: bool) -> bool {
+        match self.never {}
+    }
+
+    pub(super) async fn finish(self, _: bool) {
+        match self.never {}
+    }
+}

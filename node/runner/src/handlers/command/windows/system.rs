@@ -1,0 +1,114 @@
+//! The names of `system.rs` on Windows. It has no modes and no other user for commands, and a new file inherits who may
+//! read it.
+
+use std::fs::{self, DirBuilder, File, Metadata};
+use std::io;
+use std::os::windows::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+use rc_node_sandbox::TaskUser;
+
+pub(super) use std::os::windows::io::AsHandle as PipeEnd;
+
+/// Settings and caches go into hidden directories, as elsewhere, so that they are not taken for results.
+pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 7] = [
+    ("HOME", None),
+    ("TMPDIR", None),
+    ("USERPROFILE", None),
+    ("TEMP", None),
+    ("TMP", None),
+    ("APPDATA", Some(".config")),
+    ("LOCALAPPDATA", Some(".cache")),
+];
+/// Windows has no such variable for all programs.
+pub(super) const ENCODING: (&str, &str) = ("PYTHONUTF8", "1");
+
+/// The properties of a file on Unix, as far as Windows has their like.
+pub(super) trait MetadataExt {
+    fn blocks(&self) -> u64;
+    fn ino(&self) -> u64;
+    fn mtime(&self) -> u64;
+    fn mode(&self) -> u32;
+    fn mtime_nsec(&self) -> u64 {
+        0
+    }
+    fn ctime(&self) -> u64 {
+        0
+    }
+    fn ctime_nsec(&self) -> u64 {
+        0
+    }
+    fn nlink(&self) -> u64 {
+        1
+    }
+}
+
+impl MetadataExt for Metadata {
+    fn blocks(&self) -> u64 {
+        self.len().div_ceil(512)
+    }
+    fn ino(&self) -> u64 {
+        self.creation_time()
+    }
+    fn mtime(&self) -> u64 {
+        self.last_write_time()
+    }
+    fn mode(&self) -> u32 {
+        if self.permissions().readonly() { 0o555 } else { 0o777 }
+    }
+}
+
+pub(super) fn directory_builder(_: u32) -> DirBuilder {
+    DirBuilder::new()
+}
+
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
+    File::create_new(path)
+}
+
+pub(super) const fn set_mode(_: &Path, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) const fn hand_over(_: &Path, _: Option<TaskUser>) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) const fn take_back(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+/// Symbolic links need a privilege, so each file gets a hard link. FAT has none, and NTFS 1,023 for a file.
+pub(super) fn link_data(target: &Path, path: &Path) -> io::Result<u64> {
+    let (mut open, mut count) = (vec![(target.to_owned(), path.to_owned())], 0);
+    while let Some((from, to)) = open.pop() {
+        count += 1;
+        if fs::symlink_metadata(&from)?.is_dir() {
+            fs::create_dir(&to)?;
+            for entry in fs::read_dir(&from)? {
+                let name = entry?.file_name();
+                open.push((from.join(&name), to.join(name)));
+            }
+        } else if fs::hard_link(&from, &to).is_err() {
+            io::copy(&mut File::open(from)?, &mut File::create_new(to)?)?;
+        }
+    }
+    Ok(count)
+}
+
+/// The question would wait for the read that is under way.
+pub(super) fn unread_bytes(_: impl PipeEnd) -> Option<usize> {
+    None
+}
+
+pub(super) const fn is_bare_script(_: &io::Error) -> bool {
+    false
+}
+
+/// Windows counts the CPU time of a thread in steps of 16 ms, so the clock stands in for it, with a tenth of its pace.
+pub(super) fn thread_time() -> Duration {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed() / 10
+}

@@ -1,0 +1,38 @@
+//! Settings and measurements that are the same on all systems.
+
+use super::SandboxTier;
+use std::path::PathBuf;
+
+/// Settings of a shelter.
+#[derive(Debug, Clone)]
+pub struct SandboxConfig {
+    /// The program to start as the spawner. It must call `worker_main`.
+    pub program: PathBuf,
+    /// The directory for work directories. The user that programs run as must be able to reach it by its path.
+    pub work_root: PathBuf,
+    /// The highest tier to use. Lower it for tests and measurements.
+    pub tier_max: SandboxTier,
+}
+
+/// Limits on what all processes of one task use together.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct GroupLimits {
+    /// CPU time, in percent of one core.
+    pub cpu_percent: Option<f64>,
+    /// Memory, bytes.
+    pub memory_bytes: Option<u64>,
+    /// Number of processes and threads.
+    pub processes: Option<u64>,
+}
+
+/// Usage of all processes of a task together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct TreeUsage {
+    /// Number of processes.
+    pub processes: u32,
+    /// User and system time in microseconds, of running processes and the children they waited for.
+    pub cpu_micros: u64,
+    /// Private and shared memory in bytes. Mapped files do not count; a page shared by several processes counts for
+    /// each.
+    pub memory_bytes: u64,
+}

@@ -1,0 +1,24 @@
+//! Commands run as the node's user, so they work and find their data below the data directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The directory for work directories.
+pub fn work_root(data_dir: &Path) -> io::Result<PathBuf> {
+    Ok(data_dir.join("work"))
+}
+
+/// The same.
+pub fn existing(data_dir: &Path) -> Option<PathBuf> {
+    work_root(data_dir).ok()
+}
+
+/// The directory for the `data` of commands.
+pub fn data_base(_: &Path, work_root: &Path) -> PathBuf {
+    work_root.to_owned()
+}
+
+/// The directories in which an earlier run may have left the `data` of commands.
+pub fn data_bases(data_dir: &Path) -> Vec<PathBuf> {
+    Vec::from_iter(existing(data_dir))
+}
