@@ -77,12 +77,11 @@ impl CommandTemplate {
     /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a
     /// shell takes half as long as a short command.
     pub fn argv(&self, names: &[Vec<u8>], number: u64) -> Option<Vec<String>> {
-        let is_plain = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c));
         let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
         let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
         // A script with a path may lack `#!`; a device falls back to the shell only for a name from its `PATH`.
         let is_program = |name: &str| !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name);
-        if !ends.zip(starts).all(|(from, to)| is_plain(&self.command[from..to]))
+        if !is_literal(&ends.zip(starts).map(|(from, to)| &self.command[from..to]).collect::<Vec<_>>().join("x"))
             || !is_program(self.line.words.first()?.text()?)
         {
             return None;
@@ -109,6 +108,19 @@ impl CommandTemplate {
         let words: usize = self.repeated.iter().map(|part| part.len() + 1).sum();
         words + strings * (assignment(variable, name).len() + variable.len())
     }
+}
+
+/// Whether a line means only its words to a shell.
+fn is_literal(text: &str) -> bool {
+    let mut quote = None;
+    let is_plain = text.chars().all(|c| match (c, quote) {
+        ('\'' | '"', None) => quote.replace(c).is_none(),
+        (c, Some(open)) if c == open => quote.take().is_some(),
+        (c, Some(open)) => open == '\'' || !"$`\\".contains(c),
+        (c, None) => c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c),
+    });
+    // An empty word has no pieces, and would get lost.
+    is_plain && quote.is_none() && !text.contains("''") && !text.contains("\"\"")
 }
 
 /// A word for the shell with exactly these bytes. In text that is not UTF-8, newlines at the end are lost.

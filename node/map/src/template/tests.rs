@@ -60,6 +60,23 @@ fn names_reach_the_command_as_they_are_whatever_the_quotes() {
 }
 
 #[test]
+fn a_command_without_a_shell_gets_the_words_that_the_shell_would_pass() {
+    let pieces = ["{}", "a", " ", "'", "\"", "'$a (b)\\'", "\"~ #*;'\n\"", "\"$a\"", "\"-{/}\""];
+    let mut compared = 0;
+    for number in 0..pieces.len().pow(3) {
+        let words = [1, pieces.len(), pieces.len().pow(2)].map(|step| pieces[number / step % pieces.len()]).concat();
+        let (command, name) = (format!("env printf '%s|' {words} {{}}"), NAMES[number % 7]);
+        let argv = CommandTemplate::read(&command, 1).ok().and_then(|template| template.argv(&[name.to_vec()], 7));
+        if let Some(argv) = argv {
+            let direct: String = argv[3..].iter().flat_map(|word| [word, "|"]).collect();
+            assert_eq!(direct.as_bytes(), printed(&command, name), "{command}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 100, "{compared}");
+}
+
+#[test]
 fn a_command_that_would_run_a_name_is_refused() {
     for command in ["sh -c 'wc -l {}'", "ls; /bin/bash -ec \"wc {/}\"", "cat <<END\n{}\nEND", "", "  "] {
         assert!(CommandTemplate::read(command, 1).is_err(), "{command}");
