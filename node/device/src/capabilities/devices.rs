@@ -95,8 +95,11 @@ fn other_systems_programs_are_understood() {
     for device in devices() {
         let (battery, gpu) = if let Some(answer) = device.said("$ pmset -g batt") {
             (macos::battery(answer), device.said("$ system_profiler SPDisplaysDataType").and_then(macos::gpu))
-        } else if let Some(answer) = device.said("$ powershell BATTERY") {
-            (windows::battery(answer), device.said("$ powershell GPU").and_then(windows::gpu))
+        } else if let Some(answer) = device.said("GetSystemPowerStatus") {
+            (
+                windows::battery(serde_json::from_str(answer).unwrap()),
+                device.said("$ powershell GPU").and_then(windows::gpu),
+            )
         } else {
             continue;
         };

@@ -6,11 +6,14 @@ use sysinfo::{Components, System};
 use super::{DeviceCapabilities, SystemDirs};
 
 /// The state of `sysinfo` between two samples. `None` if it does not support this system.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct SysinfoSampler {
     system: Option<System>,
     /// Number of power samples so far.
     asked: u32,
+    /// The idle and the whole time of all cores at the last sample.
+    #[cfg(windows)]
+    times: Option<(u64, u64)>,
 }
 
 #[cfg(windows)]
@@ -25,27 +28,40 @@ pub(super) fn identify(now: &mut DeviceCapabilities) {
 
 impl SysinfoSampler {
     pub(super) fn new() -> Self {
-        let mut system = System::new().ok();
-        if let Some(system) = &mut system {
-            system.refresh_cpu_usage();
-        }
-        Self { system, asked: 0 }
+        let mut sampler = Self { system: System::new().ok(), ..Self::default() };
+        sampler.cpu_percent();
+        sampler
+    }
+
+    /// The use of all cores since the last call.
+    #[cfg(not(windows))]
+    fn cpu_percent(&mut self) -> Option<f32> {
+        let system = self.system.as_mut()?;
+        system.refresh_cpu_usage();
+        // `sysinfo` also returns zero when it cannot measure the use.
+        Some(system.global_cpu_usage()).filter(|percent| *percent > 0.0)
+    }
+
+    /// The same. `sysinfo` would ask the performance counters, which Wine lacks.
+    #[cfg(windows)]
+    fn cpu_percent(&mut self) -> Option<f32> {
+        let (idle, whole) = rc_node_sandbox::windows::cpu_times()?;
+        let (idle_before, whole_before) = self.times.replace((idle, whole))?;
+        Some(100.0 - 100.0 * idle.checked_sub(idle_before)? as f32 / whole.checked_sub(whole_before)? as f32)
     }
 
     pub(super) fn sample_fast(&mut self, now: &mut DeviceCapabilities) {
+        let percent = self.cpu_percent().filter(|percent| (0.0..=100.0).contains(percent));
+        now.cpu_usage_permille = percent.map(|percent| (percent * 10.0).round() as u32);
         let Some(system) = &mut self.system else {
             return;
         };
-        system.refresh_cpu_usage();
         system.refresh_memory();
-        let percent = system.global_cpu_usage();
-        // `sysinfo` also returns zero when it cannot measure the use.
-        now.cpu_usage_permille = (percent > 0.0 && percent <= 100.0).then(|| (percent * 10.0).round() as u32);
         let (total, available) = (system.total_memory(), system.available_memory());
         now.memory_total_bytes = Some(total).filter(|bytes| *bytes > 0);
         now.memory_available_bytes = Some(available).filter(|bytes| *bytes > 0 && *bytes <= total);
         // Windows has no load average.
-        let load = System::load_average().ok().filter(|_| !cfg!(windows)).map(|load| load.one);
+        let load = if cfg!(windows) { None } else { System::load_average().ok().map(|load| load.one) };
         let load = load.filter(|load| (0.0..1e6).contains(load));
         now.load_1m_milli = load.map(|load| (load * 1000.0).round() as u32);
     }
@@ -71,7 +87,10 @@ impl SysinfoSampler {
         #[cfg(target_os = "macos")]
         return super::macos::battery(&super::platform::helper(roots, "pmset", &["-g", "batt"])?);
         #[cfg(windows)]
-        return super::windows::battery(&powershell(roots, super::windows::BATTERY)?);
+        {
+            let _ = roots;
+            super::windows::battery(rc_node_sandbox::windows::power_status()?)
+        }
         #[cfg(not(any(target_os = "macos", windows)))]
         {
             let _ = roots;
@@ -88,7 +107,8 @@ impl SysinfoSampler {
             now.no_battery = matches!(read, Some(None));
             now.battery = read.flatten();
         }
-        let components = Components::new_with_refreshed_list().ok();
+        // Windows tells only administrators, and through COM, whose end can deadlock the thread that has used it.
+        let components = if cfg!(windows) { None } else { Components::new_with_refreshed_list().ok() };
         let degrees =
             components.iter().flat_map(|components| components.iter()).filter_map(sysinfo::Component::temperature);
         let plausible = degrees.filter(|degrees| (1.0..=125.0).contains(degrees));

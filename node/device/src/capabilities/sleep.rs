@@ -27,6 +27,8 @@ const INHIBITORS: [(&str, &str, &[&str]); 4] = [
 pub(super) struct SleepLocks {
     /// `None` while none are wanted.
     held: Option<Vec<(&'static [&'static str], HelperProcess)>>,
+    #[cfg(windows)]
+    request: Option<std::io::Result<rc_node_sandbox::windows::AwakeRequest>>,
     was_busy: bool,
     has_warned: bool,
 }
@@ -37,8 +39,16 @@ impl SleepLocks {
     pub(super) fn follow(&mut self, roots: &SystemDirs, busy: bool, on_mains: bool) {
         let was_busy = std::mem::replace(&mut self.was_busy, busy);
         if !on_mains || !(busy || was_busy) {
-            self.held = None;
+            *self = Self { was_busy: busy, has_warned: self.has_warned, ..Self::default() };
             return;
+        }
+        #[cfg(windows)]
+        if let Err(error) = self
+            .request
+            .get_or_insert_with(|| rc_node_sandbox::windows::AwakeRequest::new("rc-node: tasks are running"))
+            && !std::mem::replace(&mut self.has_warned, true)
+        {
+            tracing::warn!(%error, "the system does not let this node keep it from sleeping; see `rc-node help laptop`");
         }
         let held = self.held.get_or_insert_with(|| {
             let here =
@@ -61,7 +71,22 @@ impl SleepLocks {
 /// The command after which this device stays awake with its lid closed. `None` if it has no lid, or stays awake already.
 #[must_use]
 pub fn lid_setting() -> Option<&'static str> {
-    lid_setting_below(&SystemDirs::from_environment())
+    #[cfg(windows)]
+    if !rc_node_sandbox::windows::has_lid() {
+        return None;
+    }
+    let roots = SystemDirs::from_environment();
+    if cfg!(windows) { powercfg_setting(&roots) } else { lid_setting_below(&roots) }
+}
+
+/// The same on Windows, in a form that both `cmd` and PowerShell take.
+fn powercfg_setting(roots: &SystemDirs) -> Option<&'static str> {
+    const POWERCFG: &str = "cmd /c \"powercfg /setacvalueindex SCHEME_CURRENT SUB_BUTTONS LIDACTION 0 && \
+        powercfg /setactive SCHEME_CURRENT\"";
+    // `/qh` also shows a hidden setting. In every language it ends with the actions on mains power and on battery.
+    let said = helper(roots, "powercfg", &["/qh", "SCHEME_CURRENT", "SUB_BUTTONS", "LIDACTION"]).unwrap_or_default();
+    let on_mains = said.split_whitespace().filter(|word| word.starts_with("0x")).nth_back(1);
+    (on_mains != Some("0x00000000")).then_some(POWERCFG)
 }
 
 fn lid_setting_below(roots: &SystemDirs) -> Option<&'static str> {
@@ -99,6 +124,16 @@ fn lid_action(roots: &SystemDirs) -> String {
 mod tests {
     use super::super::fixture::FixtureDir;
     use super::*;
+
+    #[test]
+    fn windows_needs_the_setting_unless_its_lid_does_nothing_on_mains_power() {
+        let fixture = FixtureDir::new(&[]);
+        for (mains, battery, is_needed) in [(1, 0, true), (0, 1, false)] {
+            let said = format!("Index: 000\nWechselstrom: 0x0000000{mains}\nGleichstrom: 0x0000000{battery}\n");
+            fixture.script("powercfg", &format!("printf '{said}'"));
+            assert_eq!(powercfg_setting(&fixture.roots()).is_some(), is_needed, "{said}");
+        }
+    }
 
     #[test]
     fn locks_are_held_for_tasks_on_mains_power() {
