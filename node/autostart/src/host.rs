@@ -7,14 +7,18 @@ use std::process::{Command, Stdio};
 /// The device and its user.
 #[derive(Debug, Clone)]
 pub struct ServiceHost {
-    /// The directory of the system's files.
+    /// The directory of the system's files; on Windows, that of its programs.
     pub root: PathBuf,
     /// The user's home directory.
     pub home: PathBuf,
-    /// The user's id.
+    /// The user's id; on Windows, 0 with an administrator's rights.
     pub uid: u32,
     /// The user who got root's rights for this one command.
     pub sudo_user: Option<String>,
+    /// The user's security identifier on Windows.
+    pub(crate) sid: String,
+    /// The directory with the user's settings on Windows.
+    pub(crate) app_data: String,
     /// Directories with programs.
     path: Vec<PathBuf>,
 }
@@ -26,7 +30,12 @@ impl ServiceHost {
         let uid = uid();
         let sudo_user = text("SUDO_USER").or_else(|| text("DOAS_USER")).filter(|user| uid == 0 && user != "root");
         Some(Self {
-            root: PathBuf::from("/"),
+            root: text("ProgramFiles").filter(|_| cfg!(windows)).map_or_else(|| "/".into(), PathBuf::from),
+            #[cfg(windows)]
+            sid: rc_node_sandbox::windows::user_sid().ok()?,
+            #[cfg(not(windows))]
+            sid: String::new(),
+            app_data: text("APPDATA").unwrap_or_default(),
             home: std::env::home_dir().filter(|home| home.is_absolute())?,
             uid,
             sudo_user,
@@ -37,7 +46,8 @@ impl ServiceHost {
     /// A device in a directory, for tests.
     #[cfg(test)]
     pub fn below(root: &Path, uid: u32, path: Vec<PathBuf>) -> Self {
-        Self { root: root.to_owned(), home: root.join("home"), uid, sudo_user: None, path }
+        let (sid, app_data) = ("S-1-5-21-7".to_owned(), "settings".to_owned());
+        Self { root: root.to_owned(), home: root.join("home"), uid, sudo_user: None, sid, app_data, path }
     }
 
     /// The path of a program, if the system has it.
@@ -52,8 +62,8 @@ fn uid() -> u32 {
 }
 
 #[cfg(not(unix))]
-const fn uid() -> u32 {
-    1
+fn uid() -> u32 {
+    (!rc_node_sandbox::windows::is_elevated()).into()
 }
 
 /// The user that a directory belongs to, unless it is root or the directory does not exist.

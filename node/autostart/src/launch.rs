@@ -10,6 +10,8 @@ impl ServiceLaunch {
             let plain = |(at, word): (usize, String)| if at == 0 { word } else { word.replace("$$", "$") };
             let command = split(&command.replace("%%", "%"));
             (command.into_iter().enumerate().map(plain).collect(), line("User=").map(str::to_owned))
+        } else if let Some(command) = super::task_scheduler::command_in(text) {
+            (command, None)
         } else if let Some(command) = line("until ") {
             (split(command.strip_suffix("; do").unwrap_or(command)), None)
         } else if let Some(program) = line("command=") {

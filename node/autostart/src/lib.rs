@@ -10,7 +10,10 @@ pub mod host;
 mod launch;
 mod launchd;
 mod openrc;
+#[cfg(windows)]
+pub mod supervisor;
 mod systemd;
+mod task_scheduler;
 mod termux;
 #[cfg(all(test, unix))]
 mod tests;

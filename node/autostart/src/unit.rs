@@ -2,7 +2,7 @@
 //! module that makes one; nothing here reads or runs anything.
 
 use super::host::ServiceHost;
-use super::{launchd, openrc, systemd, termux};
+use super::{launchd, openrc, systemd, task_scheduler, termux};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
 
@@ -100,6 +100,10 @@ const MANAGERS: [(&str, UnitFactory); 4] = [
 
 /// The service on this device; `None` without a known service manager.
 pub fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> Option<ServiceUnit> {
+    // Not by its program, which Linux under WSL finds, too.
+    if cfg!(windows) {
+        return Some(task_scheduler::unit(host, system, start));
+    }
     let (_, make) = MANAGERS.iter().find(|(program, _)| host.program(program).is_some())?;
     Some(make(host, system, start))
 }

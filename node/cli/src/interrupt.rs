@@ -77,14 +77,15 @@ impl InterruptListener {
     }
 }
 
-/// Catches what asks a program on Windows to end: keys, a closed console, and the system's end. Create it before
-/// sending anything.
+/// Catches what asks a program on Windows to end: keys, a closed console, the system's end, and that of the service.
+/// Create it before sending anything.
 #[cfg(windows)]
 pub(super) struct InterruptListener {
     interrupt: CtrlC,
     stop: CtrlBreak,
     close: CtrlClose,
     shutdown: CtrlShutdown,
+    service: tokio::sync::mpsc::Receiver<()>,
 }
 
 #[cfg(windows)]
@@ -92,7 +93,10 @@ impl InterruptListener {
     /// Starts catching them.
     pub(super) fn arm() -> Result<Self, CliError> {
         let arm = || -> std::io::Result<Self> {
-            Ok(Self { interrupt: ctrl_c()?, stop: ctrl_break()?, close: ctrl_close()?, shutdown: ctrl_shutdown()? })
+            let (ended, service) = tokio::sync::mpsc::channel(1);
+            rc_node_autostart::supervisor::when_ended(move || _ = ended.try_send(()));
+            let (interrupt, stop, close, shutdown) = (ctrl_c()?, ctrl_break()?, ctrl_close()?, ctrl_shutdown()?);
+            Ok(Self { interrupt, stop, close, shutdown, service })
         };
         arm().map_err(|error| cannot_catch(&error))
     }
@@ -104,6 +108,7 @@ impl InterruptListener {
             _ = self.stop.recv() => {}
             _ = self.close.recv() => {}
             _ = self.shutdown.recv() => {}
+            Some(()) = self.service.recv() => {}
         }
     }
 

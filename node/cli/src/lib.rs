@@ -44,6 +44,10 @@ use std::process::ExitCode;
 pub fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();
+    #[cfg(windows)]
+    if let Some(code) = rc_node_autostart::supervisor::run_if_asked() {
+        return code;
+    }
     let done = match manual::asked_for(std::env::args_os().skip(1)) {
         Some(page) => manual::print(page),
         None => parse().and_then(|cli| command::dispatch(cli, launcher)),

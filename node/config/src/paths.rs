@@ -98,7 +98,7 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
 /// # Errors
 /// The file cannot be written.
 pub fn record_socket(data_dir: &Path, socket: &Path) -> io::Result<()> {
-    if !cfg!(unix) || socket.parent() == Some(&std::path::absolute(data_dir)?) {
+    if socket.parent() == Some(&std::path::absolute(data_dir)?) {
         return Ok(());
     }
     let lines =
@@ -115,6 +115,14 @@ pub fn recorded_socket(data_dir: &Path) -> PathBuf {
     recorded.map_or_else(|| data_dir.join(SOCKET_FILE), |(socket, _)| socket.into())
 }
 
+/// The time at which the latest node of this data directory has started, which tells one run from another.
+#[must_use]
+pub fn started_at(data_dir: &Path) -> Option<std::time::SystemTime> {
+    // A pipe has no date.
+    let file = if cfg!(windows) { data_dir.join(SOCKET_PATH_FILE) } else { recorded_socket(data_dir) };
+    std::fs::metadata(file).ok()?.modified().ok()
+}
+
 /// The pipe of the node with this data directory.
 ///
 /// # Errors
@@ -122,6 +130,6 @@ pub fn recorded_socket(data_dir: &Path) -> PathBuf {
 #[cfg(not(unix))]
 pub fn socket(data_dir: &Path, _: EnvLookup<'_>) -> io::Result<PathBuf> {
     // Not the canonical path, which is only known once the directory exists. Names differ only in more than their case.
-    let whole = std::path::absolute(data_dir)?.as_os_str().to_ascii_lowercase();
+    let whole = std::path::absolute(data_dir)?.components().collect::<PathBuf>().as_os_str().to_ascii_lowercase();
     Ok(PathBuf::from(format!(r"\\.\pipe\rc-node-{}", hash(Path::new(&whole)))))
 }

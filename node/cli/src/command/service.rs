@@ -73,7 +73,7 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
             let _ = run_all(&unit.forget);
         }
         let hint = "log in as this user (not with su), or install for the system: sudo rc-node service install";
-        let hint = if is_system { "see `rc-node service logs`" } else { hint };
+        let hint = if is_system || cfg!(windows) { "see `rc-node service logs`" } else { hint };
         return Err(CliError::new(ExitKind::Failed, "the service cannot be started", why, hint));
     }
     let mut progress = ProgressReporter::stderr();
@@ -265,6 +265,11 @@ fn logs(service: &InstalledService, follow: bool, lines: u32) -> Result<u8, CliE
     if let Some(file) = service.log_file() {
         std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
     }
+    #[cfg(windows)]
+    if let Some(file) = service.log_file() {
+        let printed = rc_node_autostart::supervisor::tail(&file, lines, follow, &mut io::stdout());
+        return printed.map(|()| ExitKind::Ok.code()).map_err(|error| denied("read", &file, &error));
+    }
     let mut words = service.log_command(lines);
     words.splice(3..3, follow.then(|| "-f".to_owned()));
     let ended = std::process::Command::new(&words[0]).args(&words[1..]).status();
@@ -349,6 +354,9 @@ fn denied(verb: &str, file: &Path, error: &io::Error) -> CliError {
 
 /// How to repeat the command as root. Names the whole path, because sudo often does not search the directory.
 fn as_root() -> String {
+    if cfg!(windows) {
+        return "run it in a terminal that you have opened with \"Run as administrator\"".to_owned();
+    }
     let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from(unit::NAME));
     format!("run it as root: sudo {} service …", shell_word(&program.display().to_string()))
 }

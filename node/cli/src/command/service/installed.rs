@@ -42,8 +42,7 @@ impl InstalledService {
 
     /// If a node answers, the time at which it has made its socket, which tells one run from another.
     pub(in crate::command) async fn answering(&self) -> Option<SystemTime> {
-        let socket = paths::recorded_socket(&self.data_dir);
-        let made = std::fs::metadata(&socket).ok()?.modified().ok()?;
+        let (socket, made) = (paths::recorded_socket(&self.data_dir), paths::started_at(&self.data_dir)?);
         let mut client = ApiClient::new(&socket);
         timeout(Duration::from_secs(10), client.call(CLUSTER.call())).await.ok()?.ok().map(|_| made)
     }
@@ -62,13 +61,20 @@ impl InstalledService {
             sleep(LOOK_EVERY).await;
         }
         progress.clear();
-        let why = run(&self.log_command(8))
-            .ok()
-            .filter(|log| !log.is_empty())
-            .map(|log| format!("its log ends with:\n{log}"));
+        let why = self.log_end(8).filter(|log| !log.is_empty()).map(|log| format!("its log ends with:\n{log}"));
         let hint = "see `rc-node service logs`, mend the cause, and run `rc-node service restart`";
         let what = "the service is installed, but its node does not answer";
         Err(CliError::new(ExitKind::Failed, what, why.unwrap_or_default(), hint))
+    }
+
+    fn log_end(&self, lines: u32) -> Option<String> {
+        #[cfg(windows)]
+        if let Some(file) = self.log_file() {
+            let mut text = Vec::new();
+            rc_node_autostart::supervisor::tail(&file, lines, false, &mut text).ok()?;
+            return Some(String::from_utf8_lossy(&text).trim().to_owned());
+        }
+        run(&self.log_command(lines)).ok()
     }
 
     /// The file with the node's output, unless the service manager keeps that.
