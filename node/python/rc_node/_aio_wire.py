@@ -107,7 +107,7 @@ class AsyncTransport:
         while True:
             try:
                 if address.host is None:
-                    stream = await asyncio.open_unix_connection(str(address), limit=READ_BYTES)
+                    stream = await _open_local(str(address))
                 else:
                     tls = ssl.create_default_context() if address.is_tls else None
                     stream = await asyncio.open_connection(*address.host, ssl=tls, limit=READ_BYTES)
@@ -319,3 +319,15 @@ async def _checked(reading: Awaitable[T]) -> T:
         raise lost(TimeoutError()) from None
     except (OSError, EOFError, ValueError) as error:
         raise lost(error) from None
+
+
+async def _open_local(path: str) -> Stream:
+    """Connects to the node's socket, on Windows to its pipe."""
+    if os.name != "nt":
+        return await asyncio.open_unix_connection(path, limit=READ_BYTES)
+    loop: Any = asyncio.get_running_loop()
+    if not hasattr(loop, "create_pipe_connection"):
+        raise NoNode("this event loop cannot open the node's pipe", hint="use asyncio's default loop, or pass url=…")
+    reader = asyncio.StreamReader(limit=READ_BYTES)
+    transport, protocol = await loop.create_pipe_connection(lambda: asyncio.StreamReaderProtocol(reader), path)
+    return reader, asyncio.StreamWriter(transport, protocol, reader, loop)

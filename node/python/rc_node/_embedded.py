@@ -74,7 +74,13 @@ def _start(node: _EmbeddedNode, data: Path) -> None:
         try:
             # In a session of its own, Ctrl-C reaches this program only, which can then still use the node.
             process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=said, start_new_session=True
+                command,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=said,
+                start_new_session=True,
+                # The same on Windows.
+                creationflags=getattr(subprocess, "CREATE_NO_WINDOW", 0),
             )
         except OSError as error:
             raise NoNode(

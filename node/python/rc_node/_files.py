@@ -8,6 +8,7 @@ import hashlib
 import json
 import logging
 import os
+import re
 import shutil
 import stat
 import uuid
@@ -25,6 +26,8 @@ from ._results import Json, TaskOutcome
 _DETAILS = "RCNODE_FILES"
 _BACKUP_DIR = ".rc-node-backup"
 _SECOND_NS = 1_000_000_000
+# Windows would take such a name for another place, a hidden stream, a shorter name or a device.
+_NOT_ON_WINDOWS = re.compile(r'(?is).*[<>:"\\|?*\x00-\x1f].*|.*[. ]|(con|prn|aux|nul|com[1-9]|lpt[1-9]) *(\..*)?')
 log = logging.getLogger("rc_node")
 
 
@@ -140,6 +143,7 @@ class FileSaver:
         self._value, self._directory, self._backup = value, directory, backup
         self._details: Json = value.get("files_details") or {}
         self._seen = seen
+        self._names: dict[str, str] = {}
         self._umask = umask()
         self._missing: list[str] = [value["files_limit"]] if value.get("files_limit") else []
         listed = [(self._target(decoded_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
@@ -150,6 +154,10 @@ class FileSaver:
         parts = PurePosixPath(name).parts
         if not parts or name.startswith("/") or ".." in parts:
             raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
+        is_odd = os.name == "nt" and any(map(_NOT_ON_WINDOWS.fullmatch, parts))
+        if is_odd or self._names.setdefault(os.path.normcase(name), name) != name:
+            why = "Windows does not allow the name, or takes it for that of another result"
+            raise Error(f"cannot write {name!r}: {why}", code="bad_file_name")
         return self._directory.joinpath(*parts)
 
     def singles(self) -> Iterator[tuple[str, str, Json]]:

@@ -23,7 +23,7 @@ PROGRAM_VARIABLE = "RC_NODE_PROGRAM"
 
 def _directory(name: str) -> Path | None:
     path = os.environ.get(name, "")
-    return Path(path) if path.startswith("/") else None
+    return Path(path) if Path(path).is_absolute() else None
 
 
 def data_dir(given: AnyPath | None = None) -> Path:
@@ -32,7 +32,7 @@ def data_dir(given: AnyPath | None = None) -> Path:
     if chosen:
         # Unlike `Path.resolve`, keeps symbolic links, as the program does.
         return Path.cwd() / Path(chosen)
-    base = _directory("XDG_DATA_HOME")
+    base = _directory("XDG_DATA_HOME") or (_directory("LOCALAPPDATA") if os.name == "nt" else None)
     if base is None:
         home = _directory("HOME")
         if home is None:
@@ -43,6 +43,8 @@ def data_dir(given: AnyPath | None = None) -> Path:
 
 def socket_path(data: Path) -> str:
     """The socket of the node with this data directory."""
+    if os.name == "nt":
+        return _recorded_pipe(data) or _ask_for_socket(program(), str(data), None)
     direct = data / "node.sock"
     if len(os.fsencode(direct)) <= _SOCKET_PATH_BYTES_MAX:
         return str(direct)
@@ -63,6 +65,15 @@ def _recorded_socket(data: str) -> str | None:
         return None
     path = record.removesuffix(f"\n{data}\n")
     return path if path != record and os.path.exists(path) else None
+
+
+def _recorded_pipe(data: Path) -> str | None:
+    """The same on Windows, where a look at a pipe would connect to it."""
+    try:
+        pipe, directory = (data / "socket-path").read_text("utf-8").splitlines()
+        return pipe if data.samefile(directory) else None
+    except (OSError, ValueError):
+        return None
 
 
 @cache

@@ -20,7 +20,7 @@ from contextlib import suppress
 from typing import Any
 
 from . import _modules, _packages
-from ._errors import RemoteError
+from ._errors import Error, RemoteError
 from ._ignore import IgnoreRules
 from ._worker import content
 from ._worker.files import APPEND, CLOSED, DATABASE, DIRECTORY, FILE, GONE, HIDDEN, LINK, STUB
@@ -86,6 +86,9 @@ class ProjectFiles:
     ``is_wide`` also has the directories next to that of the script."""
 
     def __init__(self, named: Iterable[str], is_minimal: bool = False, is_wide: bool = False) -> None:
+        if os.name == "nt":
+            hint = "run this program under WSL, or send a script with `Client.run`"
+            raise Error("functions cannot be sent from Windows", code="not_supported", hint=hint)
         self.cwd, self.named, self._is_minimal = os.getcwd(), list(named), is_minimal
         script = _modules.locations(sys.modules["__main__"])
         self._home = os.path.dirname(script[0]) if script else self.cwd

@@ -7,6 +7,7 @@ import http.client
 import os
 import selectors
 import socket
+import sys
 import threading
 import time
 from collections.abc import Iterator, Mapping
@@ -18,6 +19,7 @@ from urllib.parse import urlsplit
 from . import _calls, _embedded, _paths
 from ._calls import ApiCall
 from ._errors import ConnectionLost, NoNode, RequestRefused
+from ._pipe import PipeSocket
 
 T = TypeVar("T")
 Body = Union[bytes, IO[bytes], None]
@@ -145,6 +147,9 @@ class _UnixConnection(_TcpConnection):
         self._path = path
 
     def connect(self) -> None:
+        if sys.platform == "win32":
+            self.sock = PipeSocket(self._path, self.timeout)
+            return
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             self.sock.settimeout(self.timeout)
@@ -162,6 +167,8 @@ def _new(address: NodeAddress, timeout: float | None) -> _TcpConnection:
 
 
 def _is_readable(sock: Any, timeout: float) -> bool:
+    if isinstance(sock, PipeSocket):
+        return sock.is_readable(timeout)
     # `select` fails for descriptors above 1,023.
     with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
         selector.register(sock, selectors.EVENT_READ)

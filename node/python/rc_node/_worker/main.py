@@ -366,6 +366,10 @@ def _has_text(error: BaseException) -> bool:
 
 
 def serve() -> None:
+    if os.name == "nt":
+        sys.stderr.write("functions do not run on Windows\n")
+        # The code for a missing program, after which another device gets the task.
+        sys.exit(9009)
     jobs = os.fdopen(os.dup(0), "rb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     runner = CallRunner()
