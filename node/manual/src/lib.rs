@@ -76,6 +76,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "getting-started": "install, join, find each other, stop, leave"
         "phone": "Termux, starting at boot, battery, what Android withholds"
         "laptop": "the lid, sleep, the battery, Macs"
+        "windows": "installing, commands without a shell, file names, what is missing"
         "away-from-home": "one forwarded port, dynamic DNS, WireGuard, Tailscale"
     }
     "Cookbook" {
