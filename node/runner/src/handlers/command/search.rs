@@ -260,8 +260,9 @@ impl OutputSearch<'_> {
     fn leave(&mut self, path: &Path) {
         let details = &mut self.found.details;
         details.left_count += 1;
-        // Programs leave caches and settings in their home directory.
-        if details.left.len() < NAMED_MAX && !path.iter().any(|part| part.as_encoded_bytes().starts_with(b".")) {
+        // Programs leave caches and settings in their home directory, and Python beside each module.
+        let is_cache = |part: &OsStr| part.as_encoded_bytes().starts_with(b".") || part == "__pycache__";
+        if details.left.len() < NAMED_MAX && !path.iter().any(is_cache) {
             details.left.push(bytes_of(path));
         }
     }
