@@ -12,6 +12,7 @@ mod cancel;
 mod channel;
 mod checkpoints;
 mod clock;
+mod cookbook;
 mod copies;
 #[path = "../rig/device.rs"]
 mod device;

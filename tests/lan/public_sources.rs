@@ -51,7 +51,7 @@ print(image.size, sys.version_info[1])
 const TEST: &str = "import numpy\ndef test_sum(): assert numpy.arange(5).sum() == 10\n";
 
 /// Gives the node of the first host a proxy, which ends when the returned process is dropped.
-fn connect_first_host(lan: &mut Lan) -> Child {
+pub fn connect_first_host(lan: &mut Lan) -> Child {
     let mut proxy = Command::new("python3");
     proxy.args(["-c", PROXY, &lan.net.host(0)]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let (mut proxy, mut port) = (proxy.spawn().expect("it starts"), String::new());

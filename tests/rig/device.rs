@@ -21,10 +21,12 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 /// How many lines of a node's log a failed test prints.
 const LOG_LINES_SHOWN: usize = 60;
 
-/// The `rc-node` that is tested. For the benchmark, which uses these devices too, it is the one beside its own program.
+/// The `rc-node` that is tested, unless `RC_TEST_PROGRAM` names another. For the benchmark, which uses these devices too,
+/// it is the one beside its own program.
 pub fn tested_program() -> PathBuf {
     let beside = || std::env::current_exe().expect("a program has a path").with_file_name("rc-node");
-    option_env!("CARGO_BIN_EXE_rc-node").map_or_else(beside, PathBuf::from)
+    let built = option_env!("CARGO_BIN_EXE_rc-node").map(Into::into);
+    std::env::var_os("RC_TEST_PROGRAM").or(built).map_or_else(beside, PathBuf::from)
 }
 
 /// The exit code and output of a command.

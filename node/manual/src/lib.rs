@@ -73,6 +73,7 @@ pub fn sections() -> impl Iterator<Item = (&'static str, &'static [ManualPage])>
 /// All pages of `node/docs`, in the order in which they are listed. A page may have a summary for the index.
 pub static PAGES: &[ManualPage] = pages! {
     "Tutorial" {
+        "tutorial": "from three devices to the first jobs"
         "getting-started": "install, join, find each other, stop, leave"
         "phone": "Termux, starting at boot, battery, what Android withholds"
         "laptop": "the lid, sleep, the battery, Macs"
@@ -80,6 +81,15 @@ pub static PAGES: &[ManualPage] = pages! {
         "away-from-home": "one forwarded port, dynamic DNS, WireGuard, Tailscale"
     }
     "Cookbook" {
+        "cookbook": "the cluster of the recipes, and how they are tested"
+        "recipe-photos"
+        "recipe-video"
+        "recipe-speech"
+        "recipe-project"
+        "recipe-sweep"
+        "recipe-training"
+        "recipe-backup"
+        "recipe-model"
     }
     "Concepts" {
         "tasks": "states, results, how long they are kept"

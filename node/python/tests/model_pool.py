@@ -75,12 +75,16 @@ def ask(address):
     assert len(parts) > 1 and "Paris" in "".join(parts)
 
 
-def main(model):
+def fetch(model):
     if not model.exists():
         with tempfile.TemporaryDirectory(dir=model.parent) as source:
             snapshot_download(MODEL, allow_patterns=["*.json", "model.safetensors"], local_dir=source)
             convert(Path(source), Path(source, model.name))
             os.replace(Path(source, model.name), model)
+
+
+def main(model):
+    fetch(model)
     with cluster(2, "--allow", "command,software,serve") as (stays, dies), stays.client() as client:
         variables = environment(stays.home)
         add = [*stays.command(*ADD.split()), "--", *SERVER.split()]

@@ -142,6 +142,7 @@ fn the_command_line_accepts_every_example() {
         let blocks = blocks.into_iter().filter_map(|(at, language, block)| match language {
             "sh" | "bash" => Some((at, block)),
             "console" => {
+                let block = block.replace("\\\n", "");
                 Some((at, block.lines().filter_map(|line| line.strip_prefix("$ ")).collect::<Vec<_>>().join("\n")))
             }
             _ => None,

@@ -1,0 +1,77 @@
+//! Reads the files, commands and output that a page of the manual shows.
+
+use regex::Regex;
+
+/// Output that differs between runs: ids, dates, durations, sizes, rates, and the devices that ran or stored a task.
+const VARYING: &str = concat!(
+    r"\b[0-7][0-9a-hjkmnp-tv-z]{25}\b|\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?|\b(barn|cellar)\b|stored( \w+)? on .*|",
+    r"( ?\b\d[\d.]* ?(ms|s|min|m|h|[kKMG]?i?B|/s|/min)\b)+",
+);
+
+/// A line after `$ ` in a `console` block, and the lines below it.
+pub struct PageStep {
+    pub command: String,
+    output: String,
+}
+
+/// The contents of a page that a reader would type or save.
+pub struct PageSession {
+    /// The blocks that follow a line with "as `NAME`:" at its end.
+    pub files: Vec<(String, String)>,
+    pub steps: Vec<PageStep>,
+}
+
+impl PageSession {
+    pub fn read(page: &str) -> Self {
+        let text = super::read(&format!("node/docs/{page}.md"));
+        let (mut files, mut steps) = (Vec::new(), Vec::<PageStep>::new());
+        for pair in text.split("```").collect::<Vec<_>>().chunks_exact(2) {
+            let (language, block) = pair[1].split_once('\n').expect("a block");
+            if let Some((_, name)) = pair[0].trim_end().strip_suffix("`:").and_then(|line| line.rsplit_once("as `")) {
+                files.push((name.to_owned(), block.to_owned()));
+            }
+            for line in block.lines().filter(|_| language == "console") {
+                match (line.strip_prefix("$ "), steps.last_mut()) {
+                    (Some(command), _) => steps.push(PageStep { command: command.to_owned(), output: String::new() }),
+                    (None, Some(step)) if step.command.ends_with('\\') => step.command.extend(["\n", line]),
+                    (None, Some(step)) => step.output.extend([line, "\n"]),
+                    (None, None) => panic!("{page}: output without a command: {line}"),
+                }
+            }
+        }
+        Self { files, steps }
+    }
+}
+
+impl PageStep {
+    /// Whether its comment says that a device is killed.
+    pub fn kills(&self) -> bool {
+        self.command.rsplit_once("# ").is_some_and(|(_, comment)| comment.contains("is killed"))
+    }
+
+    /// Writes this output into the page.
+    pub fn record(&self, page: &str, output: &str) {
+        let path = format!("node/docs/{page}.md");
+        let output: String = output.lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
+        let [old, new] = [&self.output, &output].map(|output| format!("$ {}\n{output}", self.command));
+        std::fs::write(super::repository().join(&path), super::read(&path).replacen(&old, &new, 1)).expect(page);
+    }
+
+    /// Whether the page shows this output.
+    pub fn matches(&self, output: &str, varies: Option<&str>) -> bool {
+        let varying = Regex::new(&varies.into_iter().chain([VARYING]).collect::<Vec<_>>().join("|")).expect("valid");
+        let normalise = |line: &str| varying.replace_all(line, " * ").split_whitespace().collect::<Vec<_>>().join(" ");
+        self.output.lines().map(normalise).eq(output.lines().map(normalise))
+    }
+}
+
+#[test]
+fn only_varying_output_may_differ_from_the_page() {
+    let step = PageStep { command: String::new(), output: "12 files done in 1m 3s on barn\n".to_owned() };
+    assert!(step.matches("12 files  done in 9.5 s on cellar\n", None));
+    for other in
+        ["", "11 files done in 3s on barn", "12 files done in 3s on attic", "12 files done in 3s on barn\n1 failed"]
+    {
+        assert!(!step.matches(other, None), "{other}");
+    }
+}
