@@ -1,10 +1,10 @@
 //! Tests the commands of README.md: reads them from the file and runs them, in order, as the users of three fresh hosts.
 
+use crate::cookbook::read;
 use crate::lan::{Lan, NAMES};
 use crate::net::Family;
 use crate::wait::until;
 use std::fs::{self, File};
-use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
@@ -14,8 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(100);
 
 /// The lines of each shell block of a section.
 fn blocks(heading: &str) -> Vec<Vec<String>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a crate lies in the repository");
-    let text = fs::read_to_string(path.join("README.md")).expect("the README");
+    let text = read("README.md");
     let (_, rest) = text.split_once(&format!("\n## {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));
     let section = rest.split("\n## ").next().unwrap_or_default();
     let fenced = section.split("```").skip(1).step_by(2);
@@ -35,22 +34,21 @@ impl Drop for Terminal {
 }
 
 impl Terminal {
-    /// Starts a node; returns when it has printed a ticket.
-    fn open(lan: &Lan, host: usize, line: &str) -> (Self, String) {
+    /// Starts a node; returns when it says that it runs.
+    fn open(lan: &Lan, host: usize, line: &str) -> Self {
         let path = lan.dir.path().join(NAMES[host]).with_extension("log");
         let log = File::create(&path).expect("room");
         // Without the shell between, killing the child kills the node.
         let mut command = lan.hosts[host].shell(&format!("exec {line}"));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file")).stderr(log);
         let mut terminal = Self(command.spawn().expect("it starts"));
-        let (ticket, _) = until("the node prints a ticket", PATIENCE, || {
+        until("the node runs", PATIENCE, || {
             let text = fs::read_to_string(&path).expect("a file");
             let ended = terminal.0.try_wait().expect("a child");
             assert!(ended.is_none(), "{line}: {ended:?}\n{text}");
-            let ticket = text.split_whitespace().find(|word| word.starts_with("rc1"));
-            ticket.map(str::to_owned).ok_or(text.clone())
+            if text.contains("Ctrl-C stops the node") { Ok(()) } else { Err(text) }
         });
-        (terminal, ticket)
+        terminal
     }
 }
 
@@ -61,22 +59,32 @@ fn starts_a_node(line: &str) -> bool {
 }
 
 #[test]
+fn the_readme_is_short_and_its_job_is_a_tested_recipe() {
+    let (readme, recipe) = (read("README.md"), read("node/docs/recipe-photos.md"));
+    assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
+    let job = readme.split("```").find_map(|block| block.strip_prefix("console\n")).expect("a job");
+    assert!(job.contains("--with") && recipe.contains(job), "{job}");
+}
+
+#[test]
 fn a_newcomer_types_what_the_readme_says_and_it_works() {
     let (start, using) = (blocks("Start a cluster"), blocks("Use it"));
     let [first, others] = &start[..] else { panic!("one block for the first device, one for the others: {start:?}") };
     assert!(using.iter().flatten().count() > 3, "{using:?}");
     let Some(lan) = Lan::new(HOSTS, Family::Both) else { return };
-    let (mut terminals, mut ticket) = (Vec::new(), None);
+    let (mut terminals, mut words) = (Vec::new(), String::new());
     for host in 0..HOSTS {
         for line in if host == 0 { first } else { others } {
-            let line = line.replace("TICKET", ticket.as_deref().unwrap_or("TICKET"));
+            let line = line.replace("canal ozone lizard", &words);
             if starts_a_node(&line) {
-                let (terminal, printed) = Terminal::open(&lan, host, &line);
-                terminals.push(terminal);
-                ticket.get_or_insert(printed);
+                terminals.push(Terminal::open(&lan, host, &line));
             } else {
                 lan.hosts[host].run(&line);
             }
+        }
+        if host == 0 {
+            // It repeats the words of the open invitation.
+            words = lan.hosts[0].run("rc-node invite --words");
         }
     }
     assert_eq!(terminals.len(), HOSTS, "each device runs a node");
