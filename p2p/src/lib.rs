@@ -53,6 +53,7 @@ pub use membership::{
     ClusterSecret, JoinCredentials, JoinRequest, JoinRequests, PhraseError, RecoveryPhrase, is_word, key_of, peer_of,
     random_words, read_words,
 };
+pub use paths::resolver::look_up_host;
 pub use rc_membership as statements;
 pub use stats::{NetworkStats, PeerStats};
 pub use swarm::start;

@@ -21,6 +21,7 @@ pub const ALL: &[(&str, NetworkFuzzTarget)] = &[
     ("statements", fuzz::signed_statements),
     ("typed_words", fuzz::typed_words),
     ("name_answer", crate::paths::names::fuzz),
+    ("android_resolver", crate::paths::resolver::fuzz),
     ("relay", crate::relay::wire::fuzz),
     ("ticket", ticket),
 ];

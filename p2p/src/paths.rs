@@ -28,6 +28,7 @@ use crate::{
 pub(crate) mod choice;
 pub(crate) mod large_packets;
 pub(crate) mod names;
+pub(crate) mod resolver;
 pub(crate) mod swapped;
 
 /// Connections that one dial tries: a name may have many addresses, and a link-local address may be on any interface.

@@ -143,7 +143,7 @@ fn since_1970(time: SystemTime) -> u64 {
 /// Offset of the device's time zone from UTC, in seconds; 0 if the time zone is unknown.
 fn ahead_of_utc_s() -> i32 {
     let now = jiff::Timestamp::now();
-    jiff::tz::TimeZone::system().to_offset(now).seconds()
+    crate::time_zone::own().to_offset(now).seconds()
 }
 
 /// The time at which a policy is judged.

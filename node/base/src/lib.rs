@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod android;
 pub mod archive;
 pub mod blocking;
 pub mod boxed;
@@ -22,6 +23,7 @@ pub mod suggest;
 pub mod switch;
 pub mod text;
 pub mod time_of_day;
+pub mod time_zone;
 pub mod timestamp;
 pub mod units;
 pub mod usage;

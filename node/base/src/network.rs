@@ -5,8 +5,10 @@ use async_trait::async_trait;
 use rc_p2p::{NetworkClient, PeerId, Stream};
 use rc_scheduler::DeviceId;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 use tokio_util::io::InspectReader;
 
@@ -64,6 +66,25 @@ pub fn holding(stream: impl PeerStream, hold: Option<Arc<()>>) -> impl PeerStrea
     InspectReader::new(stream, move |_: &[u8]| {
         let _owned = &hold;
     })
+}
+
+/// The addresses of a host. Unlike tokio's lookup, it also works in a static program on Android.
+///
+/// # Errors
+/// The name has no address, or no name server answers.
+pub async fn look_up(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
+    tokio::task::spawn_blocking(move || rc_p2p::look_up_host(&host, port)).await?
+}
+
+/// Connects to `HOST:PORT` by way of [`look_up`].
+///
+/// # Errors
+/// The host has no address, or none of them accepts the connection.
+pub async fn connect(address: &str) -> io::Result<TcpStream> {
+    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = parts.ok_or(io::ErrorKind::InvalidInput)?;
+    let found = look_up(host.trim_matches(['[', ']']).to_owned(), port).await?;
+    TcpStream::connect(&found[..]).await
 }
 
 /// The id of a device in tasks and in the interface: the first 16 bytes of the hash of its peer id.

@@ -23,7 +23,9 @@ pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
 ];
 
 /// The role of a device whose owner names none.
-const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
+fn role_default() -> Role {
+    if rc_node_base::android::is_android() { Role::Mobile } else { Role::Worker }
+}
 
 /// Tasks at once on a mobile device, which would overheat with more.
 pub(super) const MOBILE_TASKS: u32 = 2;
@@ -175,7 +177,7 @@ impl NodeConfig {
             data_dir: data_dir.into(),
             name: name.into(),
             name_from: None,
-            role: ROLE_DEFAULT,
+            role: role_default(),
             tags: BTreeSet::new(),
             sensors: BTreeSet::new(),
             bandwidth_mbps: None,
@@ -191,7 +193,7 @@ impl NodeConfig {
             allow_alone: BTreeSet::new(),
             http_allow: Vec::new(),
             forward: Vec::new(),
-            max_concurrent_tasks: tasks_default(ROLE_DEFAULT),
+            max_concurrent_tasks: tasks_default(role_default()),
             max_task_time: None,
             max_task_disk: None,
             keep_failed_time: Duration::from_secs(48 * 3_600),

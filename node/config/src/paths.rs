@@ -78,6 +78,8 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     let uid = rustix::process::geteuid().as_raw();
     let base = match dir(env, "XDG_RUNTIME_DIR") {
         Some(runtime) if runtime.as_os_str().len() <= SOCKET_PATH_BYTES_MAX - 40 => runtime.join("rc-node"),
+        // Apps have no `/tmp`.
+        _ if rc_node_base::android::is_android() => std::env::temp_dir().join(format!("rc-node-{uid}")),
         _ => PathBuf::from(format!("/tmp/rc-node-{uid}")),
     };
     make_private_dir(&base)?;

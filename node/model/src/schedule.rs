@@ -12,6 +12,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 use rc_node_base::suggest::did_you_mean;
+use rc_node_base::time_zone;
 use rc_node_base::units::parse_duration;
 use rc_scheduler::schedule::done_here;
 
@@ -49,7 +50,7 @@ enum RecurrenceRule {
 /// # Errors
 /// Its configuration does not tell the name.
 pub fn own_zone() -> Result<String, InvalidRequest> {
-    let zone = TimeZone::system();
+    let zone = time_zone::own();
     // A system without a configured zone, such as most containers, uses UTC.
     let name = if zone.is_unknown() { Some("UTC") } else { zone.iana_name() };
     let missing =
@@ -60,7 +61,7 @@ pub fn own_zone() -> Result<String, InvalidRequest> {
 /// A time for people, in the time zone of this device.
 #[must_use]
 pub fn show_here(time_ms: u64) -> String {
-    zoned(time_ms / 1_000, &TimeZone::system()).map(|time| show(&time)).unwrap_or_default()
+    zoned(time_ms / 1_000, &time_zone::own()).map(|time| show(&time)).unwrap_or_default()
 }
 
 fn show(time: &ZonedDateTime) -> String {
@@ -81,7 +82,7 @@ impl DueTimes {
     pub fn read(when: &str, zone: &str, begun_ms: u64) -> Result<Self, InvalidRequest> {
         let unknown =
             |_| InvalidRequest::new("zone", format!("{zone:?} is not a time zone; write e.g. Europe/Berlin or UTC"));
-        let zone = TimeZone::get(zone).map_err(unknown)?;
+        let zone = time_zone::named(zone).map_err(unknown)?;
         let when = when.trim();
         let word = when.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
         let rest = when.get(word.len()..).unwrap_or_default().trim();

@@ -53,6 +53,8 @@ mod survivors;
 #[cfg(unix)]
 mod sys;
 #[cfg(unix)]
+mod termux;
+#[cfg(unix)]
 mod tree;
 #[cfg(all(
     unix,
@@ -332,7 +334,7 @@ pub fn own_executable() -> std::io::Result<PathBuf> {
 pub fn system_variables() -> Vec<(OsString, OsString)> {
     const NAMES: [&str; 4] = ["LD_PRELOAD", "LD_LIBRARY_PATH", "PREFIX", "EXTERNAL_STORAGE"];
     const CLASS_PATHS: [&str; 3] = ["BOOTCLASSPATH", "DEX2OATBOOTCLASSPATH", "SYSTEMSERVERCLASSPATH"];
-    if std::env::var_os("ANDROID_ROOT").is_none_or(|root| root.is_empty()) {
+    if !rc_node_base::android::is_android() {
         return Vec::new();
     }
     let is_needed = |name: &str| {

@@ -155,7 +155,7 @@ fn serve(queue: &mpsc::Receiver<LauncherRequest>) {
 }
 
 fn spawn(
-    program: ProgramSpec,
+    mut program: ProgramSpec,
     user: Option<TaskUser>,
     tag: Option<u32>,
     umask: u32,
@@ -166,6 +166,9 @@ fn spawn(
         std::os::unix::fs::fchown(slave, Some(user.uid), None)?;
     }
     let parent = rustix::process::getpid().as_raw_nonzero().get();
+    if rc_node_base::android::is_android() {
+        super::termux::relocate(&mut program);
+    }
     let mut command = Command::new(&program.program);
     command
         .args(&program.args)

@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, ToSocketAddrs},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6},
     sync::Mutex,
     time::Duration,
 };
@@ -20,7 +20,7 @@ use hickory_proto::{
 };
 use tokio::{net::UdpSocket, time::timeout};
 
-use super::locked;
+use super::{locked, resolver::look_up_host};
 use crate::{discovery::addresses::is_link_local, interfaces::LocalAddress};
 
 const MDNS_PORT: u16 = 5353;
@@ -66,7 +66,7 @@ impl HostResolver {
         let start = || {
             let ((answer, answered), name) = (oneshot::channel(), name.to_owned());
             let look_up = move || {
-                let found = (name, 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect());
+                let found = look_up_host(&name, 0).map(|found| found.iter().map(SocketAddr::ip).collect());
                 drop(answer.send(found.map_err(|error| error.to_string())));
             };
             // Not one of tokio's threads, for which the program's end would wait. A failure drops the sender.

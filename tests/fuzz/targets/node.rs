@@ -152,6 +152,9 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let version = json!({"head": head, "content": {"key": sealed, "value": sealed}});
             texts(&[&version.to_string(), r#"{"call":"share","name":"K","devices":[],"force":true}"#])
         },
+        "android_resolver" => {
+            || vec![[&b"222\0\0\0\0\x01"[..], &[0; 19], b"\x10\x02\0\0\0\x0a\0\0\x01", &[0; 16]].concat()]
+        }
         "name_answer" => || vec![b"\0\0\x84\0\0\0\0\x01\0\0\0\0\0\0\x01\x80\x01\0\0\0\x0a\0\x04\x0a\0\0\x01".to_vec()],
         "link_frames" => || vec![b"\0\0\0\x03abc\0\0\0\0".to_vec(), vec![0, 0x40, 0, 0]],
         "membership" => || vec![vec![1; 65], vec![1; 33], [vec![1], vec![0; 64]].concat()],

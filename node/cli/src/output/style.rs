@@ -105,7 +105,7 @@ impl OutputStyle {
     /// unchanged.
     pub(crate) fn clock(&self, at: &str) -> String {
         let read = |ms: u64| jiff::Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
-        let zone = jiff::tz::TimeZone::system();
+        let zone = rc_node_base::time_zone::own();
         let said = parse_rfc3339(at).and_then(read).zip(read(self.now_ms)).map(|(at, now)| {
             let (at, now) = (at.to_zoned_datetime(zone.clone()), now.to_zoned_datetime(zone));
             let form = if at.date() == now.date() { "%H:%M" } else { "%a %H:%M" };

@@ -5,7 +5,7 @@
 //! device connects only to the host that asks, so that no device can make another one connect to a third.
 
 use futures_util::future::join_all;
-use rc_node_base::network::{PeerStream, device_id};
+use rc_node_base::network::{self, PeerStream, device_id};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::{boxed, clock};
@@ -173,7 +173,7 @@ impl Checkup {
             return None;
         }
         let attempt = |address: String| async move {
-            let result = match timeout(CONNECT_TIME_MAX, TcpStream::connect(address.as_str())).await {
+            let result = match timeout(CONNECT_TIME_MAX, network::connect(&address)).await {
                 Ok(Ok(_)) => "it accepts connections, but no member has answered".to_owned(),
                 Ok(Err(error)) => strip_os_error_code(&error).to_lowercase(),
                 Err(_) => "nothing came back".to_owned(),

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use rc_node_base::time_of_day::{DAY_MINUTES, DAYS, clock, parse_day, parse_days, parse_time, with_plain_dashes};
+use rc_node_base::time_zone;
 use rc_node_base::units::parse_duration;
 
 /// The text to store for `when`; unchanged if every version reads it. [`super::DueTimes::read`] finds the other errors.
@@ -78,12 +79,12 @@ fn day_list(text: &str) -> Result<String, String> {
 /// has its offset.
 fn date(text: &str) -> Result<String, String> {
     let in_brackets = text.strip_suffix(']').and_then(|text| text.rsplit_once('['));
-    let is_zone = |(_, word): &(&str, &str)| word.starts_with(char::is_alphabetic) && TimeZone::get(word).is_ok();
+    let is_zone = |(_, word): &(&str, &str)| word.starts_with(char::is_alphabetic) && time_zone::named(word).is_ok();
     let Some((time, name)) = in_brackets.or_else(|| text.rsplit_once(' ').filter(is_zone)) else {
         return padded(text);
     };
     let name = name.trim_start_matches('!');
-    let zone = TimeZone::get(name).map_err(|_| format!("{name:?} is not a time zone; write e.g. Europe/Berlin"))?;
+    let zone = time_zone::named(name).map_err(|_| format!("{name:?} is not a time zone; write e.g. Europe/Berlin"))?;
     let time = padded(time.trim_end())?;
     let seconds = at(&time, &zone).map_err(|error| error.message)?;
     let due = super::zoned(seconds, &zone).ok_or_else(|| format!("{text:?} is too far away"))?;

@@ -346,9 +346,10 @@ fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
     Ok(globs.into_iter().map(out_pattern).collect())
 }
 
-/// Android has no `/bin/sh`; its shell is in `/system/bin`.
+/// Android before 10 has no `/bin/sh`; its shell is in `/system/bin`.
 fn shell_path(arg: &str) -> String {
-    if cfg!(target_os = "android") && arg == "/bin/sh" { "/system/bin/sh".to_owned() } else { arg.to_owned() }
+    let is_missing = arg == "/bin/sh" && rc_node_base::android::is_android() && !std::path::Path::new(arg).exists();
+    if is_missing { "/system/bin/sh" } else { arg }.to_owned()
 }
 
 fn check_variable(name: &str, value: &str) -> Result<(), TaskError> {

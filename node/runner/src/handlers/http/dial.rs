@@ -20,6 +20,7 @@ use url::{Host, Url};
 
 use super::IsMember;
 use super::address::{AllowedTarget, is_public, plain};
+use rc_node_base::network::look_up;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 
 /// Most addresses of one name that are tried.
@@ -32,7 +33,7 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 pub(super) type HostResolver = fn(String, u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
 fn system(name: String, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
-    Box::pin(async move { Ok(tokio::net::lookup_host((name.as_str(), port)).await?.take(ADDRESSES_MAX).collect()) })
+    Box::pin(async move { Ok(look_up(name, port).await?.into_iter().take(ADDRESSES_MAX).collect()) })
 }
 
 pub(super) struct HttpDialler {

@@ -7,9 +7,9 @@ use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
 use rc_node_base::boxed::{self, DuplexIo};
+use rc_node_base::network::connect;
 use rc_node_base::outgoing::PostResponse;
 use rc_node_config::telemetry::CollectorAddress;
-use tokio::net::TcpStream;
 
 /// Stands for the client of `http_request`.
 pub(super) struct HttpPoster(pub(super) CollectorAddress);
@@ -19,7 +19,7 @@ impl HttpPoster {
     pub(super) async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<PostResponse, String> {
         let Self(to) = self;
         let text = |error: &dyn std::fmt::Display| error.to_string();
-        let stream = TcpStream::connect((to.host.trim_matches(['[', ']']), to.port)).await.map_err(|e| text(&e))?;
+        let stream = connect(&format!("{}:{}", to.host, to.port)).await.map_err(|e| text(&e))?;
         let stream: Box<dyn DuplexIo> = Box::new(stream);
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|e| text(&e))?;
         // Errors of the connection reach the request.
