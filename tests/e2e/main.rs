@@ -59,6 +59,7 @@ mod notify;
 mod old_version;
 mod otlp;
 mod owner;
+mod packages;
 mod placement;
 mod programs;
 mod queue;

@@ -1,0 +1,131 @@
+#!/bin/sh
+# Installs rc-node on Linux or in Termux, without root: picks the archive for this device, and verifies its checksum.
+set -eu
+
+# `.ci/package` fills this in.
+default_address=''
+
+usage() {
+    cat <<'END'
+usage: curl -fsSL ADDRESS/install.sh | sh -s ADDRESS
+
+ADDRESS       the URL or the directory that has the packages and SHA256SUMS
+RC_PACKAGES   the same, as a variable
+RC_PREFIX     where bin/rc-node goes [default: ~/.local; for root /usr/local; in Termux $PREFIX]
+RC_KIND       the archive to take, such as armv6-musl [default: the one that fits]
+END
+}
+
+fail() {
+    printf 'install.sh: %s\n' "$*" >&2
+    exit 1
+}
+
+has() { command -v "$1" >/dev/null 2>&1; }
+
+in_termux() { [ -n "${PREFIX:-}" ] && [ -n "${TERMUX_VERSION:-}${ANDROID_ROOT:-}" ]; }
+
+# Prints the kinds of archives that may run here, the best first.
+find_kinds() {
+    [ "$(uname -s)" = Linux ] || fail "there is no archive for $(uname -s): build rc-node with cargo; Windows has a .zip"
+    case $(uname -m) in
+        x86_64) arch=x86_64 ;;
+        aarch64 | arm64)
+            # Many phones and boards have 32-bit programs on a 64-bit kernel. The fifth byte of a program tells.
+            if [ "$(head -c 5 "$(command -v sh)" | tail -c 1)" = "$(printf '\001')" ]; then arch=armv7; else arch=aarch64; fi
+            ;;
+        armv7* | armv8*) arch=armv7 ;;
+        armv6*) arch=armv6 ;;
+        *) fail "there is no archive for the processor $(uname -m): build rc-node with cargo" ;;
+    esac
+    # The program for glibc is faster, and finds host names in all the ways that the system knows.
+    if ! in_termux; then
+        case $(getconf GNU_LIBC_VERSION 2>/dev/null) in 'glibc 2.3'[1-9]* | 'glibc 2.'[4-9][0-9]*) printf '%s ' "$arch" ;; esac
+    fi
+    echo "$arch-musl"
+}
+
+# fetch NAME: copies a file of the packages to $tmp.
+fetch() {
+    case $address in
+        http://* | https://*)
+            if has curl; then
+                curl -fsSL --connect-timeout 30 -o "$tmp/$1" "$address/$1"
+            elif has wget; then
+                wget -q -O "$tmp/$1" "$address/$1"
+            else
+                fail 'neither curl nor wget is installed'
+            fi
+            ;;
+        *) cp "${address#file://}/$1" "$tmp/$1" ;;
+    esac || fail "cannot get $address/$1"
+}
+
+sha256() {
+    if has sha256sum; then
+        sha256sum
+    elif has shasum; then
+        shasum -a 256
+    elif has openssl; then
+        openssl dgst -sha256 -r
+    else
+        fail 'cannot verify the archive: install sha256sum, shasum or openssl'
+    fi
+}
+
+# unpack NAME CHECKSUM: sets $tree to the content of that archive.
+unpack() {
+    echo "downloading $1"
+    fetch "$1"
+    sum=$(sha256 <"$tmp/$1")
+    [ "${sum%% *}" = "$2" ] || fail "the checksum of $1 is not the one in SHA256SUMS, so nothing was installed; try again"
+    tar -xzof "$tmp/$1" -C "$tmp" || fail "cannot unpack $1 in $tmp"
+    tree=$tmp/${1%.tar.gz}
+}
+
+# Puts the first program that runs here at $new. It is tried there, because /tmp may forbid programs.
+choose_program() {
+    why="$address has no archive for this device ($kinds)"
+    for kind in $kinds; do
+        line=$(grep "^[0-9a-f]* [ *]rc-node-[^/ ]*-$kind\\.tar\\.gz\$" "$tmp/SHA256SUMS" | tail -n 1)
+        [ -n "$line" ] || continue
+        unpack "${line##*[ *]}" "${line%% *}"
+        { cp "$tree/bin/rc-node" "$new" && chmod 755 "$new"; } || fail "cannot write to $prefix/bin"
+        version=$("$new" --version </dev/null) && return
+        why="the program for $kind does not run on this device, so nothing was installed"
+        ! in_termux || why="$why. It needs the Termux of F-Droid, and an ARM processor; elsewhere build it with cargo"
+    done
+    fail "$why"
+}
+
+main() {
+    case ${1:-} in -h | --help) usage && return ;; esac
+    address=${1:-${RC_PACKAGES:-$default_address}}
+    if [ -z "$address" ] && [ -f "$0" ] && [ -f "$(dirname "$0")/SHA256SUMS" ]; then address=$(dirname "$0"); fi
+    case $#:$address in [01]:[!-]*) ;; *) usage >&2; exit 2 ;; esac
+    address=${address%/}
+    case $address in *://*) ;; *) [ -d "$address" ] || fail "$address is no directory; a URL begins with http:// or https://" ;; esac
+    kinds=${RC_KIND:-$(find_kinds)}
+    if in_termux; then prefix=$PREFIX; elif [ "$(id -u)" = 0 ]; then prefix=/usr/local; else prefix=${HOME:-~}/.local; fi
+    prefix=${RC_PREFIX:-$prefix}
+    program=$prefix/bin/rc-node new=$prefix/bin/.rc-node.$$
+    { mkdir -p "$prefix/bin" && [ -w "$prefix/bin" ]; } || fail "cannot write to $prefix/bin; RC_PREFIX names another place"
+    tmp=$(mktemp -d)
+    trap 'rm -rf "$tmp" "$new"' EXIT
+    trap 'exit 1' HUP INT TERM
+
+    fetch SHA256SUMS
+    choose_program
+    cp -R "$tree/share" "$prefix" || echo "the manual pages and completions are not installed" >&2
+    next='next: rc-node join TICKET, or rc-node alone for a new cluster'
+    [ ! -e "$program" ] || next='a node that runs here keeps the old version until it restarts: rc-node service restart'
+    # The new program must be on the disk before it replaces one that works, and a running one cannot be overwritten.
+    sync "$new" 2>/dev/null || true
+    mv -f "$new" "$program"
+    echo "installed $version as $program"
+    [ "$(command -v rc-node)" = "$program" ] || echo "your PATH does not lead to it; add to ~/.profile: export PATH=\"$prefix/bin:\$PATH\""
+    echo "$next"
+}
+
+# A download that broke off ends before this line, and does nothing.
+main "$@"

@@ -1,0 +1,31 @@
+//! Runs the checks in `tests/packages`, which `.ci/package` partly repeats with the static program.
+#![cfg(target_os = "linux")]
+
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::Command;
+
+fn check(script: &str, argument: impl AsRef<OsStr>) {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/packages").join(script);
+    let done = Command::new("python3").arg(script).arg(argument).output().expect("Python");
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_program_for_linux_works_on_android() {
+    check("android.py", crate::device::tested_program());
+}
+
+#[test]
+fn one_line_installs_the_archive_for_the_device() {
+    check("scripts.py", "Install");
+}
+
+#[test]
+fn the_deb_refuses_armv6_and_restarts_nodes() {
+    if !rustix::process::geteuid().is_root() && std::env::var_os("CI").is_none() {
+        return eprintln!("SKIPPED: needs root");
+    }
+    check("scripts.py", "Debian");
+}
