@@ -300,6 +300,12 @@ fn macos_15_gets_no_agent_unless_its_user_insists() {
 fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
     let user = User::new(&[("termux-wake-lock", ""), ("termux-wake-unlock", "")]);
     let quiet = ["--name", "pixel", "--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"];
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = taken.local_addr().expect("an address").to_string();
+    let failed = user.service("install", &[&quiet[..6], &[&port]].concat());
+    let log = user.service("logs", &[]).out;
+    assert!(failed.code == 1 && failed.err.contains("HTTP port"), "{failed:?}");
+    assert!(log.matches("error: ").count() < 5, "it does not wait for all attempts of 90 s: {log}");
     let done = user.service("install", &quiet);
     assert_snapshot!(done, @"
     exit code 0
