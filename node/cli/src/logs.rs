@@ -131,7 +131,10 @@ impl PrintedLog {
             LogView::Over { device, outcome, .. } => {
                 self.attempts += 1;
                 let how = AttemptEnd::from_outcome(outcome).map_or(outcome.as_str(), |end| end.words());
-                let text = format!("the attempt on {device} did not complete: {how}");
+                let text = match Status::from_word(outcome) {
+                    Some(Status::Completed) => format!("the attempt on {device} completed, but another one counts"),
+                    _ => format!("the attempt on {device} did not complete: {how}"),
+                };
                 match self.command && ErrorClass::from_word(outcome).is_some() {
                     true => self.failed = Some(text),
                     false => notice(progress, &text),
