@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: [(&str, &str); 45] = [
+const ELSEWHERE: [(&str, &str); 44] = [
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("jobs", "`rc-node ps` lists tasks"),
@@ -35,7 +35,6 @@ const ELSEWHERE: [(&str, &str); 45] = [
     ("output", "`rc-node result ID` or `rc-node logs ID`"),
     ("restart", "`rc-node retry ID` retries a task"),
     ("rerun", "`rc-node retry ID` retries a task"),
-    ("config", "`rc-node help configuration` lists the settings"),
     ("pause", "`rc-node policy pause` pauses this device, `rc-node peers pause DEVICE` another one"),
     ("resume", "`rc-node policy resume` resumes this device, `rc-node peers resume DEVICE` another one"),
     ("drain", "`rc-node peers drain DEVICE`"),
