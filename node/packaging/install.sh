@@ -117,7 +117,7 @@ main() {
     fetch SHA256SUMS
     choose_program
     cp -R "$tree/share" "$prefix" || echo "the manual pages and completions are not installed" >&2
-    next='next: rc-node join TICKET, or rc-node alone for a new cluster'
+    next='next: rc-node join WORDS, or rc-node alone for a new cluster'
     [ ! -e "$program" ] || next='a node that runs here keeps the old version until it restarts: rc-node service restart'
     # The new program must be on the disk before it replaces one that works, and a running one cannot be overwritten.
     sync "$new" 2>/dev/null || true

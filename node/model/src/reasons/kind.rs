@@ -183,7 +183,6 @@ fn unsuitable(field: &str, needed: &str, actual: &str) -> String {
     format!("{before}{actual}{after}{needed}{unit}")
 }
 
-/// A limit of the sandbox as the user set it.
 /// Every device with a POSIX shell for commands limits the size of files, and no other does. So tasks that need such a
 /// shell require that limit.
 fn lacks_sandbox(limits: &[String]) -> String {
@@ -192,6 +191,7 @@ fn lacks_sandbox(limits: &[String]) -> String {
     format!("{shell}its sandbox cannot enforce {}", list(limits, sandbox_limit))
 }
 
+/// A limit of the sandbox as the user set it.
 fn sandbox_limit(name: &str) -> String {
     match name {
         "cpu" => "--cpu-limit".to_owned(),
