@@ -65,9 +65,9 @@ impl DeviceSpeeds {
         self.devices.get(&device).map_or(median, |(_, class)| *class)
     }
 
-    /// Whether the class of a device rests on its own measurement.
-    pub(crate) fn is_advertised_by(&self, device: DeviceId) -> bool {
-        self.devices.contains_key(&device)
+    /// Whether any device advertises a speed.
+    pub(crate) const fn are_advertised(&self) -> bool {
+        self.range.is_some()
     }
 
     /// Whether there is more than one class.

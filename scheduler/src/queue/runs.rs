@@ -19,7 +19,7 @@ pub(crate) struct RunTimes {
     speeds: DeviceSpeeds,
     /// The paces with types that wait, and the corrections of `speeds` for those that compute.
     paces: [DevicePaces; 2],
-    /// The number of the type and the run time of the last attempt on each device that advertises a speed.
+    /// The number of the type and the run time of the last attempt on each device, while speeds are advertised.
     last: BTreeMap<DeviceId, (u32, TimeSpan)>,
     types_seen: u32,
 }
@@ -74,7 +74,7 @@ impl RunTimes {
                 .insert(task_type.into(), RunTimeStats { number, irregular_for: 0, mean: run, usual, spread: None });
         }
         let (computes, advertised) = (type_computes(task_type), self.advertised(task_type, DevicePace::USUAL, by));
-        let trust = if computes && self.speeds.is_advertised_by(by) { SPEED_TRUST } else { 0 };
+        let trust = if computes && self.speeds.are_advertised() { SPEED_TRUST } else { 0 };
         let paces = &mut self.paces[usize::from(computes)];
         let Some(runs) = self.types.get_mut(task_type) else { return };
         runs.mean = TimeSpan((7 * runs.mean.0 + run.0) / 8);
