@@ -7,11 +7,24 @@ import time
 from pathlib import Path
 
 from celery import current_task, signals
+from celery.worker.request import Request
 
 
 def note(task_id, *what):
     with open(os.environ["JOURNAL"], "a") as file:
         file.write(json.dumps([task_id, *what], default=repr) + "\n")
+
+
+class MarkedRequest(Request):
+    """Leaves a file when the worker has learnt that a process of its pool has taken the task."""
+
+    @staticmethod
+    def mark(task_id):
+        return Path(f"{os.environ['JOURNAL']}-{task_id}")
+
+    def on_accepted(self, pid, time_accepted):
+        super().on_accepted(pid, time_accepted)
+        self.mark(self.id).touch()
 
 
 class JournalHandler(logging.Handler):

@@ -215,6 +215,9 @@ def dies(self, how):
     logger.info("dying")
     if self.request.delivery_info["redelivered"]:
         return "second delivery"
+    # The prefork pool runs a task again if it notices the process's death before it has read that the task was taken.
+    while "RC_TASK_ID" not in os.environ and not self.Request.mark(self.request.id).exists():
+        time.sleep(0.01)
     if how == "exit":
         sys.exit(3)
     if how == "abort":
@@ -233,7 +236,7 @@ def waits(self):
 
 AWAY = {"requirements": {"exclude_devices": ["one"]}}
 for name, function, fields in (("dies", dies, {}), ("waits", waits, {}), ("store.roams", waits, AWAY)):
-    declare = functools.partial(app.task, function, bind=True, rc_node=fields)
+    declare = functools.partial(app.task, function, bind=True, rc_node=fields, Request=journal.MarkedRequest)
     declare(name=name)
     declare(name=f"{name}_late", acks_late=True)
     declare(name=f"{name}_rejecting", acks_late=True, reject_on_worker_lost=True)
