@@ -63,7 +63,14 @@ pub fn overtakes(release: Option<&Path>) {
     assert_eq!((&cellar["speed"], &row(&peers, "name", "attic")["speed"]), (&400.into(), &2.into()));
     let plan = attic.say(&["plan", "command", "--payload", r#"{"argv":["true"]}"#]);
     assert!(plan.out.contains("chosen; 0.60 for its speed"), "{plan:?}");
-    assert_eq!(attic.say(&["exec", "--", "sh", "-c", "echo $RC_DEVICE"]).out, "cellar\n");
+    let device = attic.say(&["exec", "--", "sh", "-c", "echo $RC_DEVICE"]).out;
+    if device != "cellar\n" {
+        // A task waits 100 ms for the best device to say that it has room. A busy machine may delay that answer.
+        let task = attic.json(&["show", "last"]);
+        let ms = |key: &str| task[key].as_str()?.parse().ok().map(jiff::Timestamp::as_millisecond);
+        let has_waited = ms("submitted_at").zip(ms("started_at")).is_some_and(|(from, to)| to - from >= 100);
+        assert!(device == "attic\n" && has_waited, "{task:#}");
+    }
     if cellar["mains"] != true || cellar["sandbox_level"] == 0 {
         eprintln!("this machine may run on battery, or has no sandbox: no copy is made here");
         return;
