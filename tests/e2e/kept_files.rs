@@ -112,6 +112,16 @@ fn commands_that_change_one_file_all_leave_their_mark() {
 }
 
 #[test]
+fn a_colliding_result_is_kept_also_if_it_equals_the_file_that_went_along() {
+    let desk = NodeWithWorkDir::new();
+    desk.run("mkdir p q; for n in $(seq 20); do echo p$n > p/$n; echo q$n > q/$n; cp p/$n out-$n; done");
+    // In some of the pairs, `q` is written between the fetch and the write of `p`.
+    let said = desk.say("rc-node map -j8 'cp {} out-{/}' $(for n in $(seq 20); do echo q/$n p/$n; done)");
+    assert_eq!(said.code, 20, "{said:?}");
+    assert_eq!(desk.run("sort -u out-* .rc-node-backup/*"), desk.run("sort p/* q/*"), "{said:?}");
+}
+
+#[test]
 fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir p q; echo p > p/i; echo q > q/i; echo 1 > a; echo 2 > b; echo 'echo old' > tool.sh");

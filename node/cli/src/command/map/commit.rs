@@ -222,8 +222,11 @@ impl<'a> ResultCommit<'a> {
         let is_own = self.layout.own_index(path).is_some();
         // Such as the archive that each command adds to.
         let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == FileAccess::Any);
+        // It was not fetched, because the file here had this content. Only another run can bring it back.
+        let is_gone = arrival.content.bytes().is_none() && given.is_some_and(|given| now != given.before);
         match owner.filter(|owner| !is_own && !is_shared && self.is_foreign(*owner)) {
             Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => return unseen,
+            Some(_) if !watches && is_gone && self.work.command.may_repeat() => return ResultDecision::Stale,
             Some(_) if !watches => return ResultDecision::Taken,
             Some(owner) if owner.number > self.number => return ResultDecision::Overtaken,
             _ => {}
