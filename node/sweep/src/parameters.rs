@@ -199,10 +199,15 @@ impl ParameterTable {
             .any(|found| !found.is_escaped && (found.inner == "#" || self.placeholders.contains_key(found.inner)))
     }
 
+    /// The cells of a row as the file has them.
+    fn written_cells(&self, index: usize) -> Vec<Cow<'_, str>> {
+        let record = RecordReader::new(&self.text, self.rows[index].1, self.separator).next();
+        record.and_then(|record| record.cells.ok()).unwrap_or_default()
+    }
+
     /// The row with this index, from 0.
     pub fn row(&self, index: usize) -> SweepRow<'_> {
-        let record = RecordReader::new(&self.text, self.rows[index].1, self.separator).next();
-        let mut cells = record.and_then(|record| record.cells.ok()).unwrap_or_default();
+        let mut cells = self.written_cells(index);
         for (cell, is_numeric) in cells.iter_mut().zip(self.is_numeric.iter().flatten()) {
             if let Some(plain) = with_decimal_point(cell).filter(|_| *is_numeric || cell.contains(',')) {
                 *cell = plain.into();

@@ -117,6 +117,7 @@ fn guesses_and_doubtful_cells_get_a_notice() {
         (&b"a\nGr\xf6\xdfe\n"[..], "f:2: read as Windows-1252, because it is not UTF-8; if \"Größe\" is wrong"),
         (b"Title\na\n1\n", "f:2: the table begins here"),
         (b"a;b\n1;1\n0,5;1\n", "f:3: {a} is passed as \"0,5\"; if its comma is a decimal point, add --decimal-comma"),
+        (b"a,b\n\"12,500\",0.5\n", "if its comma separates thousands"),
         (b"a\n5%\n", "few programs"),
         (b"a\n#DIV/0!\n", "an error of the spreadsheet"),
         (b"a,b\n,1\n", "the cell is empty"),
@@ -129,6 +130,15 @@ fn guesses_and_doubtful_cells_get_a_notice() {
     assert_eq!(sweep(b"sep=;\na;b;c\n-1e3;x;0,5\n2;2024-01-02;\n", &["{a}{b}"], false).unwrap().1, "");
     let (commands, notices) = sweep(b"a;b\n-1.234,5;1.234\n2.000;v2\n1,5E-3;0,5\n", &["{a}", "{b}"], true).unwrap();
     assert_eq!(commands.concat(), ["-1234.5", "1.234", "2000", "v2", "1.5E-3", "0.5"], "{notices}");
+}
+
+#[test]
+fn a_point_that_may_mean_two_things_gets_a_notice() {
+    let notices =
+        |cells: &str| sweep(format!("a;b\n{}", cells.replace(' ', ";\n")).as_bytes(), &["{a}"], true).unwrap().1;
+    assert!(notices("500 1.125").starts_with("f:3: {a} is passed as \"1125\"; --decimal-comma takes a point"));
+    assert!(notices("1,5 1.000 2.5").starts_with("f:3: {a} is passed as \"1.000\"; its point stays"));
+    assert_eq!(["1,5 1.000", "0.125 1.125", "500 1000"].map(notices), [""; 3]);
 }
 
 #[test]
