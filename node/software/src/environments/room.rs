@@ -121,8 +121,8 @@ impl EnvironmentStore {
     fn disk_too_full(&self, plan: &InstallPlan, needed: RoomNeeded) -> InstallError {
         let wanted = needed.likely_peak(plan).saturating_add(BLOB_SPARE_BYTES);
         InstallError::NoRoom(format!(
-            "the disk is too full to install the software: {} are free; make it about {}, of which the node \
-             leaves {} free",
+            "the disk is too full to install the software: {} are free, and about {} must be, including a reserve \
+             of {}",
             show_size(self.free_bytes()),
             show_size(wanted),
             show_size(BLOB_SPARE_BYTES)
