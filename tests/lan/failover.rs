@@ -84,7 +84,9 @@ fn percentile(sorted: &[u64], percent: usize) -> u64 {
 
 #[test]
 fn a_task_runs_again_soon_wherever_its_device_has_gone() {
-    let Some(mut lan) = Lan::cluster(HOSTS, &[]) else { return };
+    // Room for all tasks everywhere: of two that are given a device's last slot at once, one moves on only after 2 s (28a).
+    let slots = (HOSTS * TASKS).to_string();
+    let Some(mut lan) = Lan::cluster(HOSTS, &["--max-concurrent-tasks", &slots]) else { return };
     let rounds = std::env::var("RC_FAILOVER_ROUNDS").map_or(ROUNDS, |text| text.parse().expect("a number of rounds"));
     for loss in [Loss::Kill, Loss::Unplug, Loss::Freeze] {
         let mut samples = Vec::new();
