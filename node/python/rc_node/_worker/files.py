@@ -197,7 +197,8 @@ class ProjectCopy:
                 elif "shutil" in event and self._inside(args[0]) and not self._inside(os.path.realpath(args[0])):
                     # A directory that was named as data is read-only only here.
                     self._chmodded[self._inside(args[1])] = 0o200
-            elif event in _READING:
+            # `import ctypes` opens `None`, which is the program and not the current directory.
+            elif event in _READING and args[0]:
                 self._reads(args[0])
                 moved = self._inside(args[0])
                 for path in [each for each in self._entries if moved and (each + "/").startswith(moved + "/")]:
