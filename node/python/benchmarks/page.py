@@ -57,7 +57,7 @@ def main(devices: int, seconds: int) -> None:
                 page = context.new_page()
                 page.add_init_script(WATCH)
                 page.goto(client.request("POST", "/v1/page/codes", {})["url"].replace("#", f"?view={view}#"))
-                page.locator(".device, tbody tr").first.wait_for()
+                page.locator(".device:visible, tbody tr:visible").first.wait_for()
                 time.sleep(1)
                 shown = page.evaluate("blocked = 0, shown")
                 cost, blocked = percent() - alone, page.evaluate("blocked")
