@@ -250,3 +250,24 @@ fn few_types_are_named_by_one_word() {
     };
     complain("too many types with a name of one word", crates.iter().filter_map(too_many).collect());
 }
+
+#[test]
+fn the_figures_of_the_readme_are_those_of_the_manual() {
+    let read = |path| fs::read_to_string(root().join(path)).expect(path);
+    let (readme, page) = (read("README.md"), read("node/docs/figures.md"));
+    fn numbers(text: &str) -> Vec<&str> {
+        text.split_whitespace().filter(|word| word.starts_with(|c: char| c.is_ascii_digit())).collect()
+    }
+    let (_, section) = readme.split_once("\n## Figures\n").expect("a section");
+    let rows = section.lines().skip_while(|line| !line.starts_with("|-")).skip(1);
+    let rows: Vec<_> = rows.take_while(|line| line.starts_with('|')).collect();
+    assert!(!rows.is_empty(), "the README has a table of figures");
+    let is_on_page = |row: &&str| {
+        let wanted = numbers(row.splitn(3, '|').last().expect("a row has cells"));
+        page.lines().map(numbers).any(|line| wanted.iter().all(|number| line.contains(number)))
+    };
+    complain(
+        "no line of figures.md has these",
+        rows.into_iter().filter(|row| !is_on_page(row)).map(From::from).collect(),
+    );
+}
