@@ -6,7 +6,7 @@ mod row;
 
 pub use row::SweepRow;
 
-use crate::cells::with_decimal_point;
+use crate::cells::{is_number, with_decimal_point};
 use crate::placeholders::{braced, columns_named, is_name};
 use crate::records::{RecordReader, TableRecord};
 use crate::{SweepError, encoding};
@@ -76,10 +76,9 @@ impl<'a> HeaderRow<'a> {
                 let mut names: Vec<_> = cells.iter().map(name).collect();
                 let is_found =
                     |inner: &&&str| inner.contains(char::is_alphabetic) && columns_named(inner, &names).is_some();
-                let rank = match wanted.iter().filter(is_found).count() {
-                    0 => (0, names.iter().filter(|name| name.contains(char::is_alphabetic)).count()),
-                    found => (found, names.len()),
-                };
+                let found = wanted.iter().filter(is_found).count();
+                let words = names.iter().filter(|name| found == 0 && name.contains(char::is_alphabetic)).count();
+                let rank = (found, words, names.len());
                 if best.as_ref().is_none_or(|(best, _)| rank > *best) {
                     // Columns without a name may follow.
                     names.resize(width, String::new());
@@ -98,6 +97,8 @@ impl<'a> HeaderRow<'a> {
         let place = format!("{file}:{}", self.line);
         let names = || self.names.iter().map(String::as_str).filter(|name| !name.is_empty());
         let listed = names().take(30).map(|name| format!("{{{name:.40}}}")).collect::<Vec<_>>().join(", ");
+        // A column may be called `2024`, so a likely typing mistake is named first.
+        let seems_data = names().any(is_number) && wanted.iter().all(|inner| suggestion(inner, names()).is_empty());
         let mut found = BTreeMap::new();
         for inner in wanted {
             match columns_named(inner, &self.names) {
@@ -108,6 +109,11 @@ impl<'a> HeaderRow<'a> {
                     let why =
                         format!("{place}: {{{inner}}} names the columns {} and {}", columns[0] + 1, columns[1] + 1);
                     return Err(SweepError::new(why, "rename one of them"));
+                }
+                None if is_name(inner) && seems_data => {
+                    let why =
+                        format!("{place}: {{{inner}}} names no column, and this row has numbers instead of names");
+                    return Err(SweepError::new(why, "write a line with the names of the columns above it"));
                 }
                 None if is_name(inner) => {
                     return Err(SweepError::new(
@@ -147,6 +153,7 @@ impl ParameterTable {
         let HeaderRow { line: header_line, names, above, below } = header;
         let separator = below.separator;
         let (mut rows, mut has_value, mut is_numeric) = (Vec::new(), vec![false; names.len()], vec![true; names.len()]);
+        let (named, mut surplus) = (names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1), None);
         for TableRecord { line, start, cells, width } in below {
             let cells = cells.map_err(|why| SweepError::new(format!("{file}:{line}: {why}"), QUOTES_HINT))?;
             if cells.len() > names.len() || width < needed {
@@ -158,6 +165,7 @@ impl ParameterTable {
                 has_value[column] = true;
                 is_numeric[column] &= command.has_decimal_commas && with_decimal_point(cell).is_some();
             }
+            surplus = surplus.or((cells.len() > named).then_some(line));
             rows.push((line, start));
         }
         if rows.is_empty() {
@@ -174,8 +182,11 @@ impl ParameterTable {
         let columns = kept.map(distinct).collect();
         let title =
             (above > 0).then(|| format!("{file}:{header_line}: the table begins here; the text above is left out"));
+        let surplus = surplus.map(|line| {
+            format!("{file}:{line}: a cell lies behind the last named column; if cells have shifted, {QUOTES_HINT}")
+        });
         let (notices, is_numeric) =
-            (guess.into_iter().chain(title).collect(), command.has_decimal_commas.then_some(is_numeric));
+            (guess.into_iter().chain(title).chain(surplus).collect(), command.has_decimal_commas.then_some(is_numeric));
         let mut table =
             Self { file: file.to_owned(), text, separator, columns, placeholders, rows, is_numeric, notices };
         let doubts = doubts::of(&table);

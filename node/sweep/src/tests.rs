@@ -87,6 +87,8 @@ fn untidy_tables_give_the_same_commands() {
 fn mistakes_are_named_with_their_line() {
     for (bytes, word, expected) in [
         (&b"rate;n\n0,5;1,5\n"[..], "{rat}", "f:1: {rat} names no column; did you mean `rate`?"),
+        (b"0.5,red\n0.7,blue\n", "{rate}", "f:1: {rate} names no column, and this row has numbers instead of names"),
+        (b"rate,2024\n1,2\n", "{rat}", "f:1: {rat} names no column; did you mean `rate`?"),
         (b"a,b\n1,2\n", "{}", "f:1: the command names no column"),
         (b"T\na,b,a\n1,2,3\n", "{a}", "f:2: {a} names the columns 1 and 3"),
         (b"a,b\n\"1\r\n\",2\n0,5,2\n", "{a}", "f:4: the table has 2 columns, but this row has 3"),
@@ -118,6 +120,7 @@ fn guesses_and_doubtful_cells_get_a_notice() {
         (b"Title\na\n1\n", "f:2: the table begins here"),
         (b"a;b\n1;1\n0,5;1\n", "f:3: {a} is passed as \"0,5\"; if its comma is a decimal point, add --decimal-comma"),
         (b"a,b\n\"12,500\",0.5\n", "if its comma separates thousands"),
+        (b"b,a,\n1,2,\n0,5,3\n", "f:3: a cell lies behind the last named column"),
         (b"a\n5%\n", "few programs"),
         (b"a\n#DIV/0!\n", "an error of the spreadsheet"),
         (b"a,b\n,1\n", "the cell is empty"),
