@@ -55,7 +55,8 @@ pub(super) async fn join(place: &NodePaths, args: &JoinArgs) -> Result<u8, CliEr
             };
             if runs_tasks {
                 format!(
-                    "{what}: {} --allow command\nwithout --allow command, the device runs no commands",
+                    "{what}: {} --allow command,software\n\
+                     `command` lets the device run commands, and `software` lets it install what they ask for with --with",
                     place.start()
                 )
             } else {
