@@ -77,7 +77,9 @@ fn rows_have_their_own_files_and_share_software() {
         let said = run(&format!("submit --csv t.tsv {line}"), &[]);
         assert!(said.code == 2 && said.err.contains(why), "{said:?}");
     }
-    assert_eq!(desk.node.json(&["batch", "ls"]).as_array().map(Vec::len), Some(1));
+    let batches = desk.node.json(&["batch", "ls"]);
+    assert_eq!(batches.as_array().map(Vec::len), Some(1));
+    assert_eq!(batches[0]["description"], "sh -c '{ cat {file}; hello; } > {file.}.out; echo $X > log'");
 }
 
 #[test]

@@ -40,7 +40,7 @@ Examples:
 With --csv, {NAME} is replaced with the cell of the column NAME, and {#} with the row's number. \
 Otherwise {} is replaced with the line or the number; without {}, it becomes the last argument. With --in or \
 --out, commands and files also know {.}, {/}, {//}, {/.} and {#}, as in `rc-node map`.
-With a shell, write {} after the script; inside it, the shell could run parts of a file's name as commands:
+{NAME} is safe inside the script of a shell. Write {} after the script, or the shell could run parts of a file's name:
   rc-node batch submit --each-line --in {} -- sh -c 'wc -l \"$1\"' sh {}")]
     Submit(Box<BatchSubmitArgs>),
     /// List the cluster's batches and flows, newest first
@@ -218,7 +218,7 @@ pub(crate) struct BatchSubmitArgs {
     /// Run the command once for each number, e.g. 1-1000, or 0-90:10 in steps of 10
     #[arg(long, value_name = "FROM-TO[:STEP]", requires = "argv", conflicts_with = "each_line")]
     pub(crate) array: Option<String>,
-    /// A description of the batch
+    /// A description of the batch; by default its command, unless it has an idempotency key
     #[arg(long, value_name = "TEXT")]
     pub(crate) description: Option<String>,
     #[command(flatten)]

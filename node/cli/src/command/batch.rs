@@ -43,6 +43,8 @@ const LOOK_PAUSE_FACTOR: u32 = 10;
 const UNFIT_SHOWN: usize = 3;
 /// Maximum number of failed tasks that are listed after a wait.
 const LISTED: u32 = 100;
+/// The length of the command that describes a batch.
+const DESCRIBED_CHARS: usize = 200;
 /// Most batches in a list.
 const BATCHES_MAX: u32 = 200;
 
@@ -135,6 +137,11 @@ pub(super) async fn list(
 async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
+    // With a key, the request must equal one that an earlier version may have sent.
+    if key.is_none() && !args.argv.is_empty() {
+        let line = Vec::from_iter(args.argv.iter().map(|word| rc_scheduler::shell_word(word))).join(" ");
+        args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());
+    }
     let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some() };
     let (text, mut files) = (bulk::read(&args)?, LocalInputs::new(options));
     let input = BatchInput::new(&args, &text)?;
