@@ -178,6 +178,7 @@ class PageTest(PageCase):
         page = self.browser()
         self.go(page, "schedules")
         expect(page.get_by_role("list", name="Next").get_by_role("listitem")).to_have_count(5)
+        expect(page.get_by_role("list", name="Next")).to_contain_text(re.compile(r":\d\d.* [A-Z]{3}"))
         page.get_by_role("button", name="Run now: nightly").click()
         expect(page.get_by_role("link", name="completed")).to_be_visible()
         page.get_by_role("button", name="Pause: nightly").click()
@@ -186,8 +187,8 @@ class PageTest(PageCase):
         expect(page.get_by_role("heading", name="nightly")).to_have_count(0)
 
     def test_a_search_for_batches_stands_in_the_address(self):
-        for name in ("holiday films", "tax papers"):
-            self.client.submit_batch([{"task_type": "echo"}], name=name)
+        self.client.submit_batch([{"task_type": "echo"}], name="tax papers")
+        self.client.request("POST", "/v1/batches", {"tasks": [{"task_type": "echo"}], "description": "holiday films"})
         page = self.browser()
         self.go(page, "batches")
         page.get_by_role("searchbox").fill("Films holi")
@@ -247,6 +248,22 @@ class PageTest(PageCase):
         page.reload()
         for title in ("The schedule report is late", "Could not be checked: Services"):
             expect(page.get_by_role("heading", name=title)).to_be_visible()
+
+    def test_a_service_that_starts_again_and_again_is_not_all_right(self):
+        page = self.browser()
+        services = [
+            {"name": name, "status": status, "replicas": replicas, "ready_replicas": ready, "tasks": []}
+            for name, status, replicas, ready in [
+                ("crashes", "starting", 1, 0),
+                ("half", "starting", 2, 1),
+                ("new", "updating", 2, 1),
+                ("off", "stopped", 0, 0),
+            ]
+        ]
+        page.route("**/v1/services", lambda route: route.fulfill(json=services))
+        page.reload()
+        titles = page.locator(".trouble h2").filter(has_text="The service")
+        expect(titles).to_have_text(["The service crashes is down", "The service half has 1 of 2 replicas"])
 
     def test_software_is_listed_with_its_devices(self):
         page = self.browser()

@@ -29,6 +29,8 @@ const toTask = (id) => [t("Open the task"), { view: "task", id }]
 const toBatch = (id) => [t("Open the batch"), { view: "batch", id }]
 const toDevice = (id) => [t("Open the device"), { view: "device", id }]
 
+export const runCause = (detail) => detail.replace(/^a run failed: (task_error: )?/, "")
+
 function ofSchedule({ name, trouble, last }) {
   const { kind, detail, task_id: task, batch_id: batch } = trouble
   const run = [t("Run now"), name, "POST", `/v1/schedules/${part(name)}/run`]
@@ -45,14 +47,16 @@ function ofSchedule({ name, trouble, last }) {
     bad: kind === "failed",
     title,
     at: trouble.due_at ?? last?.at,
-    cause: [trouble.device, detail.replace(/^a run failed: (task_error: )?/, "")].filter(Boolean).join(": "),
+    cause: [trouble.device, runCause(detail)].filter(Boolean).join(": "),
     advice,
     to,
     act: kind !== "late" && run,
   }
 }
 
-const isDown = (service) => ["failing", "waiting", "partial"].includes(service.status)
+// A program that keeps crashing is "starting" much of the time.
+const isDown = ({ status, replicas, ready_replicas: ready }) =>
+  ["failing", "waiting"].includes(status) || ready < (status === "updating" ? 1 : replicas)
 
 const ofService = ({ name, status, detail, replicas, ready_replicas: ready, tasks }) => ({
   bad: !ready,
@@ -63,7 +67,9 @@ const ofService = ({ name, status, detail, replicas, ready_replicas: ready, task
   advice:
     status === "failing"
       ? t("Read its output, mend the cause, and restart it.")
-      : t("Switch on a device that can run it and has `--allow serve`."),
+      : ["waiting", "partial"].includes(status)
+        ? t("Switch on a device that can run it and has `--allow serve`.")
+        : t("It is starting. If that takes long, read its output."),
   to: tasks.length
     ? toTask((tasks.find((replica) => replica.state !== "ready") ?? tasks[0]).task_id)
     : [t("Services"), { view: "services" }],
@@ -172,7 +178,7 @@ async function failedJobs(tasks, ask, signal) {
     }
     if (batch) {
       const whole = await ask(`/v1/batches/${batch}?tasks=none`)
-      const name = whole.name ?? batch.slice(0, 10)
+      const name = about({ name: whole.name ?? whole.description ?? batch.slice(0, 10) })
       const act = [t("Retry"), name, "POST", `/v1/batches/${batch}/retry-failed`]
       return {
         ...common,

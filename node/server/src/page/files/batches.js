@@ -30,6 +30,7 @@ const BOX = { width: 150, height: 44, x: 190, y: 62 }
 // A graph of more boxes says less than the list below it.
 const BOXES_MAX = 200
 const ROWS_MAX = 500
+const NAME_CHARS_MAX = 200
 
 // The table shows the beginning; the downloads have all.
 const [CELL_CHARS_MAX, FIELDS_SHOWN, FILES_SHOWN] = [300, 12, 5]
@@ -49,7 +50,10 @@ export function batches(body, query, signal) {
     [
       t("Name"),
       (batch) => [
-        link({ view: "batch", id: batch.batch_id }, batch.name ?? batch.batch_id.slice(0, 10)),
+        link(
+          { view: "batch", id: batch.batch_id },
+          batch.name ?? batch.description?.slice(0, NAME_CHARS_MAX) ?? batch.batch_id.slice(0, 10),
+        ),
         batch.kind === "flow" && el("small", {}, t("flow")),
       ],
     ],
@@ -212,7 +216,7 @@ export function batch(body, query, signal) {
       head,
       heading(
         "h1",
-        found.name ?? t(found.kind),
+        found.name ?? (found.kind === "flow" ? t("Flow") : t("Batch")),
         found.failed > 0 && button(t("Retry what failed"), () => ask("POST", `/v1/batches/${id}/retry-failed`)),
         !isOver && button(t("Cancel"), () => ask("DELETE", `/v1/batches/${id}`), { class: "danger" }),
         downloads,

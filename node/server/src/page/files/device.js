@@ -33,8 +33,9 @@ function address(multiaddr, hasPort) {
 }
 
 function identity(peer, status) {
+  const outward = status.listening.filter((own) => !/^\/ip(4\/127\.|6\/::1\/)/.test(own))
   const addresses = peer.me
-    ? status.listening.map((own) => address(own, true))
+    ? (outward.length ? outward : status.listening).map((own) => address(own, true))
     : [peer.address && address(peer.address)]
   return facts([
     [t("Address"), addresses.join(", ") || t("not connected")],

@@ -1,9 +1,19 @@
 // The schedules: when each is due next, and how its latest run went.
 
+import { runCause } from "./attention.js"
 import { ago, el, empty, facts, fill, get, heading, keep, link, order, part, removal, search, state } from "./base.js"
 import { language, t } from "./words.js"
 
 const SHOWN = 5
+// With the browser's zone, which need not be the schedule's.
+const TIME = {
+  year: "numeric",
+  month: "short",
+  day: "numeric",
+  hour: "numeric",
+  minute: "2-digit",
+  timeZoneName: "short",
+}
 
 export function schedules(body, query, signal) {
   const cards = el("ul", { class: "cards large" })
@@ -12,12 +22,7 @@ export function schedules(body, query, signal) {
   const show = () => keep(cards, found.filter(fits), card)
   const [filter, fits] = search(query, show)
   body.append(heading("h1", t("Schedules"), filter), cards, none)
-  const time = (at) =>
-    el(
-      "time",
-      { datetime: at },
-      new Date(at).toLocaleString(language() === "zh" ? "zh" : [], { dateStyle: "medium", timeStyle: "short" }),
-    )
+  const time = (at) => el("time", { datetime: at }, new Date(at).toLocaleString(language() === "zh" ? "zh" : [], TIME))
   const run = ({ status, task_id: task, batch_id: batch, at, detail, cause }, trouble) => [
     task || batch
       ? link(task ? { view: "task", id: task } : { view: "batch", id: batch }, state(status))
@@ -34,7 +39,7 @@ export function schedules(body, query, signal) {
       { class: "card" },
       el("h2", {}, name, " ", paused && state("paused")),
       el("pre", { tabindex: 0 }, schedule.runs),
-      trouble && el("p", { class: "alert bad" }, trouble.detail),
+      trouble && el("p", { class: "alert bad" }, runCause(trouble.detail)),
       facts([
         [t("When"), [el("code", {}, schedule.when), ` ${schedule.zone}`]],
         [t("Latest run"), schedule.last && run(schedule.last, trouble)],
