@@ -218,7 +218,7 @@ pub(crate) struct BatchSubmitArgs {
     /// Run the command once for each number, e.g. 1-1000, or 0-90:10 in steps of 10
     #[arg(long, value_name = "FROM-TO[:STEP]", requires = "argv", conflicts_with = "each_line")]
     pub(crate) array: Option<String>,
-    /// A description of the batch; by default its command, unless it has an idempotency key
+    /// A description of the batch; by default its command, unless it has a name or an idempotency key
     #[arg(long, value_name = "TEXT")]
     pub(crate) description: Option<String>,
     #[command(flatten)]

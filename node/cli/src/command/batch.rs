@@ -138,7 +138,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     // With a key, the request must equal one that an earlier version may have sent.
-    if key.is_none() && !args.argv.is_empty() {
+    if key.is_none() && args.task.name.is_none() && !args.argv.is_empty() {
         let line = Vec::from_iter(args.argv.iter().map(|word| rc_scheduler::shell_word(word))).join(" ");
         args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());
     }
