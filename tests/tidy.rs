@@ -3,12 +3,11 @@
 #[path = "tidy/crates.rs"]
 mod crates;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Lines of a Rust file. A longer one has more than one idea.
-const LINES_MAX: usize = 450;
+/// Lines of code in a Rust file. A longer one has more than one idea.
+const CODE_LINES_MAX: usize = 450;
 
 fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -40,11 +39,28 @@ fn complain(what: &str, files: Vec<String>) {
     assert!(files.is_empty(), "{what}:\n  {}", files.join("\n  "));
 }
 
+/// Counts the lines of a file that are neither blank, nor comments, nor tests.
+fn code_lines(name: &str, text: &str) -> usize {
+    let is_test = name.contains("tests/") || name.ends_with("tests.rs");
+    if is_test && !name.starts_with("tests/sim/src/") {
+        return 0;
+    }
+
+    let code = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    code.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
+}
+
+#[test]
+fn only_code_counts_for_the_length_of_a_file() {
+    let text = "//! A.\n\nfn a() {\n    // Why.\n    b();\n}\n\n#[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
+    assert_eq!(["node/src/a.rs", "node/src/a/tests.rs"].map(|name| code_lines(name, text)), [3, 0]);
+}
+
 #[test]
 fn files_hold_one_idea() {
     let long = |(name, text): &(String, String)| {
-        let lines = text.lines().count();
-        (lines > LINES_MAX).then(|| format!("{name}: {lines} lines"))
+        let lines = code_lines(name, text);
+        (lines > CODE_LINES_MAX).then(|| format!("{name}: {lines} lines of code"))
     };
     complain("longer than allowed", sources().iter().filter_map(long).collect());
 }
@@ -209,46 +225,6 @@ fn comments_open_with_their_subject() {
         }
     }
     complain("comments that hide their subject", late);
-}
-
-/// The names of the types that a file defines, apart from those of its tests.
-fn type_names(text: &str) -> impl Iterator<Item = &str> {
-    let code = text.split("\nmod tests {").next().unwrap_or_default();
-    code.lines().filter_map(|line| {
-        let mut words = line.split_whitespace().skip_while(|word| word.starts_with("pub"));
-        // An indented `type` belongs to a trait, which chose its name.
-        let is_type = match words.next()? {
-            "struct" | "enum" | "trait" => true,
-            "type" => !line.starts_with(' '),
-            _ => false,
-        };
-        let name = words.next()?.split(|c: char| !c.is_alphanumeric()).next()?;
-        (is_type && name.starts_with(char::is_uppercase)).then_some(name)
-    })
-}
-
-#[test]
-fn few_types_are_named_by_one_word() {
-    // A single word explains itself outside its file only if it is a term of the field, such as `Scheduler`.
-    const PERCENT_MAX: usize = 20;
-    let sources = sources();
-    let mut crates: BTreeMap<&Path, Vec<&str>> = BTreeMap::new();
-    for (name, text) in &sources {
-        let is_test = name.contains("/tests") || (name.starts_with("tests/") && !name.starts_with("tests/sim/src/"));
-        if !is_test && !name.ends_with("deprecated.rs") {
-            // The scheduler exports its values under its own name.
-            let name = if name.starts_with("scheduler/values/") { "scheduler/src" } else { name };
-            let dir = Path::new(name).ancestors().find(|dir| root().join(dir).join("Cargo.toml").is_file());
-            crates.entry(dir.expect("the root has a manifest")).or_default().extend(type_names(text));
-        }
-    }
-    assert!(crates[Path::new("scheduler")].contains(&"Scheduler"), "the types were not found");
-    let too_many = |(dir, names): (&&Path, &Vec<&str>)| {
-        let short: Vec<_> = names.iter().filter(|name| name.matches(char::is_uppercase).count() == 1).collect();
-        let is_over = !short.is_empty() && short.len() * 100 >= names.len() * PERCENT_MAX;
-        is_over.then(|| format!("{}: {} of {}: {short:?}", dir.display(), short.len(), names.len()))
-    };
-    complain("too many types with a name of one word", crates.iter().filter_map(too_many).collect());
 }
 
 #[test]

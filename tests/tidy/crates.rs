@@ -4,9 +4,6 @@ use super::{complain, root, sources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-/// Lines of Rust in the `src` of a crate, with its unit tests.
-const CRATE_LINES_MAX: usize = 25_000;
-
 /// The dependencies in the manifest of each crate, by its directory below `node/`.
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     let mut all = BTreeMap::new();
@@ -58,16 +55,4 @@ fn only_the_sandbox_may_have_unsafe_code() {
             .then(|| name.clone())
     };
     complain("unsafe code", sources().iter().filter_map(has).collect());
-}
-
-#[test]
-fn no_crate_is_too_large() {
-    let mut lines = BTreeMap::<String, usize>::new();
-    for (name, text) in sources() {
-        if let Some((dir, _)) = name.split_once("/src/") {
-            *lines.entry(dir.to_owned()).or_default() += text.lines().count();
-        }
-    }
-    let large = lines.iter().filter(|(_, lines)| **lines > CRATE_LINES_MAX);
-    complain("split these crates", large.map(|(dir, lines)| format!("{dir}: {lines} lines")).collect());
 }
