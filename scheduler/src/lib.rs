@@ -9,6 +9,8 @@
 
 extern crate alloc;
 
+mod blob;
+mod bytes;
 mod config;
 mod coordinator;
 mod core;
@@ -18,6 +20,7 @@ mod disk;
 mod effect;
 mod handler;
 mod holder;
+mod id;
 mod input;
 mod invariant;
 mod member;
@@ -31,14 +34,14 @@ pub mod schedule;
 #[doc(hidden)]
 pub mod service;
 mod session;
+mod shell;
 mod store;
 mod task;
+mod time;
 mod timers;
 mod view;
 mod why;
 pub mod wire;
-
-use rc_scheduler_values::{blob, bytes, id, shell, time};
 
 pub use crate::core::{DropCounters, Scheduler};
 pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};

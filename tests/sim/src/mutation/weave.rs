@@ -17,12 +17,10 @@ pub const SWITCH: &str = "MUTANT";
 const LOCK_SEEN: &str = "Cargo.lock.seen";
 
 /// The manifests of the crates that are copied.
-const MANIFESTS: [&str; 4] =
-    ["scheduler/Cargo.toml", "scheduler/values/Cargo.toml", "p2p/membership/Cargo.toml", "tests/sim/Cargo.toml"];
+const MANIFESTS: [&str; 3] = ["scheduler/Cargo.toml", "p2p/membership/Cargo.toml", "tests/sim/Cargo.toml"];
 
 /// The directories that are copied.
-const DIRS: [&str; 5] =
-    ["scheduler/src", "scheduler/values/src", "p2p/membership/src", "tests/sim/src", "tests/sim/regressions"];
+const DIRS: [&str; 4] = ["scheduler/src", "p2p/membership/src", "tests/sim/src", "tests/sim/regressions"];
 
 const SWITCHES: &str = r"//! Which mutation is on.
 

@@ -13,7 +13,7 @@ use serde::ser::{Serialize, Serializer};
 pub struct DeviceId(pub [u8; 16]);
 
 /// A list of devices that is usually too short to need the heap.
-pub type FewDevices = smallvec::SmallVec<[DeviceId; 4]>;
+pub(crate) type FewDevices = smallvec::SmallVec<[DeviceId; 4]>;
 
 /// A task's id: 48 bits of wall-clock milliseconds, for people only, and 80 bits of a hash of the request.
 ///
@@ -105,8 +105,7 @@ impl fmt::Display for Incarnation {
 
 impl TaskId {
     /// Ids of keyed tasks are below this one, all others are not.
-    #[doc(hidden)]
-    pub const FIRST_TIMED: Self = Self([0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    pub(crate) const FIRST_TIMED: Self = Self([0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
 
     /// Builds an id from wall milliseconds (zero for a keyed task) and a hash.
     #[must_use]
