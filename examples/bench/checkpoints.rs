@@ -47,7 +47,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (at, logs) = (lan.runner(0, &id), format!("rc-node logs {id}"));
     let counted = last_count(&lan.hosts[0].run(&logs)).ok_or("it has not counted")?;
     lan.devices[at].kill();
-    let (resumed, _) = super::wait::until("it resumes", PATIENCE, || {
+    let (resumed, _) = rc_rig::wait::until("it resumes", PATIENCE, || {
         let printed = lan.hosts[0].say(&logs).out;
         let mut starts = printed.lines().filter_map(|line| line.strip_prefix("from ")?.parse::<u64>().ok());
         starts.find(|from| *from > 0).ok_or_else(|| printed.clone())

@@ -5,10 +5,10 @@
 //! must run on another device; `exec --all` follows when its device sees all others.
 
 use super::cost::{ResourceCost, rss_mb};
-use super::device::Device;
 use super::net::{self, Family, Net};
 use super::nodes::alive;
 use super::{BenchArgs, BenchResult, figure};
+use rc_rig::device::Device;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::path::Path;

@@ -29,7 +29,7 @@ mod sweep;
 mod watch;
 mod workers;
 
-use rig::{api, device, host, lan, net, pace, wait};
+use rig::{host, lan, net};
 use serde_json::json;
 use std::error::Error;
 use std::process::ExitCode;

@@ -2,20 +2,17 @@
 #![cfg(all(unix, feature = "python"))]
 #![expect(clippy::unwrap_used, reason = "in a test an unexpected value is a failure")]
 
-#[path = "../../tests/rig/eventually.rs"]
-mod eventually;
-
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use eventually::eventually;
 use rc_node::handlers::python::{PythonEval, WORKER_KIND};
 use rc_node::handlers::workers::{PoolLimits, WorkerPool};
 use rc_node::handlers::{
     ErrorClass, OutputStream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
 };
 use rc_node::sandbox::PlainLauncher;
+use rc_rig::eventually::eventually;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

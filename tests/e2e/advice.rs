@@ -1,9 +1,9 @@
 //! The command line says what fits the situation: its advice can be followed, and its commands agree.
 
-use crate::device::finish;
 use crate::trio::{PATIENCE, device, transcript};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::finish;
+use rc_rig::wait::until;
 
 #[test]
 fn without_a_node_no_command_is_advised_that_needs_one() {
@@ -129,7 +129,7 @@ fn the_owner_is_not_said_to_have_done_what_others_may_have_done() {
 fn a_running_member_is_told_to_stop_its_node_before_it_joins() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut nodes = ["attic", "cellar"].map(|name| device(&dir, name, &[]));
-    nodes.iter_mut().for_each(crate::device::Device::start);
+    nodes.iter_mut().for_each(rc_rig::device::Device::start);
     let said = nodes[0].say(&["join", &nodes[1].ticket()]);
     assert_snapshot!(said.masking(r"process \d+", "process [PID]"), @"
     exit code 1

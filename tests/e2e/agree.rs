@@ -1,8 +1,8 @@
 //! Commands agree with each other about a task: its status, whether a device fits, and whether it would be accepted.
 
 use crate::trio::{NAMES, PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 
 #[test]
 fn commands_agree_about_a_task() {

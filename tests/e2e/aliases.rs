@@ -1,9 +1,9 @@
 //! Tasks, batches and flows are found by their names and keys on every device, and nothing is changed on a guess.
 
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 
 const ECHO: &str = r#"{"task_type": "echo"}"#;
 

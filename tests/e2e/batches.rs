@@ -1,10 +1,10 @@
 //! Batches: many tasks are submitted, shown, cancelled and retried as one, on any device.
 
-use crate::depth::amount;
-use crate::device::finish;
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::depth::amount;
+use rc_rig::device::finish;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::fs;

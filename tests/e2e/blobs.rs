@@ -1,10 +1,10 @@
 //! Large data survives the device that accepted it and the device that produced it, and is refused if there is no room.
 
-use crate::depth::amount;
-use crate::device::{Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::depth::amount;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;

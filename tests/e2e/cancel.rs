@@ -2,8 +2,8 @@
 //! reports.
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use std::fs;
 use std::net::TcpListener;
 

@@ -1,9 +1,9 @@
 //! A certified cluster: devices are let in and revoked one by one, and a stolen one stays out.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 
 pub fn sees(node: &Device, count: usize) {
@@ -97,7 +97,7 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     trio.nodes[2].start();
     assert_eq!(trio.nodes[2].sees().len(), 1, "a restart does not help");
     let invites = trio.nodes[2].command(&["invite", "--phrase"]);
-    let refused = crate::device::finish(invites, phrase.as_bytes());
+    let refused = rc_rig::device::finish(invites, phrase.as_bytes());
     // The phrase does not help either.
     assert_snapshot!(refused, @"
     exit code 1
@@ -136,7 +136,7 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
       try: repeat the command with --phrase
     ");
     let command = tablet.command(&["peers", "role", "tablet", "member", "--phrase"]);
-    let said = crate::device::finish(command, phrase.as_bytes());
+    let said = rc_rig::device::finish(command, phrase.as_bytes());
     assert_eq!(said.code, 0, "{said:?}");
     until("it is a member", PATIENCE, || match membership(&tablet, "tablet") {
         member if member == "member" => Ok(()),

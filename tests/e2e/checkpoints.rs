@@ -2,10 +2,10 @@
 
 mod kills;
 
-use crate::device::Device;
-use crate::receiver::WebhookReceiver;
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::receiver::WebhookReceiver;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -314,7 +314,7 @@ fn batches_map_and_payloads_ask_for_checkpoints_too() {
     fs::write(dir.path().join("a.txt"), "").expect("room");
     let mut map = node.command(&["map", "--checkpoint", "state", &format!("cat {{}}; {script}"), "a.txt"]);
     map.current_dir(dir.path());
-    let said = crate::device::finish(map, b"");
+    let said = rc_rig::device::finish(map, b"");
     assert_eq!((said.code, &*said.out), (0, "resumed\n"), "{said:?}");
 }
 

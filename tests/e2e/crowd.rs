@@ -1,8 +1,8 @@
 //! More devices than can be dialled at once start at the same moment. `rc-bench crowd` measures a hundred.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, address, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use std::path::Path;
 
 const DEVICES: usize = 18;

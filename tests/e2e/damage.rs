@@ -1,8 +1,8 @@
 //! A damaged log: the node starts, reports the damage and keeps the rest. A log from a backup loses no new task.
 
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use std::fs::{self, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
 use std::process::Command;
@@ -12,7 +12,7 @@ fn status_reports_a_cut_or_damaged_log() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &[]);
     node.start();
-    let found = |node: &crate::device::Device| node.json(&["status"])["storage_found"].clone();
+    let found = |node: &rc_rig::device::Device| node.json(&["status"])["storage_found"].clone();
     assert_eq!(found(&node), serde_json::json!([]));
     let ids = [1, 2].map(|n| node.submit(&["echo", "--payload", &n.to_string()]));
     ids.iter().for_each(|id| drop(node.result(id, PATIENCE)));

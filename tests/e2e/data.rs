@@ -1,7 +1,7 @@
 //! `--data` with files and directories: it is linked, not copied; it is no output; it goes with its blob.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, Trio, device};
+use rc_rig::device::{CliOutput, Device, finish};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! Devices that leave the cluster, and devices that are gone for good.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 
 fn names(peers: &Value) -> Vec<String> {

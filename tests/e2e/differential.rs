@@ -8,12 +8,12 @@ mod case;
 mod gnu_parallel;
 mod tree;
 
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use case::{Case, cases};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};

@@ -1,8 +1,8 @@
 //! Directories go along with a command, and the files that it changes in them come back.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;

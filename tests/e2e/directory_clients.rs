@@ -1,11 +1,11 @@
 //! Directories and data in batches, flows and schedules, and over HTTP.
 
-use crate::device::finish;
 use crate::kept_files::NodeWithWorkDir;
 use crate::map::shell;
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::finish;
+use rc_rig::wait::until;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 

@@ -1,9 +1,9 @@
 //! `rc-node doctor` names the cause of what is wrong.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 
 /// Waits until `doctor` exits with this code and has one finding about this area, with this text.
 fn names(device: &Device, check: &str, code: i32, text: &str) {

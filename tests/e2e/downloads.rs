@@ -1,8 +1,8 @@
 //! `--data URL` with a server on loopback that counts its requests.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};

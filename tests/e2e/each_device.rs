@@ -2,8 +2,8 @@
 
 use crate::queue::post;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 #[test]

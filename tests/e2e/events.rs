@@ -1,9 +1,9 @@
 //! Events of the cluster in order, from any device, and lists that refresh themselves (`--watch`).
 
-use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs::File;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! `exec` behaves like the command itself: same output, same exit code.
 
-use crate::device::finish;
 use crate::trio::{Trio, device, transcript};
 use insta::assert_snapshot;
+use rc_rig::device::finish;
 
 #[test]
 fn exec_exits_as_the_command_did() {

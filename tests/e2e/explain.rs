@@ -1,9 +1,9 @@
 //! Explanations: why a task is where it is, where a new one would go, and alerts about tasks that have failed for good.
 
-use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, Trio, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};

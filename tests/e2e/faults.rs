@@ -1,8 +1,8 @@
 //! Another device does what one cannot: a missing program and paths that only one owner grants cost no task.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, address, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use tempfile::TempDir;
@@ -32,7 +32,7 @@ fn cluster(dir: &TempDir, flags: &[(&str, Vec<String>)]) -> Vec<Device> {
 fn batch(node: &Device, tasks: usize) -> Value {
     let lines = "{\"task_type\":\"job\"}\n".repeat(tasks);
     let command = node.command(&["batch", "submit", "-", "--wait=120s", "-o", "json"]);
-    let said = crate::device::finish(command, lines.as_bytes());
+    let said = rc_rig::device::finish(command, lines.as_bytes());
     assert!(matches!(said.code, 0 | 1), "{said:?}");
     said.json()
 }

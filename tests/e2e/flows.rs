@@ -1,11 +1,11 @@
 //! Flows: results are passed to the next tasks, a failure stops only the tasks that depend on it, and a flow survives
 //! the loss of a device.
 
-use crate::depth::amount;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::types::repository;
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::depth::amount;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,10 +1,10 @@
 //! A full disk: new tasks are refused, a batch as a whole, old results are served, a restart works, and the node accepts
 //! tasks again when there is space.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;

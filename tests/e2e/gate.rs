@@ -1,7 +1,7 @@
 //! Tasks that run until the test lets them end, so that no test depends on how long a task takes. Each task waits for
 //! the answer of a server that belongs to the test.
 
-use crate::device::Device;
+use rc_rig::device::Device;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};

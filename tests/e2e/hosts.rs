@@ -34,7 +34,7 @@ fn commands_keep_the_variables_of_android_and_only_there() {
 
 /// A node on a system where these functions in C replace those of its library.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn with_functions(dir: &tempfile::TempDir, code: &str) -> crate::device::Device {
+fn with_functions(dir: &tempfile::TempDir, code: &str) -> rc_rig::device::Device {
     let (source, library) = (dir.path().join("system.c"), dir.path().join("system.so"));
     fs::write(&source, format!("#define _GNU_SOURCE\n#include <errno.h>\n#include <sys/resource.h>\n{code}"))
         .expect("room");
@@ -79,14 +79,14 @@ fn a_type_whose_processes_cannot_start_is_not_offered() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_laptop_stays_awake_for_a_task_and_is_told_about_its_lid() {
-    use crate::wait::{PATIENCE, until};
+    use rc_rig::wait::{PATIENCE, until};
     let dir = tempfile::tempdir().expect("a temporary directory");
     let system = dir.path().join("system");
     for dir in ["bin", "etc/systemd", "proc/acpi/button/lid/LID0"] {
         fs::create_dir_all(system.join(dir)).expect("room");
     }
     let inhibit = "#!/bin/sh\nlock=\"$0$1\"; shift 3; : >\"$lock\"; \"$@\"; rm \"$lock\"\n";
-    crate::executable::write(&system.join("bin/systemd-inhibit"), inhibit);
+    rc_rig::executable::write(&system.join("bin/systemd-inhibit"), inhibit);
     let mut node = device(&dir, "laptop", &[]);
     node.prefix = vec!["env".to_owned(), format!("RC_NODE_SENSORS={}", system.display())];
     node.start();

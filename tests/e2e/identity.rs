@@ -2,8 +2,8 @@
 //! report it.
 
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use std::process::Command;
 
 #[test]

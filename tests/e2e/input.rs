@@ -1,10 +1,10 @@
 //! Bad input: each time a clear error, and the node keeps working.
 
-use crate::depth::amount;
-use crate::device::{CliOutput, Device, finish};
 use crate::queue::http_address;
 use crate::trio::{NAMES, PATIENCE, Trio, address, device, transcript};
 use insta::assert_snapshot;
+use rc_rig::depth::amount;
+use rc_rig::device::{CliOutput, Device, finish};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;

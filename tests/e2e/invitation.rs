@@ -1,10 +1,10 @@
 //! Invitations: three words let one device join, or a ticket that is worth as much.
 
 use crate::certified::membership;
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 
 #[test]
 fn a_device_joins_with_three_words() {

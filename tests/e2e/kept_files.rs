@@ -1,11 +1,11 @@
 //! No file is lost and none is missing without a word, in the situations that the differential test cannot make: edits
 //! while a command runs, results that collide, runs that continue earlier ones, and the verbs that fetch files later.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::map::{shell, sorted};
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
 use tempfile::TempDir;

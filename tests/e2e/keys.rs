@@ -1,7 +1,7 @@
 //! A request with an idempotency key is the same task in every version.
 
-use crate::device::{Device, finish};
 use crate::trio::Trio;
+use rc_rig::device::{Device, finish};
 
 /// Requests with their standard input. `KEY` stands for the key.
 fn requests() -> Vec<(&'static str, String)> {

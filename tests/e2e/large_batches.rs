@@ -1,9 +1,9 @@
 //! Requests of real sizes: batches that are submitted in parts, groups after groups, long payloads.
 
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;

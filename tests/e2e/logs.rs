@@ -1,9 +1,9 @@
 //! The output of a task can be read on any device, while it runs and afterwards.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! Long output, files and arguments are whole, or an error says what is missing and why.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs;

@@ -4,23 +4,15 @@
 mod advice;
 mod agree;
 mod aliases;
-#[path = "../rig/api.rs"]
-mod api;
 mod batches;
 mod blobs;
 mod cancel;
 mod certified;
-#[path = "../rig/channel.rs"]
-mod channel;
 mod checkpoints;
 mod crowd;
 mod damage;
 mod data;
 mod departures;
-#[path = "../rig/depth.rs"]
-mod depth;
-#[path = "../rig/device.rs"]
-mod device;
 mod differential;
 mod directories;
 mod directory_clients;
@@ -29,8 +21,6 @@ mod downloads;
 mod each_device;
 mod events;
 mod exec;
-#[path = "../rig/executable.rs"]
-mod executable;
 mod explain;
 mod faults;
 mod files;
@@ -63,25 +53,17 @@ mod packages;
 mod placement;
 mod programs;
 mod queue;
-#[path = "../rig/receiver.rs"]
-mod receiver;
 mod removal;
 mod rename;
 mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod schedule_trouble;
-#[path = "../rig/screen.rs"]
-mod screen;
 mod secrets;
 mod serve;
-#[path = "../rig/served.rs"]
-mod served;
 mod service;
 mod shared_software;
 mod small_files;
-#[path = "../rig/snapshot.rs"]
-mod snapshot;
 mod software;
 mod speed;
 mod stats;
@@ -96,11 +78,7 @@ mod trio;
 mod types;
 mod unchanged_bytes;
 mod urgent;
-#[path = "../rig/wait.rs"]
-mod wait;
 mod warm;
 mod watch;
 mod with;
 mod workdir;
-
-use device::CliOutput;

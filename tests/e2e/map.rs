@@ -1,9 +1,9 @@
 //! A command for each of many files: the files travel, and the results are where the command would have written them.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;

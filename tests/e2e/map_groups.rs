@@ -1,10 +1,10 @@
 //! `map` gives several files to one command with `-N`, and submits and fetches in groups without it.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::map::shell;
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::Shutdown;

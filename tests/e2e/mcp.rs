@@ -1,10 +1,10 @@
 //! The server for assistants, spoken to line by line. The official client tests it as well, from Python.
 
-use crate::device::Device;
-use crate::snapshot::normalise;
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::snapshot::normalise;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Stdio};
@@ -127,7 +127,7 @@ fn directories_and_data_come_only_from_the_allowed_folders() {
     node.start();
     let script = "mkdir -p open/src closed; echo secret > closed/key; cd open; echo 1 > src/a; echo 2 > src/b
         echo b > src/.rcignore; echo m > model; ln -s ../../closed src/dir; ln -s ../../closed/key src/key; ln -s ../closed up";
-    assert_eq!(crate::device::finish(crate::map::shell(&node, dir.path(), script), b"").code, 0);
+    assert_eq!(rc_rig::device::finish(crate::map::shell(&node, dir.path(), script), b"").code, 0);
     let mut server = Server::start(&node, &["--files", dir.path().join("open").to_str().expect("text")]);
     let command = "test -L model && test -L src/key && cat model src/* src/dir/key 2> /dev/null; true";
     let arguments = json!({ "command": command, "local_files": ["src"], "data": ["model"] });
@@ -156,7 +156,7 @@ fn a_read_only_server_runs_nothing() {
 
 #[test]
 fn an_assistant_names_the_software_of_a_command() {
-    let channel = crate::channel::TestChannel::start();
+    let channel = rc_rig::channel::TestChannel::start();
     let desk = crate::with::SoftwareDesk::new(Some(&channel));
     let mut server = Server::start(&desk.node, &[]);
     let (text, failed) = server.call("run_command", &json!({ "command": "hello", "with": ["hello=1"] }));

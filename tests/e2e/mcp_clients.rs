@@ -1,9 +1,9 @@
 //! The server for assistants with clients as they are: loose types, broken messages, and every way of leaving.
 
-use crate::device::Device;
 use crate::mcp::Server;
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io::Write;

@@ -1,7 +1,7 @@
 //! The example that takes readings from an MQTT broker: through a filter and a WebAssembly module into a database.
 
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
+use rc_rig::wait::until;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -1,7 +1,7 @@
 //! Names with commas, spaces, Chinese and decomposed Unicode, in flags, schedules, templates and flows.
 
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::json;
 
 /// `Küche` as macOS writes it.

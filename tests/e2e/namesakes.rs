@@ -1,8 +1,8 @@
 //! Two devices with one name are told apart wherever a device is shown, and the shown names are understood.
 
 use crate::trio::{PATIENCE, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

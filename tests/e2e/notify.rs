@@ -1,11 +1,11 @@
 //! Notifications: what a receiver on loopback is told, and what nobody learns of its address.
 
 use crate::certified::sees;
-use crate::device::{Device, finish};
-use crate::receiver::{TOKEN, WebhookReceiver};
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{Device, finish};
+use rc_rig::receiver::{TOKEN, WebhookReceiver};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -3,11 +3,11 @@
 
 mod topics;
 
-use crate::device::Device;
 use crate::doctor::shows_version;
 use crate::keys::submit_all;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use std::path::PathBuf;
 
 /// The release that knows neither certificates nor schedules, and stores no long output.
@@ -141,7 +141,7 @@ fn files_travel_to_an_older_device_and_back() {
         rc-node map --only-device barn --out out/ 'cp {} out/{#}' in/[!a]
         rc-node exec --only-device barn --in all --out sum -- sh -c 'wc -l < all > sum'
         cat all in/a out/* sum";
-    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!((said.code, &*said.out), (0, "0\n1\nx1\n2\n2\n"), "{said:?}");
     assert!(said.err.contains("barn runs an older version"), "{said:?}");
     // Today's command line with the older node, which knows no files inside tasks.
@@ -170,7 +170,7 @@ fn films_pass_through_a_small_store_to_and_from_an_older_device() {
         )
     };
     for (from, to) in [(0, "barn"), (1, "cellar")] {
-        let said = crate::device::finish(crate::map::shell(&trio.nodes[from], here.path(), &films(to)), b"");
+        let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[from], here.path(), &films(to)), b"");
         assert_eq!(said.code, 0, "{said:?}");
     }
 }
@@ -189,11 +189,11 @@ fn groups_of_files_work_with_an_older_node() {
         rc-node map 'cp {} {}.copy' in/1?; rc-node map -N 12 --only-device barn 'gzip -k {}' in/[23]?; ls in | wc -l";
     // Today's command line runs on both, except that the first release has no `keep_files`, which `map` needs.
     for node in &trio.nodes[..if version == FIRST { 1 } else { 2 }] {
-        let said = crate::device::finish(crate::map::shell(node, here.path(), script), b"");
+        let said = rc_rig::device::finish(crate::map::shell(node, here.path(), script), b"");
         assert_eq!((said.code, said.out.trim()), (0, "90"), "{said:?}");
     }
     let script = "rc-node map -N 60 'cat {} | wc -l' in/??";
-    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!((said.code, said.out.trim()), (0, "60"), "{said:?}");
 }
 
@@ -303,7 +303,7 @@ fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
     // The old device is the first in line for a third of them.
     let script =
         "mkdir d; echo 1 > d/x; for n in $(seq 9); do rc-node schedule add s$n 'every 10s' --in d -- cat d/x; done";
-    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!(said.code, 0, "{said:?}");
     for name in (1..=9).map(|n| format!("s{n}")) {
         let (first, _) = until("it has run", PATIENCE, || {

@@ -1,10 +1,10 @@
 //! The spans of a task arrive at a collector, also if it refuses the first request. Without a collector tasks run as
 //! always.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;

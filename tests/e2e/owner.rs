@@ -1,10 +1,10 @@
 //! The owner's policy: tasks leave a device when its owner or its battery demands it, and continue on another one.
 
-use crate::device::Device;
 use crate::gate::{FLAGS, Gate};
 use crate::trio::{PATIENCE, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;

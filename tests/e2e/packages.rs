@@ -14,7 +14,7 @@ fn check(script: &str, argument: impl AsRef<OsStr>) {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn a_program_for_linux_works_on_android() {
-    check("android.py", crate::device::tested_program());
+    check("android.py", rc_rig::device::tested_program());
 }
 
 #[test]

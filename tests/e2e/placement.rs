@@ -1,9 +1,9 @@
 //! Tasks go to their data, uploads keep to their owner's limit, and a terminal shows how far the files are.
 
-use crate::device::{Device, finish};
 use crate::map::shell;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::path::Path;
 

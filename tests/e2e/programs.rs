@@ -1,7 +1,7 @@
 //! Real programs of the system do in the sandbox what they do outside.
 
-use crate::device::finish;
 use crate::trio::device;
+use rc_rig::device::finish;
 use std::process::Command;
 
 /// Each program, and a script whose output must be the same in both places.

@@ -1,9 +1,9 @@
 //! A full queue: the node refuses more tasks, keeps all accepted ones, and accepts tasks again when there is room.
 
-use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};

@@ -1,8 +1,8 @@
 //! `rm`, `blob prune` and `blob ls --all` on several devices, and what other commands say afterwards.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use tempfile::TempDir;

@@ -1,8 +1,8 @@
 //! A device is renamed while it runs, and keeps the name.
 
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 
 #[test]
 fn a_device_is_renamed_while_it_runs() {

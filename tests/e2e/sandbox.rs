@@ -1,9 +1,9 @@
 //! The sandbox as users see it: a command cannot harm the device, and a task whose limits a device cannot enforce is
 //! not placed there, with the reason.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::device;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -65,10 +65,10 @@ fn nothing_that_a_command_started_outlives_a_node_that_is_killed() {
     let line = format!("(setsid sleep {word} &) ; (sleep {word} & sleep {word} &) ; trap '' TERM; sleep {word}");
     node.submit(&["command", "--payload", &json!({"command": line, "shell": true}).to_string()]);
     let started = || if alive_with(&word) >= 3 { Ok(()) } else { Err(format!("{} run", alive_with(&word))) };
-    crate::wait::until("they run", crate::trio::PATIENCE, started);
+    rc_rig::wait::until("they run", crate::trio::PATIENCE, started);
     node.kill();
     let gone = || if alive_with(&word) == 0 { Ok(()) } else { Err(format!("{} are left", alive_with(&word))) };
-    crate::wait::until("nobody is left", crate::trio::PATIENCE, gone);
+    rc_rig::wait::until("nobody is left", crate::trio::PATIENCE, gone);
 }
 
 #[test]
@@ -171,14 +171,14 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
     // A control group with a task in it.
     let payload = json!({"argv": ["sleep", "600"]}).to_string();
     let id = node.submit(&["command", "--payload", &payload, "--cpu-limit", "50", "--memory-limit", "100MB"]);
-    crate::wait::until("it runs", crate::trio::PATIENCE, || {
+    rc_rig::wait::until("it runs", crate::trio::PATIENCE, || {
         let shown = node.show(&id)?;
         if shown["status"] == "running" { Ok(()) } else { Err(format!("{shown:#}")) }
     });
     assert!(!groups_of(&pid).is_empty() || !std::path::Path::new("/sys/fs/cgroup/cpu").exists());
     node.kill();
     node.start();
-    crate::wait::until("they are gone", crate::trio::PATIENCE, || {
+    rc_rig::wait::until("they are gone", crate::trio::PATIENCE, || {
         let left = groups_of(&pid);
         if left.is_empty() { Ok(()) } else { Err(format!("{left:?}")) }
     });

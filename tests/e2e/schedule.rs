@@ -2,8 +2,8 @@
 
 use crate::map::session;
 use crate::trio::{NAMES, PATIENCE, Trio, device, transcript};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;

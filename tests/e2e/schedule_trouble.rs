@@ -2,7 +2,7 @@
 
 use crate::schedule::{runs, statuses};
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::wait::until;
 
 use serde_json::Value;
 use std::fs;

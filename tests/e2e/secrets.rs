@@ -6,9 +6,9 @@ mod leaks;
 pub use guests::beside_release;
 
 use crate::certified::sees;
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -234,7 +234,7 @@ fn batches_map_flows_and_assistants_take_secrets() {
 
 #[test]
 fn a_schedule_keeps_the_software_that_was_approved() {
-    let channel = crate::channel::TestChannel::start();
+    let channel = rc_rig::channel::TestChannel::start();
     channel.control(&["hide -2.0-"]);
     let desk = crate::with::SoftwareDesk::started(Some(&channel));
     set(&desk.node, "KEY", "abc");

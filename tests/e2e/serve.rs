@@ -2,10 +2,10 @@
 
 mod failures;
 
-use crate::device::Device;
-use crate::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
+use rc_rig::wait::until;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -137,7 +137,7 @@ fn a_service_with_its_files_runs_down_to_the_last_device_and_after_its_restart()
     let (mut trio, site) = (Trio::start(&SERVING), tempfile::tempdir().expect("a temporary directory"));
     std::fs::write(site.path().join("word"), vec![b'w'; 300_000]).expect("room");
     let mut add = add_web(&trio.nodes[0], "$(wc -c <word)", &["--in", "word"]);
-    add.splice(add.len() - 5.., ["sh", "-c", "exec python3 -c \"$0\" $PORT $(wc -c <word)", crate::served::SERVER]);
+    add.splice(add.len() - 5.., ["sh", "-c", "exec python3 -c \"$0\" $PORT $(wc -c <word)", rc_rig::served::SERVER]);
     assert!(trio.nodes[0].command(&add).current_dir(site.path()).status().expect("it starts").success());
     let holder = index_of(&ready_on(&trio.nodes[0], 1)[0]);
     let last = if holder == 2 { 1 } else { 2 };
@@ -228,7 +228,7 @@ fn a_replica_has_a_network_of_its_own_unless_it_asks_for_more() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port().to_string();
     let add = |flags: &[&str], port_word: &str| {
-        let program = ["--", "python3", "-c", crate::served::SERVER, port_word, "{port}"];
+        let program = ["--", "python3", "-c", rc_rig::served::SERVER, port_word, "{port}"];
         must(&node, &[&["serve", "add", "web", "--port", &port], flags, &program].concat());
     };
     add(&[], &port);

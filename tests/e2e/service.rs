@@ -1,8 +1,8 @@
 //! `rc-node service` with programs that stand in for the service managers and write down how they are called.
 
-use crate::device::{CliOutput, Device, finish};
-use crate::wait::{PATIENCE, until};
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::{PATIENCE, until};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,7 +32,7 @@ impl User {
         fs::create_dir_all(&dir).expect("room");
         let calls = self.dir.path().join("calls");
         let text = format!("#!/bin/sh\necho \"{name} $*\" >> '{}'\n{script}\n", calls.display());
-        crate::executable::write(&dir.join(name), &text);
+        rc_rig::executable::write(&dir.join(name), &text);
     }
 
     /// How the programs were called since the last look.

@@ -2,10 +2,10 @@
 //! install. The test channel is the only source.
 
 use crate::certified::sees;
-use crate::channel::TestChannel;
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
+use rc_rig::channel::TestChannel;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 pub const WITHOUT_MICROMAMBA: [&str; 4] = ["--allow", "command,software", "--micromamba", "/nowhere/micromamba"];

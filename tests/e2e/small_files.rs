@@ -1,9 +1,9 @@
 //! Small files travel inside their task and its result. They make no blobs, and behave like all other files.
 
-use crate::device::Device;
 use crate::directories::shell;
 use crate::removal::on_disk;
 use crate::trio::{PATIENCE, Trio, device};
+use rc_rig::device::Device;
 use serde_json::{Value, json};
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! Devices of different speed: the fast one gets the work, and overtakes a slow one at the end of `map`.
 
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Statistics of a period are the same on every device, count each task once, and name the devices that did not answer.
 
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::time::Instant;
 

@@ -1,10 +1,10 @@
 //! A store drops by itself what nobody needs, and never what an open task needs or a result that nobody has fetched.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::map::shell;
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::wait::until;
 use tempfile::TempDir;
 
 /// Room for two films of [`FILM`].

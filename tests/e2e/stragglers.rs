@@ -1,11 +1,11 @@
 //! Stragglers: an attempt that takes far longer than others of its type gets a copy on another device if the task
 //! allows it.
 
-use crate::device::Device;
 use crate::logs::Running;
 use crate::trio::{NAMES, PATIENCE, address, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use tempfile::TempDir;

@@ -3,8 +3,8 @@
 use crate::gate::{FLAGS, Gate};
 use crate::queue::{ask, post};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 
 #[test]
 fn a_task_given_to_any_node_is_known_to_all() {

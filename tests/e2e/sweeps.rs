@@ -1,9 +1,9 @@
 //! Sweeps: a table becomes tasks, and their results become a table, on any device.
 
-use crate::channel::TestChannel;
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::Trio;
 use crate::with::SoftwareDesk;
+use rc_rig::channel::TestChannel;
+use rc_rig::device::{CliOutput, Device, finish};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;

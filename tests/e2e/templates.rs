@@ -39,7 +39,7 @@ fn a_stored_template_is_not_a_task_of_its_user() {
     node.result(&id, PATIENCE);
     // Replacing a template ends one of these tasks and creates another.
     add();
-    let last = |node: &crate::device::Device| node.json(&["show", "last"])["task_id"].clone();
+    let last = |node: &rc_rig::device::Device| node.json(&["show", "last"])["task_id"].clone();
     assert_eq!(last(&node), id.as_str());
     assert_eq!(node.json(&["stats"])["total"]["total"], 1);
     assert_snapshot!(node.say(&["events"]).naming(&id, "[ECHO]").lines_with("on_submit|flow_template").masking(r"[\d:.]{12}Z", "[TIME]"), @"

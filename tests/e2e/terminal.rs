@@ -1,11 +1,11 @@
 //! `exec -t` under tmux. The oracle is a shell on the same terminal.
 
-use crate::channel::TestChannel;
-use crate::device::Device;
-use crate::screen::Screen;
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
 use crate::with::SoftwareDesk;
+use rc_rig::channel::TestChannel;
+use rc_rig::device::Device;
+use rc_rig::screen::Screen;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::fs;
 use std::path::Path;

@@ -2,7 +2,7 @@
 //! the log shows it.
 
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -32,7 +32,7 @@ fn a_trace_context_goes_from_the_submitter_to_the_command_and_the_server() {
     // As for a command that submits another task.
     let mut command = node.command(&[&submit[..], &["-o", "json"]].concat());
     command.env("RC_TRACEPARENT", &shown);
-    let said = crate::device::finish(command, b"");
+    let said = rc_rig::device::finish(command, b"");
     assert_eq!(said.json()["trace_id"], TRACE, "{said:?}");
     let said = node.say(&[&submit[..], &["--traceparent", "00-0-0-0"]].concat());
     assert_eq!(said.code, 2, "{said:?}");

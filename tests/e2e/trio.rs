@@ -1,8 +1,8 @@
 //! Three nodes of one cluster on loopback.
 
-use crate::device::Device;
-pub use crate::wait::PATIENCE;
-use crate::wait::until;
+use rc_rig::device::Device;
+pub use rc_rig::wait::PATIENCE;
+use rc_rig::wait::until;
 use tempfile::TempDir;
 
 /// The names of the nodes.

@@ -1,10 +1,10 @@
 //! Every task type as documented: the commands of the table are executed as they stand, and the results have the
 //! documented fields. And every type runs when it is submitted on another device.
 
-use crate::device::{Device, finish};
 use crate::trio::{address, device, transcript};
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -48,7 +48,7 @@ fn names(column: &str) -> Vec<String> {
 }
 
 /// Runs a line in a shell, as a reader would.
-fn typed(device: &Device, line: &str) -> crate::device::CliOutput {
+fn typed(device: &Device, line: &str) -> rc_rig::device::CliOutput {
     let mut shell = Command::new("sh");
     let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
     let path = std::env::join_paths([binary.to_owned(), "/usr/bin".into(), "/bin".into()]).expect("a path");

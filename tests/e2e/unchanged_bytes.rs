@@ -1,8 +1,8 @@
 //! Text and bytes of users arrive unchanged, or are refused with the reason.
 
-use crate::device::{CliOutput, Device, finish};
 use crate::trio::device;
 use insta::assert_snapshot;
+use rc_rig::device::{CliOutput, Device, finish};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;

@@ -2,7 +2,7 @@
 
 use crate::queue::post;
 use crate::trio::{NAMES, PATIENCE, device};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 #[test]

@@ -1,9 +1,9 @@
 //! Warm workers in real nodes: task types with `warm`, the choice of the device, and the owner.
 
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, device};
 use crate::types::repository;
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -186,7 +186,7 @@ fn a_process_keeps_a_secret_hidden_and_a_new_value_gets_a_new_one() {
     let mut request = command("n=$((n + 1)); echo $n $(printf %s $KEY | rev) $KEY");
     request["payload"]["secrets"] = json!(["KEY"]);
     for value in ["first-value", "second-value"] {
-        let set = crate::device::finish(node.command(&["secret", "set", "--force", "KEY"]), value.as_bytes());
+        let set = rc_rig::device::finish(node.command(&["secret", "set", "--force", "KEY"]), value.as_bytes());
         assert_eq!(set.code, 0, "{set:?}");
         for call in 1..3 {
             request["payload"]["timeout"] = (600 + call).into();

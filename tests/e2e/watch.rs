@@ -2,8 +2,8 @@
 
 use crate::kept_files::{NodeWithWorkDir, stop};
 use crate::trio::PATIENCE;
-use crate::wait::until;
 use insta::assert_snapshot;
+use rc_rig::wait::until;
 
 /// The names of all tasks, which are those of their files.
 fn taken(desk: &NodeWithWorkDir) -> String {

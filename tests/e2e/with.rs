@@ -1,10 +1,10 @@
 //! `--with`, `--script` and `rc-node software` as users type them, with the packages of a channel on loopback.
 
-use crate::channel::TestChannel;
-use crate::device::{CliOutput, Device, finish};
-use crate::snapshot::normalise;
 use crate::trio::{PATIENCE, device};
-use crate::wait::until;
+use rc_rig::channel::TestChannel;
+use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::snapshot::normalise;
+use rc_rig::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::fs::{self, File};

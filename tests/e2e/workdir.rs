@@ -1,8 +1,8 @@
 //! The work directory of a failed command is kept, and can be read from any device.
 
-use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio, device};
-use crate::wait::until;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;

@@ -14,8 +14,6 @@
 #![expect(clippy::unwrap_used, reason = "in a test an unexpected value is a failure")]
 
 mod engine;
-#[path = "../rig/own_process.rs"]
-mod own_process;
 mod targets;
 
 use engine::Engine;
@@ -76,7 +74,7 @@ fn bound_memory() {
 
 #[test]
 fn inputs_that_once_did_harm_do_none_now() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     bound_memory();

@@ -1,7 +1,7 @@
 //! The device that accepted a batch dies in the middle of it and does not come back.
 
 use crate::lan::{Lan, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Instant;

@@ -1,7 +1,7 @@
 //! Addresses and names: a device announces what can be reached, and uses all that it knows.
 
 use crate::home::{Home, HomeDevice, Segment, cluster, meet};
-use crate::wait::{PATIENCE, until};
+use rc_rig::wait::{PATIENCE, until};
 
 /// Answers one-shot questions for `nas.local` with the address in its argument, as Avahi does.
 const RESPONDER: &str = r#"

@@ -2,7 +2,7 @@
 //! kernel has no `WireGuard`, `wg-quick` starts `wireguard-go`.
 
 use crate::home::{Home, HomeDevice, Namespace, Segment, meet};
-use crate::wait::{PATIENCE, until};
+use rc_rig::wait::{PATIENCE, until};
 
 const PAGE: &str = include_str!("../../node/docs/away-from-home.md");
 

@@ -3,7 +3,7 @@
 use crate::lan::{Lan, PATIENCE};
 use crate::movement::cases;
 use crate::net::Link;
-use crate::wait::until;
+use rc_rig::wait::until;
 
 #[test]
 fn unchanged_files_are_not_sent_again() {

@@ -7,14 +7,14 @@
 
 mod page;
 
-use crate::device::finish;
 use crate::host::USER_ID;
 use crate::lan::{Lan, NAMES, note};
 use crate::net::{Family, Link};
 use crate::public_sources::connect_first_host;
-use crate::screen::Screen;
-use crate::wait::until;
 use page::{PageSession, PageStep};
+use rc_rig::device::finish;
+use rc_rig::screen::Screen;
+use rc_rig::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -1,7 +1,7 @@
 //! A large file is on two disks that have its tasks, and on no more: after a submit, a loss and a departure.
 
 use crate::lan::{Lan, PATIENCE};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 const BYTES: u64 = 4_000_000;

@@ -2,7 +2,7 @@
 
 use crate::home::{Home, HomeDevice, Namespace, Segment, meet};
 use crate::lan::PATIENCE;
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::process::Command;
 

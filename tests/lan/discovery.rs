@@ -2,7 +2,7 @@
 
 use crate::lan::{Lan, NAMES, PATIENCE, note};
 use crate::net::Family;
-use crate::wait::until;
+use rc_rig::wait::until;
 use std::time::{Duration, Instant};
 
 /// The promised time from the start of the last device until all see all.

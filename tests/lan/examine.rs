@@ -2,8 +2,8 @@
 
 use crate::lan::{Lan, NAMES, PATIENCE};
 use crate::net::Link;
-use crate::screen::Screen;
-use crate::wait::until;
+use rc_rig::screen::Screen;
+use rc_rig::wait::until;
 
 #[test]
 fn a_terminal_survives_a_pulled_cable_and_can_be_left_while_it_hangs() {

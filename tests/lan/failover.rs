@@ -4,7 +4,7 @@
 
 use crate::clock::{parse, wall_ms};
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;

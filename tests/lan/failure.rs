@@ -1,9 +1,9 @@
 //! Devices die without notice: the one that runs a task, the one that accepted it, all of them.
 
-use crate::device::Device;
 use crate::failover::KILLED_TIME_MAX;
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;

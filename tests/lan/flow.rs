@@ -3,7 +3,7 @@
 
 use crate::clock::parse;
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Instant;

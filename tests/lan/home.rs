@@ -3,11 +3,11 @@
 //!
 //! Does not know what a test expects of the nodes.
 
-use crate::device::{Device, finish};
 use crate::host::Host;
 use crate::lan::{Lan, PATIENCE};
 use crate::net::{self, Family};
-use crate::wait::until;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::os::unix::fs::symlink;

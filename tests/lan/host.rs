@@ -3,7 +3,7 @@
 //!
 //! Does not know the host's network, or what runs on the host.
 
-use crate::device::{CliOutput, finish, tested_program};
+use rc_rig::device::{CliOutput, finish, tested_program};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::chown;

@@ -3,7 +3,7 @@
 use crate::host::USER_ID;
 use crate::lan::{Lan, NAMES, PATIENCE};
 use crate::net::{Family, Link};
-use crate::wait::until;
+use rc_rig::wait::until;
 use std::fs;
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,12 @@
 //! A LAN of devices, one per host, and the directory for their data.
 
-use crate::api::Api;
-use crate::device::Device;
 use crate::host::Host;
 use crate::net::{self, Family, Net};
-use crate::pace::Pace;
-pub use crate::wait::PATIENCE;
-use crate::wait::until;
+use rc_rig::api::Api;
+use rc_rig::device::Device;
+use rc_rig::pace::Pace;
+pub use rc_rig::wait::PATIENCE;
+use rc_rig::wait::until;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;

@@ -2,7 +2,7 @@
 
 use crate::failure::attempts;
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use std::fs::{self, File};
 use std::process::Stdio;
 use std::time::Duration;

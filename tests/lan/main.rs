@@ -4,18 +4,12 @@
 
 mod acceptor;
 mod addresses;
-#[path = "../rig/api.rs"]
-mod api;
 mod away;
 mod cancel;
-#[path = "../rig/channel.rs"]
-mod channel;
 mod checkpoints;
 mod clock;
 mod cookbook;
 mod copies;
-#[path = "../rig/device.rs"]
-mod device;
 mod diagnosis;
 mod discovery;
 mod examine;
@@ -31,17 +25,11 @@ mod logs;
 mod movement;
 mod net;
 mod outage;
-#[path = "../rig/pace.rs"]
-mod pace;
 mod paths;
 mod public_sources;
 mod readme;
 mod relay;
-#[path = "../rig/screen.rs"]
-mod screen;
 mod serve;
-#[path = "../rig/served.rs"]
-mod served;
 mod silence;
 mod soak;
 mod software;
@@ -49,5 +37,3 @@ mod split;
 mod stolen;
 mod transfer;
 mod user_files;
-#[path = "../rig/wait.rs"]
-mod wait;

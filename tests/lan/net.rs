@@ -3,7 +3,7 @@
 //!
 //! Knows addresses, links and packet filters, but not what runs on the hosts.
 
-use crate::wait::{PATIENCE, until};
+use rc_rig::wait::{PATIENCE, until};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::HashMap;

@@ -3,7 +3,7 @@
 use crate::failover::SILENT_TIME_MAX;
 use crate::failure::{attempts, leased_again, leases_in_history};
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::fs;
 use std::path::Path;

@@ -2,8 +2,8 @@
 
 use crate::failure::attempts;
 use crate::home::{Home, HomeDevice, Namespace, Segment, cluster};
-use crate::served::{OpenForward, SERVING, add_web, must, ready_on};
-use crate::wait::{PATIENCE, until};
+use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on};
+use rc_rig::wait::{PATIENCE, until};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 

@@ -1,8 +1,8 @@
 //! Real software from conda-forge and PyPI on hosts that differ, of which only one reaches the sources.
 
-use crate::device::Device;
 use crate::lan::{Lan, NAMES, note};
 use crate::net::Family;
+use rc_rig::device::Device;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 

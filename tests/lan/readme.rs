@@ -3,7 +3,7 @@
 use crate::cookbook::read;
 use crate::lan::{Lan, NAMES};
 use crate::net::Family;
-use crate::wait::until;
+use rc_rig::wait::until;
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::lan::{Lan, NAMES, PATIENCE, note};
 use crate::net::Link;
-use crate::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
+use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
 use std::time::Instant;
 
 /// Sends a request, reads so many bytes after the first line of the answer, and prints that line.

@@ -2,7 +2,7 @@
 
 use crate::failure::attempts;
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::fs;
 use std::time::Instant;

@@ -64,7 +64,7 @@ fn whatever_fails_in_a_soak_nothing_is_lost_and_all_agree() {
         Instant::now()
     });
     let World { mut lan, past, .. } = world;
-    lan.devices.iter_mut().for_each(crate::device::Device::ready);
+    lan.devices.iter_mut().for_each(rc_rig::device::Device::ready);
     lan.see_each_other(&(0..HOSTS).collect::<Vec<_>>(), PATIENCE);
     let met = healed.elapsed();
 

@@ -1,11 +1,11 @@
 //! Software on hosts that have neither it nor micromamba, while devices die, disks fill up and the network splits. The
 //! test channel listens on the loopback of one host, so no other one reaches it.
 
-use crate::channel::TestChannel;
-use crate::device::Device;
 use crate::lan::Lan;
 use crate::net::Family;
-use crate::wait::{PATIENCE, until};
+use rc_rig::channel::TestChannel;
+use rc_rig::device::Device;
+use rc_rig::wait::{PATIENCE, until};
 use serde_json::Value;
 
 /// Starts a channel that only this host reaches.

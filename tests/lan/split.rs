@@ -2,7 +2,7 @@
 
 use crate::lan::{Lan, PATIENCE, note};
 use crate::soak::has_ended;
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,9 +1,9 @@
 //! A stolen device is revoked by a member that has never met it, and goes on queueing through one that has not heard.
 
-use crate::device::{Device, finish};
 use crate::home::{Home, HomeDevice, Segment, meet};
 use crate::lan::PATIENCE;
-use crate::wait::until;
+use rc_rig::device::{Device, finish};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 /// Only `new` has this tag, and only at the end of a test.

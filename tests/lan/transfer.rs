@@ -4,7 +4,7 @@
 use crate::failure::attempts;
 use crate::lan::{Lan, PATIENCE};
 use crate::net::{Family, Link};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 const ATTIC: usize = 0;

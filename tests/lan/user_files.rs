@@ -2,7 +2,7 @@
 
 use crate::lan::{Lan, PATIENCE};
 use crate::net::{Family, Link};
-use crate::wait::until;
+use rc_rig::wait::until;
 
 #[test]
 fn map_finishes_on_the_one_device_that_has_the_program() {

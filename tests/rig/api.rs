@@ -12,13 +12,16 @@ use std::time::Duration;
 /// The address of a node's API, whether the node runs or not.
 #[derive(Clone, Debug)]
 pub struct Api {
+    /// The socket in the data directory.
     pub socket: PathBuf,
 }
 
 /// An answer.
 #[derive(Debug)]
 pub struct Answer {
+    /// The HTTP status.
     pub status: u16,
+    /// The whole body.
     pub body: String,
 }
 

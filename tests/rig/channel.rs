@@ -19,8 +19,6 @@
 //! | `binary`, `lagging` 2.0 | only for the real version of Python, and not for Android |
 //! | `sourceonly`, `needssource` | no wheel; depends on that |
 
-#![expect(dead_code, reason = "each test program uses a part")]
-
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -37,6 +35,7 @@ pub struct TestChannel {
 }
 
 impl TestChannel {
+    /// Serves on the loopback of this machine.
     pub fn start() -> Self {
         Self::start_by(Command::new("python3"))
     }

@@ -2,10 +2,8 @@
 //!
 //! Uses no code of the project and does not know the device's network: the caller says how its processes are started.
 
-#[path = "signals.rs"]
-mod signals;
-
 use crate::api::Api;
+use crate::signals;
 use crate::wait::{PATIENCE, until};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -24,16 +22,22 @@ const LOG_LINES_SHOWN: usize = 60;
 /// The `rc-node` that is tested, unless `RC_TEST_PROGRAM` names another. For the benchmark, which uses these devices too,
 /// it is the one beside its own program.
 pub fn tested_program() -> PathBuf {
-    let beside = || std::env::current_exe().expect("a program has a path").with_file_name("rc-node");
-    let built = option_env!("CARGO_BIN_EXE_rc-node").map(Into::into);
-    std::env::var_os("RC_TEST_PROGRAM").or(built).map_or_else(beside, PathBuf::from)
+    if let Some(named) = ["RC_TEST_PROGRAM", "CARGO_BIN_EXE_rc-node"].into_iter().find_map(std::env::var_os) {
+        return named.into();
+    }
+
+    let own = std::env::current_exe().expect("a program has a path");
+    own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("a directory").join("rc-node")
 }
 
 /// The exit code and output of a command.
 #[derive(Debug)]
 pub struct CliOutput {
+    /// -1 if a signal ended it.
     pub code: i32,
+    /// The standard output.
     pub out: String,
+    /// The standard error.
     pub err: String,
 }
 
@@ -46,7 +50,9 @@ impl CliOutput {
 
 /// A device and its node, if one runs. Dropping it kills the node.
 pub struct Device {
+    /// The value of `--name`.
     pub name: String,
+    /// The data directory.
     pub dir: PathBuf,
     /// The `rc-node` that runs here.
     pub program: PathBuf,

@@ -13,6 +13,7 @@ pub trait PollResult {
     type Found;
     /// The state before that, for the message of a failure.
     type Seen: Debug;
+    /// `Ok` if the condition holds.
     fn found(self) -> Result<Self::Found, Self::Seen>;
 }
 

@@ -19,6 +19,7 @@ pub struct WebhookReceiver {
 }
 
 impl WebhookReceiver {
+    /// Listens on a free port.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -44,6 +45,7 @@ impl WebhookReceiver {
         write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{line}", line.len())
     }
 
+    /// The address for `notify add`.
     pub fn url(&self) -> String {
         format!("http://{}/hook/{TOKEN}", self.address)
     }

@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 
 /// A server in Python. It answers a request with its device, its word and a name for this run of it.
 pub const SERVER: &str = include_str!("served.py");
+/// The flags of a node that runs replicas.
 pub const SERVING: [&str; 2] = ["--allow", "command,serve,network_access"];
 
 /// The arguments that add the service `web`, which answers with `word`.
@@ -47,11 +48,13 @@ pub fn ready_on(node: &Device, count: usize) -> Vec<String> {
 
 /// A running `forward web`.
 pub struct OpenForward {
+    /// `127.0.0.1:PORT`.
     pub address: String,
     command: Child,
 }
 
 impl OpenForward {
+    /// Starts the command, and waits until it listens.
     pub fn on(node: &Device) -> Self {
         let mut command = node.command(&["forward", "web", "--listen", "127.0.0.1:0"]);
         let (mut command, mut line) = (command.stdout(Stdio::piped()).spawn().expect("it starts"), String::new());

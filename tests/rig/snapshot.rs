@@ -3,7 +3,7 @@
 //! [`FILTERS`] hide the values that vary wherever they are printed. Any other duration, size or device name may be the
 //! subject of a test, so a test in which one varies hides it itself, with [`CliOutput::masking`].
 
-use crate::CliOutput;
+use crate::device::CliOutput;
 use regex::{Captures, Regex};
 use std::fmt;
 use std::sync::LazyLock;

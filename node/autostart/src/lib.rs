@@ -2,9 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-#[cfg(all(test, unix))]
-#[path = "../../../tests/rig/executable.rs"]
-mod executable;
 pub mod file;
 pub mod host;
 mod launch;

@@ -24,7 +24,7 @@ fn program() -> (tempfile::TempDir, ServiceLaunch) {
 }
 
 fn script(file: &Path, text: &str) {
-    crate::executable::write(file, &format!("#!/bin/sh\n{text}\n"));
+    rc_rig::executable::write(file, &format!("#!/bin/sh\n{text}\n"));
 }
 
 fn host(dir: &Path) -> ServiceHost {

@@ -4,9 +4,6 @@
 #![forbid(unsafe_code)]
 
 pub mod download;
-#[cfg(test)]
-#[path = "../../../tests/rig/eventually.rs"]
-mod eventually;
 pub mod executor;
 pub mod handlers;
 pub mod live;

@@ -35,9 +35,6 @@ mod linux;
 mod memory;
 #[cfg(unix)]
 mod own_network;
-#[cfg(all(test, target_os = "linux"))]
-#[path = "../../../tests/rig/own_process.rs"]
-mod own_process;
 #[cfg(unix)]
 mod plain;
 #[cfg(unix)]

@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn the_program_still_runs_after_releasing_its_code() {
-        if crate::own_process::ran() {
+        if rc_rig::own_process::ran() {
             return;
         }
         let text = some_code();

@@ -3,7 +3,4 @@
 #![forbid(unsafe_code)]
 
 pub mod blobs;
-#[cfg(test)]
-#[path = "../../../tests/rig/eventually.rs"]
-mod eventually;
 pub mod storage;

@@ -243,7 +243,7 @@ fn resident() -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_messages_are_dropped_and_use_no_memory() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let street = LiarCluster::new().await;

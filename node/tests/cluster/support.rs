@@ -1,9 +1,9 @@
 //! Clusters of nodes with their own directories, and functions that wait for conditions, each with a deadline.
 
-pub(crate) use crate::eventually::{PATIENCE, eventually};
 use rc_node::driver::{NodeHandle, NodeStatus, PeerReport, TaskReport};
 use rc_node::identity;
 use rc_node::node::{Node, NodeConfig};
+pub(crate) use rc_rig::eventually::{PATIENCE, eventually};
 use rc_scheduler::{NewTask, TaskId, TaskSpec};
 use std::path::Path;
 use tempfile::TempDir;

@@ -6,10 +6,10 @@ use std::process::{Child, Command as Program, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use crate::eventually::eventually;
 use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
+pub(crate) use rc_rig::eventually::eventually;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

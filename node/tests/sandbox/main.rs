@@ -8,8 +8,6 @@ mod bombs;
 mod checkpoints;
 mod data;
 mod environment;
-#[path = "../../../tests/rig/eventually.rs"]
-mod eventually;
 mod files;
 mod grants;
 mod groups;

@@ -13,7 +13,7 @@ use rc_node_software::{InstallError, SoftwareLock, SoftwarePlatform};
 use serde_json::json;
 
 use crate::cell::{alive_with, open, token};
-use crate::eventually::eventually;
+use rc_rig::eventually::eventually;
 use rig::{DeviceHome, PLACEHOLDER, TIERS, TestDirectory, TestPack, shell};
 
 const ACTIVATION: &str = "etc/conda/activate.d/tool.sh";

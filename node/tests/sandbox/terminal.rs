@@ -1,11 +1,11 @@
 //! A command on a terminal, at every level: job control works, and no job outlives it.
 
 use crate::cell::{SandboxRig, quick};
-use crate::eventually::eventually;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_runner::handlers::command::CommandGrants;
 use rc_node_sandbox::SandboxTier;
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub, key_hash};
+use rc_rig::eventually::eventually;
 use rc_scheduler::DeviceId;
 use serde_json::json;
 use std::io;
@@ -42,7 +42,7 @@ async fn exchange(client: &mut DuplexStream, keys: &str, answer: &str) {
     client.write_all(&[&[1, 0, length], keys.as_bytes()].concat()).await.expect("it is open");
     let mut output = Vec::new();
     while !String::from_utf8_lossy(&output).contains(answer) {
-        let kind = tokio::time::timeout(crate::eventually::PATIENCE, client.read_u8()).await.ok().and_then(Result::ok);
+        let kind = tokio::time::timeout(rc_rig::eventually::PATIENCE, client.read_u8()).await.ok().and_then(Result::ok);
         let kind = kind.unwrap_or_else(|| panic!("no {answer:?} in {:?}", String::from_utf8_lossy(&output)));
         let mut body = vec![0; client.read_u16().await.expect("a length").into()];
         client.read_exact(&mut body).await.expect("a body");

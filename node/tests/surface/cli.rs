@@ -2,23 +2,12 @@
 
 use crate::fake::{PATIENCE, ServedFakeNode, serve};
 use insta::assert_snapshot;
+pub use rc_rig::device::CliOutput;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
-
-pub struct CliOutput {
-    pub code: i32,
-    pub out: String,
-    pub err: String,
-}
-
-impl CliOutput {
-    pub fn json(&self) -> Value {
-        serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {}", self.out))
-    }
-}
 
 pub fn command(dir: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rc-node"));

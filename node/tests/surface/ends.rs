@@ -1,11 +1,9 @@
 //! How the command line ends: by a signal, and with secrets that came by pipe.
 
-#[path = "../../../tests/rig/signals.rs"]
-mod signals;
-
 use crate::cli::{command, finish};
 use crate::fake::{PATIENCE, eventually, serve};
 use insta::assert_snapshot;
+use rc_rig::signals;
 use rustix::process::{Pid, Signal, kill_process};
 use std::process::Stdio;
 use tokio::io::AsyncWriteExt;

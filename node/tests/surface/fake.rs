@@ -3,7 +3,6 @@
 
 mod member;
 
-pub use crate::eventually::{PATIENCE, eventually};
 use member::peer;
 use rc_node::api::{AppState, NodeApi, SocketServer, serve_socket, socket_service};
 use rc_node::driver::{
@@ -15,6 +14,7 @@ use rc_node::handlers::OutputStream;
 use rc_node::live::{AttemptProgress, LogEvent};
 use rc_node::metrics::{MetricCounts, MetricsReport};
 use rc_node::stats::{GroupBy, PeriodCounts, SparseHistogram, StatsAsk, StatsReport, TaskTally};
+pub use rc_rig::eventually::{PATIENCE, eventually};
 use rc_scheduler::{
     AttemptOutcome, BatchFound, BatchId, Capacity, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass,
     Incarnation, NewTask, PlacementCandidate, Priority, Reason, ScoreTerms, Status, TaskId, TaskSpec, TimeSpan,

@@ -7,18 +7,12 @@ mod cli;
 mod encodings;
 mod ends;
 mod events;
-#[path = "../../../tests/rig/eventually.rs"]
-mod eventually;
 mod fake;
 mod help;
 mod hostile;
 mod metrics;
 mod page;
 mod reasons;
-#[path = "../../../tests/rig/snapshot.rs"]
-mod snapshot;
 mod stats;
 mod texts;
 mod wrong_types;
-
-use cli::CliOutput;

@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use crate::pace::Pace;
 use crate::support::{config, node, node_with, secret, start, until};
 use rc_p2p::{Multiaddr, NetworkEvent, PeerId, identity};
+use rc_rig::pace::Pace;
 use tokio::time::Instant;
 
 /// From the loss of a link until a refused connection proves that the process is dead: part of the half second in which
@@ -77,7 +77,7 @@ fn free_address() -> Multiaddr {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_member_is_down_then_refused_then_up_again() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let mut a = node(&[]).await;
@@ -120,7 +120,7 @@ async fn a_killed_member_is_down_then_refused_then_up_again() {
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_of_a_restarted_member_arrives_while_the_connection_of_its_old_process_is_open() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let mut a = node(&[]).await;
@@ -183,7 +183,7 @@ async fn the_first_result_for_saved_members_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bootstrap_address_is_retried_until_a_member_answers() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let address = free_address();

@@ -4,9 +4,6 @@
 #[cfg(test)]
 mod cluster;
 #[cfg(test)]
-#[path = "../../../tests/rig/eventually.rs"]
-mod eventually;
-#[cfg(test)]
 mod exchanges;
 #[cfg(test)]
 mod links;
@@ -14,11 +11,5 @@ mod links;
 mod loss;
 #[cfg(test)]
 mod membership;
-#[cfg(test)]
-#[path = "../../../tests/rig/own_process.rs"]
-mod own_process;
-#[cfg(test)]
-#[path = "../../../tests/rig/pace.rs"]
-mod pace;
 #[cfg(test)]
 mod support;

@@ -1,10 +1,10 @@
 //! Helpers that start real nodes over loopback TCP and wait for their events. Every wait has a time limit.
 
-pub(crate) use crate::eventually::{PATIENCE, eventually};
 use rc_p2p::{
     ClusterSecret, EventReceiver, Multiaddr, NetworkClient, NetworkConfig, NetworkEvent, NetworkLimits, PeerId,
     identity,
 };
+pub(crate) use rc_rig::eventually::{PATIENCE, eventually};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) struct Node {

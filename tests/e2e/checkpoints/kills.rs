@@ -1,10 +1,8 @@
 //! No checkpoint is ever torn: a program that rewrites its state in place is killed 200 times, and checks that state at
 //! each start.
 
-#[path = "../../rig/sample.rs"]
-mod sample;
-
 use super::{lone, shown, submit, succeeds};
+use rc_rig::sample;
 use serde_json::Value;
 
 /// A task fails after 20 losses.

@@ -2,11 +2,11 @@
 //! refuses it, or says what differs.
 
 use super::tree::Tree;
-use crate::device::{CliOutput, finish};
 use crate::trio::Trio;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
+use rc_rig::device::{CliOutput, finish};
 use std::fs;
 use std::path::Path;
 use std::process::Command;

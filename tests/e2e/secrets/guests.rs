@@ -2,9 +2,9 @@
 
 use super::{COMMANDS, REVEAL, assert_fails, call, run_schedule, set, shell, submit_while_away, try_set, value_on};
 use crate::certified::sees;
-use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
-use crate::wait::until;
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::path::Path;
 

@@ -1,12 +1,12 @@
 //! A marked value that commands have used and printed is nowhere afterwards.
 
 use super::{call, run_schedule, set, shell};
-use crate::device::Device;
 use crate::otlp::Collector;
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
 use data_encoding::{BASE64_NOPAD, BASE64URL_NOPAD, HEXLOWER, HEXUPPER};
 use miniz_oxide::inflate::{decompress_to_vec, decompress_to_vec_zlib};
+use rc_rig::device::Device;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::fs;
 use std::io::{Read, Write};

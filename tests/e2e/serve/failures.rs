@@ -1,10 +1,10 @@
 //! Services whose programs fail, and requests that make no service.
 
 use super::{alone, answer, call, request};
-use crate::receiver::WebhookReceiver;
-use crate::served::{OpenForward, SERVER, SERVING, add_web, must, ready_on, web_until};
 use crate::trio::{PATIENCE, Trio};
-use crate::wait::until;
+use rc_rig::receiver::WebhookReceiver;
+use rc_rig::served::{OpenForward, SERVER, SERVING, add_web, must, ready_on, web_until};
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 #[test]

@@ -2,7 +2,7 @@
 //! as a multiple of its files' size. The tests set limits to these figures, and `rc-bench data` prints them.
 
 use crate::lan::{Lan, PATIENCE};
-use crate::wait::until;
+use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! Clients that submit tasks to random devices, ask random devices for results, and record all answers.
 
-use crate::api::Api;
 use crate::soak::plan::{HOSTS, Random};
+use rc_rig::api::Api;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -2,8 +2,6 @@
 //! once more.
 
 mod data;
-#[path = "../../rig/depth.rs"]
-mod depth;
 mod enumerated;
 mod failover;
 mod flows;
@@ -14,8 +12,6 @@ mod old_image;
 mod order;
 mod properties;
 mod regressions;
-#[path = "../../rig/sample.rs"]
-mod sample;
 mod seeds;
 mod speed;
 mod stragglers;

@@ -2,7 +2,7 @@
 //! after each of its effects in turn. Random runs find common cases; this leaves out no point between two effects. Each
 //! run takes a sample of the cases (see [`sampled`]).
 
-use crate::sample::sampled;
+use rc_rig::sample::sampled;
 use rc_sim::clock::{MS, SECOND, TrueMicros};
 use rc_sim::fault::{CALM_BEFORE, InjectedFault, MidStepFault, TimedFault};
 use rc_sim::world::SimWorld;

@@ -1,6 +1,6 @@
 //! Tests a large graph of dependent tasks with faults: every task must run after its dependencies.
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_scheduler::{Requirements, Status, TimeSpan};
 use rc_sim::clock::{MS, SECOND, TrueMicros};
 use rc_sim::fault::{CALM_BEFORE, InjectedFault};

@@ -3,7 +3,7 @@
 mod facts;
 mod keeping;
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_scheduler::{DeviceId, Status};
 use rc_sim::clock::{SECOND, TrueMicros};
 use rc_sim::fault::{CALM_BEFORE, InjectedFault, TimedFault};

@@ -1,6 +1,6 @@
 //! Tests the costs under load: per task, and added by each fault.
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_scheduler::{DeviceId, Requirements, TimeSpan};
 use rc_sim::clock::{MS, SECOND, TrueMicros};
 use rc_sim::fault::{CALM_BEFORE, InjectedFault, TimedFault};

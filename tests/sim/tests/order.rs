@@ -1,7 +1,7 @@
 //! Tests the distribution and order of tasks in virtual time: evenly over equal devices, in proportion to the speed of
 //! different ones, urgent tasks first, and no task waiting for ever.
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_scheduler::{OVERLOAD_LOOKS, Priority};
 use rc_sim::balance::best::types_known;
 use rc_sim::balance::order::{background_under, shared, urgent_behind};

@@ -1,6 +1,6 @@
 //! Runs the default seeds: each is run twice, must keep every promise, and must give the same trace both times.
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_sim::invariants::same_seed_same_trace;
 use rc_sim::{FaultClass, RunPlan, TraceDetail, run};
 

@@ -1,7 +1,7 @@
 //! Tests the benefit of copies of stragglers in virtual time: a bag of tasks does not wait for one very slow device,
 //! and few additional attempts are made.
 
-use crate::depth::amount;
+use rc_rig::depth::amount;
 use rc_sim::balance::stragglers::{alike, one_is_worn_out, with};
 use rc_sim::clock::SECOND;
 use rc_sim::rng::SimRng;

@@ -1,7 +1,7 @@
 //! Tests kept traces: a run that is saved and read again is the same run, and the traces kept with the crate keep every
 //! promise.
 
-use crate::sample::sampled;
+use rc_rig::sample::sampled;
 use rc_sim::regression::{self, RegressionCase};
 use rc_sim::{FaultClass, RunPlan, Scenario, TraceDetail, play, run, scenes};
 

@@ -34,7 +34,7 @@ impl FixtureDir {
     pub(super) fn script(&self, name: &str, text: &str) {
         let dir = self.0.join("bin");
         fs::create_dir_all(&dir).expect("fixture directory");
-        crate::executable::write(&dir.join(name), &format!("#!/bin/sh\n{text}"));
+        rc_rig::executable::write(&dir.join(name), &format!("#!/bin/sh\n{text}"));
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -3,9 +3,9 @@
 
 use super::wire::{LiveFrame, LiveRequest};
 use super::*;
-use crate::eventually::{PATIENCE, eventually};
 use async_trait::async_trait;
 use rc_node_model::handler::OutputStream;
+use rc_rig::eventually::{PATIENCE, eventually};
 use tokio::time::timeout;
 
 const TASK: TaskId = TaskId([5; 16]);

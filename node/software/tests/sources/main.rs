@@ -3,16 +3,14 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../../../../tests/rig/channel.rs"]
-mod channel;
 mod packing;
 mod resolving;
 mod settings;
 
 use std::path::PathBuf;
 
-use channel::TestChannel;
 use rc_node_software::{LockSection, PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
+use rc_rig::channel::TestChannel;
 
 const X86: &str = "linux-x86_64 2.36";
 const ARM: &str = "linux-aarch64 2.31";

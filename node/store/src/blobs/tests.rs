@@ -5,9 +5,9 @@ mod copies;
 mod shaped;
 
 use super::*;
-use crate::eventually::eventually;
 use async_trait::async_trait;
 use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_rig::eventually::eventually;
 use rc_scheduler::{BlobRef, DeviceId, TaskId};
 use std::collections::HashMap;
 use std::io;

@@ -9,16 +9,13 @@ mod kill;
 mod model;
 mod writer;
 
-#[path = "../../../../tests/rig/sample.rs"]
-mod sample;
-
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
 };
 
 use super::{LogStore, RecoveryReport, StorageOptions, TaskKey, WriteBatch};
-use sample::{part, sampled};
+use rc_rig::sample::{part, sampled};
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 

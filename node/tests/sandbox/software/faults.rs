@@ -13,7 +13,7 @@ use serde_json::json;
 use super::POST_LINK;
 use super::rig::{DeviceHome, TIERS, TestDirectory, TestPack, shell};
 use crate::cell::{alive_with, current_uid, token};
-use crate::eventually::eventually;
+use rc_rig::eventually::eventually;
 
 /// Holds the level, the home and the pack for the process that is killed, a line each.
 const VICTIM: &str = "RC_TEST_INSTALLER";

@@ -11,7 +11,7 @@ use rc_node_software::{InstallError, SoftwareLock};
 use super::POST_LINK;
 use super::rig::{DeviceHome, TestDevice, TestDirectory, TestPack, shell};
 use crate::cell::current_uid;
-use crate::eventually::eventually;
+use rc_rig::eventually::eventually;
 
 /// A tiny pack whose environment takes so many MiB.
 fn pack_of(mib: u64, name: &str) -> TestPack {

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::eventually::eventually;
 use rc_node_model::handler::TaskInfo;
 use rc_node_model::task_limits::TaskLimits;
 use rc_node_sandbox::SandboxConfig;
+use rc_rig::eventually::eventually;
 
 struct Fixture {
     handler: CommandHandler,

@@ -46,7 +46,7 @@ fn refused<T>(result: io::Result<T>) -> bool {
 
 #[test]
 fn a_restricted_worker_computes_and_can_do_nothing_else() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -120,7 +120,7 @@ fn a_restricted_worker_computes_and_can_do_nothing_else() {
 
 #[test]
 fn a_grant_opens_one_directory_and_nothing_beside_it() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -171,7 +171,7 @@ fn forbid(call: libc::c_long) {
 
 #[test]
 fn a_worker_starts_where_the_system_ends_programs_for_unknown_calls() {
-    if crate::own_process::ran() {
+    if rc_rig::own_process::ran() {
         return;
     }
     let said = in_child(|| {

@@ -1,0 +1,23 @@
+//! The tools that the tests of several crates share. Uses no code of the project.
+#![forbid(unsafe_code)]
+
+#[cfg(unix)]
+pub mod api;
+pub mod channel;
+pub mod depth;
+#[cfg(unix)]
+pub mod device;
+pub mod eventually;
+pub mod executable;
+pub mod own_process;
+pub mod pace;
+pub mod receiver;
+pub mod sample;
+pub mod screen;
+#[cfg(unix)]
+pub mod served;
+#[cfg(unix)]
+pub mod signals;
+#[cfg(unix)]
+pub mod snapshot;
+pub mod wait;
