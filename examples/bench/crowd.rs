@@ -36,8 +36,8 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     if ways.is_empty() || !(2..=DEVICES_MAX).contains(&count) {
         return Err(format!("choose mdns or peer, and 2 to {DEVICES_MAX} devices").into());
     }
-    if let Some(why) = net::missing() {
-        return Err(why.into());
+    if !net::is_possible() {
+        return Err("this machine cannot make a LAN".into());
     }
     let net = Net::new(count, Family::Both);
     for way in ways {

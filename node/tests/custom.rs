@@ -67,10 +67,7 @@ async fn a_python_script_of_the_configuration_is_a_task_type() {
     let settings = NodeSettings::resolve(layer, "/d".into(), None).unwrap();
     let argv: Vec<_> = settings.scripts["fibonacci"].iter().map(String::as_str).collect();
     assert!(Path::new(argv[1]).is_absolute(), "a file beside the configuration");
-    if std::process::Command::new("python3").arg("--version").output().is_err() {
-        println!("skipped: no python3 here");
-        return;
-    }
+    rc_rig::needs!(Python);
     let rig = Rig::new();
     let done = rig.run(&argv, json!({"n": 300})).await.unwrap();
     assert_eq!(done, json!({"n": 300, "fibonacci": "222232244629420445529739893461909967206666939096499764990979600"}));

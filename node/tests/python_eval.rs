@@ -126,7 +126,7 @@ async fn a_worker_that_died_while_idle_is_replaced_unnoticed() {
     let handler = handler(one_worker());
     eval(&handler, "1").await.unwrap();
     let pid = handler.pool().idle_worker_ids()[0];
-    assert!(std::process::Command::new("kill").args(["-9", &pid.to_string()]).status().unwrap().success());
+    assert!(rc_rig::signals::send("KILL", pid));
     // A zombie is dead; the pool collects it.
     let stat = || std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     eventually("it is dead", async || stat().is_empty() || stat().contains(") Z ")).await;

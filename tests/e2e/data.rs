@@ -2,6 +2,7 @@
 
 use crate::trio::{NAMES, Trio, device};
 use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::{Prerequisite, require};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -48,7 +49,7 @@ fn files_and_directories_are_linked_to_the_store_and_are_no_output() {
     assert_eq!(fs::read_to_string(here.path().join("copy")).expect("it came back"), "0\n");
     assert!(!here.path().join("m").exists());
     assert_eq!(exec(&trio.nodes[0], here.path(), &flags, line).out, first.out, "nothing is made again");
-    if trio.nodes[1].json(&["peers"])[0]["sandbox_level"] != 0 {
+    if require(Prerequisite::SandboxLevel(1, trio.nodes[1].sandbox_level())) {
         let inode = |byte| stored(&trio.nodes[1], &vec![byte; LARGE_BYTES]).and_then(|file| file.metadata().ok());
         let [model, large] = [b'm', b'l'].map(|byte| inode(byte).expect("it is stored").ino());
         assert!(first.out.starts_with(&format!("{model}\n{large}\n")), "{first:?}");

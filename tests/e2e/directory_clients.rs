@@ -82,6 +82,7 @@ tasks:
 
 #[test]
 fn a_flow_names_local_files_beside_the_results_of_other_tasks() {
+    rc_rig::needs!(Program("curl"));
     let desk = NodeWithWorkDir::new();
     desk.run(&format!("mkdir -p f/src f/tables; cat > f/flow.yaml <<'END'{FLOW}END"));
     desk.run("echo m > model; cd f; echo x > src/x; echo a > tables/a.csv; chmod 640 src/x; chmod 600 tables/a.csv");
@@ -155,6 +156,7 @@ fn a_schedule_keeps_its_directory_beyond_grace_pruning_and_its_device() {
 
 #[test]
 fn a_posted_archive_is_the_directory_that_tar_unpacks() {
+    rc_rig::needs!(Python, Program("curl"));
     let desk = NodeWithWorkDir::new();
     let list =
         "find . -mindepth 1 ! -type l -printf '%p %y %m %Ts\\n' -o -printf '%p %l\\n' | sort; cat */*/f hard | cksum";
@@ -183,6 +185,7 @@ fn a_posted_archive_is_the_directory_that_tar_unpacks() {
 
 #[test]
 fn the_example_of_the_manual_sends_a_directory() {
+    rc_rig::needs!(Program("curl"));
     let page = include_str!("../../node/docs/http-api.md").split_once("### Directories").expect("the section").1;
     let block = page.split("```").nth(1).expect("a block").trim_start_matches("sh");
     let script = block.replace("~/.local/share/rc-node", "$RC_NODE_DATA_DIR");

@@ -3,6 +3,7 @@
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use rc_rig::device::{CliOutput, Device, finish};
 use rc_rig::wait::until;
+use rc_rig::{Prerequisite, require};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -204,7 +205,7 @@ fn only_a_device_whose_owner_allows_it_downloads() {
         trio.nodes[2].start();
         trio.complete();
     };
-    if trio.nodes[0].json(&["peers"])[0]["sandbox_level"] != 0 {
+    if require(Prerequisite::SandboxLevel(1, trio.nodes[0].sandbox_level())) {
         let said = refusal(&trio, "/a");
         assert!(said.contains("--allow command,network_access"), "{said}");
     }

@@ -20,18 +20,17 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts a file system at `dir`. `None` if this machine does not allow it.
-    fn mount(dir: PathBuf) -> Option<Self> {
+    /// Mounts a file system at `dir`.
+    fn mount(dir: PathBuf) -> Self {
         fs::create_dir(&dir).expect("room");
         let script = format!("mount -t tmpfs -o size={DISK} tmpfs \"$0\" && echo mounted && exec cat");
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", &script]).arg(&dir);
         // `cat` ends when its input closes, so it ends with the test.
-        let mut keeper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
+        let mut keeper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let mut said = [0; 8];
-        let mounted = keeper.stdout.as_mut().is_some_and(|out| std::io::Read::read_exact(out, &mut said).is_ok());
-        let disk = Self { keeper, dir };
-        mounted.then_some(disk)
+        std::io::Read::read_exact(keeper.stdout.as_mut().expect("a pipe"), &mut said).expect("it is mounted");
+        Self { keeper, dir }
     }
 
     /// The path of the file system as seen from outside of the namespace.
@@ -76,11 +75,8 @@ fn refused(node: &Device) -> CliOutput {
 
 /// A node on a small disk. `None` if this machine does not allow mounts.
 fn start(dir: &tempfile::TempDir) -> Option<(SmallDisk, Device)> {
-    let Some(disk) = SmallDisk::mount(dir.path().join("disk")) else {
-        assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "CI must be able to mount");
-        eprintln!("skipped: no mounts allowed here");
-        return None;
-    };
+    rc_rig::needs!(Root);
+    let disk = SmallDisk::mount(dir.path().join("disk"));
     let mut node = Device::new(&disk.dir, "attic", &["nsenter", &format!("--mount=/proc/{}/ns/mnt", disk.keeper.id())]);
     node.flags = device(dir, "attic", &[]).flags.clone();
     node.start();

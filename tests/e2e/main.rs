@@ -1,5 +1,4 @@
-//! Tests of the binary on loopback, without a network. Only the test of the full disk needs root; it is skipped
-//! without, except in CI. They use only the command line and the API, no code of the project.
+//! Tests of the binary on loopback. They use only the command line and the API, no code of the project.
 
 mod advice;
 mod agree;

@@ -13,7 +13,7 @@ impl Drop for Running {
     fn drop(&mut self) {
         let group = format!("-{}", self.0.id());
         // They may have ended already.
-        let _ = Command::new("kill").args(["-9", "--", &group]).stderr(Stdio::null()).status();
+        rc_rig::signals::send("KILL", group);
         let _ = self.0.wait();
     }
 }
@@ -36,11 +36,8 @@ fn sh(line: &str) -> Result<String, String> {
 #[test]
 fn readings_of_a_broker_become_rows_of_a_database() {
     let path = "PATH=$PATH:/usr/sbin:/usr/local/sbin";
-    if sh(&format!("{path}; command -v mosquitto mosquitto_pub sqlite3")).is_err() {
-        assert!(std::env::var_os("CI").is_none(), "mosquitto, mosquitto-clients or sqlite3 is not installed");
-        eprintln!("SKIPPED: this needs mosquitto, mosquitto-clients and sqlite3");
-        return;
-    }
+    let has_broker = rc_rig::succeeds(&format!("{path}; command -v mosquitto"));
+    rc_rig::needs!(Found("mosquitto", has_broker), Program("mosquitto_pub"), Program("sqlite3"));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let port = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port();
     let conf = dir.path().join("mosquitto.conf");

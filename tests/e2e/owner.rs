@@ -8,7 +8,6 @@ use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use tempfile::TempDir;
 
 /// Two nodes that read their battery state from files. The order of the fields matters: nodes are dropped before their
@@ -223,7 +222,7 @@ fn a_stopped_node_releases_its_tasks_first() {
     let id = gate.submit(&pair.nodes[0], &[]);
     let from = pair.runner(&id, 1);
     let pid = fs::read_to_string(pair.pid_file(NAMES[from])).expect("it wrote its number");
-    assert!(Command::new("kill").arg(pid.trim()).status().expect("it runs").success());
+    assert!(rc_rig::signals::send("TERM", pid.trim()));
     assert_eq!(pair.runner(&id, 2), 1 - from);
     gate.open();
     let result = pair.nodes[1 - from].result(&id, PATIENCE);

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 fn check(script: &str, argument: impl AsRef<OsStr>) {
+    rc_rig::needs!(Python);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/packages").join(script);
     let done = Command::new("python3").arg(script).arg(argument).output().expect("Python");
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
@@ -14,18 +15,18 @@ fn check(script: &str, argument: impl AsRef<OsStr>) {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn a_program_for_linux_works_on_android() {
+    rc_rig::needs!(UserNamespaces);
     check("android.py", rc_rig::device::tested_program());
 }
 
 #[test]
 fn one_line_installs_the_archive_for_the_device() {
+    rc_rig::needs!(Program("busybox"), Program("curl"), Program("wget"), Program("openssl"));
     check("scripts.py", "Install");
 }
 
 #[test]
 fn the_deb_refuses_armv6_and_restarts_nodes() {
-    if !rustix::process::geteuid().is_root() && std::env::var_os("CI").is_none() {
-        return eprintln!("SKIPPED: needs root");
-    }
+    rc_rig::needs!(Root);
     check("scripts.py", "Debian");
 }

@@ -2,6 +2,7 @@
 
 use crate::trio::device;
 use rc_rig::device::finish;
+use rc_rig::{Prerequisite, require};
 use std::process::Command;
 
 /// Each program, and a script whose output must be the same in both places.
@@ -87,15 +88,11 @@ fn programs_give_the_same_output_as_outside() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
-    if node.json(&["status"])["sandbox_level"] != 2 {
-        eprintln!("SKIPPED: only sandbox level 2 has a loopback");
-        return;
-    }
+    // Only level 2 has a loopback.
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
     let mut wrong = Vec::new();
     for (program, script) in PROGRAMS {
-        if !std::path::Path::new("/usr/bin").join(program).exists() {
-            assert!(std::env::var_os("CI").is_none(), "{program} is not installed");
-            eprintln!("SKIPPED: {program} is not installed");
+        if !require(Prerequisite::Program(&format!("/usr/bin/{program}"))) {
             continue;
         }
         let home = tempfile::tempdir().expect("a temporary directory");

@@ -25,10 +25,7 @@ fn a_command_cannot_read_the_nodes_data() {
     let status = node.json(&["status"]);
     assert_eq!(status["sandbox_level"], level, "{status}");
     assert!(level == 2 || status["sandbox_lacks"].as_array().is_some_and(|why| !why.is_empty()), "{status}");
-    if level == 0 {
-        eprintln!("SKIPPED: this system holds nothing; enforced is {enforces}");
-        return;
-    }
+    rc_rig::needs!(SandboxLevel(1, node.sandbox_level()));
     assert_eq!(enforces.as_array().map(|list| list.contains(&json!("network"))), Some(true), "{peers}");
     let found = node.say(&[
         "exec",
@@ -56,10 +53,7 @@ fn nothing_that_a_command_started_outlives_a_node_that_is_killed() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
-    if node.json(&["peers"])[0]["sandbox_level"] == 0 {
-        eprintln!("SKIPPED: this system holds nothing");
-        return;
-    }
+    rc_rig::needs!(SandboxLevel(1, node.sandbox_level()));
     // An argument that no other process has.
     let word = format!("3600.{}", std::process::id());
     let line = format!("(setsid sleep {word} &) ; (sleep {word} & sleep {word} &) ; trap '' TERM; sleep {word}");
@@ -155,10 +149,8 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
-    if !node.json(&["peers"])[0]["enforces"].as_array().expect("a list").contains(&json!("cpu")) {
-        eprintln!("SKIPPED: no control groups can be made here");
-        return;
-    }
+    let limits_cpu = node.json(&["peers"])[0]["enforces"].as_array().expect("a list").contains(&json!("cpu"));
+    rc_rig::needs!(ControlGroups(limits_cpu));
     let pid = std::fs::read_dir("/proc").expect("there is one").flatten().find_map(|process| {
         let environ = std::fs::read(process.path().join("environ")).ok()?;
         let line = std::fs::read(process.path().join("cmdline")).ok()?;
@@ -188,10 +180,7 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
 /// start programs so.
 fn exec_below(prefix: &[&str], line: &str) -> Option<CliOutput> {
     let probe = Command::new(prefix[0]).args(&prefix[1..]).arg("true").status();
-    if !probe.is_ok_and(|status| status.success()) {
-        eprintln!("SKIPPED: this system cannot start programs with {prefix:?}");
-        return None;
-    }
+    rc_rig::needs!(Found(&prefix[..2].join(" "), probe.is_ok_and(|status| status.success())));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let device = Device::new(dir.path(), "alone", prefix);
     let mut command = device.command(&["exec", "--", "sh", "-c", line]);

@@ -234,6 +234,7 @@ fn batches_map_flows_and_assistants_take_secrets() {
 
 #[test]
 fn a_schedule_keeps_the_software_that_was_approved() {
+    rc_rig::needs!(PackageManagers);
     let channel = rc_rig::channel::TestChannel::start();
     channel.control(&["hide -2.0-"]);
     let desk = crate::with::SoftwareDesk::started(Some(&channel));
@@ -263,6 +264,7 @@ print(shown.decode(), code, bool(termios.tcgetattr(terminal)[3] & termios.ECHO))
 
 #[test]
 fn the_prompt_shows_no_value_and_restores_the_terminal() {
+    rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = device(&dir, "attic", COMMANDS);
     node.start();

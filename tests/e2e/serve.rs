@@ -100,6 +100,7 @@ fn index_of(name: &str) -> usize {
 
 #[test]
 fn an_update_and_a_drain_fail_no_connection_and_a_kill_only_the_open_ones() {
+    rc_rig::needs!(Python);
     let mut trio = Trio::start(&SERVING);
     let attic = &trio.nodes[0];
     must(attic, &add_web(attic, "one", &["--replicas", "2", "--ready", "/health"]));
@@ -134,6 +135,7 @@ fn an_update_and_a_drain_fail_no_connection_and_a_kill_only_the_open_ones() {
 
 #[test]
 fn a_service_with_its_files_runs_down_to_the_last_device_and_after_its_restart() {
+    rc_rig::needs!(Python);
     let (mut trio, site) = (Trio::start(&SERVING), tempfile::tempdir().expect("a temporary directory"));
     std::fs::write(site.path().join("word"), vec![b'w'; 300_000]).expect("room");
     let mut add = add_web(&trio.nodes[0], "$(wc -c <word)", &["--in", "word"]);
@@ -162,6 +164,7 @@ fn a_service_with_its_files_runs_down_to_the_last_device_and_after_its_restart()
 
 #[test]
 fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
+    rc_rig::needs!(Python);
     let trio = Trio::start(&SERVING);
     let attic = &trio.nodes[0];
     let said = must(attic, &add_web(attic, "one", &["--replicas", "4"]));
@@ -198,6 +201,7 @@ fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
 
 #[test]
 fn an_idle_program_is_stopped_and_the_next_connection_starts_it() {
+    rc_rig::needs!(Python);
     let (node, _dir) = alone(&[&SERVING[..], &["--forward", "web:127.0.0.1:0"]].concat());
     let (address, _) = until("the port of the setting is open", PATIENCE, || {
         let log = node.log();
@@ -220,10 +224,9 @@ fn an_idle_program_is_stopped_and_the_next_connection_starts_it() {
 
 #[test]
 fn a_replica_has_a_network_of_its_own_unless_it_asks_for_more() {
+    rc_rig::needs!(Python);
     let (node, _dir) = alone(&SERVING);
-    if node.json(&["status"])["sandbox_level"] != 2 {
-        return eprintln!("SKIPPED: this system has no network namespaces");
-    }
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
     // The program can listen on this port only in another network.
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port().to_string();
@@ -251,6 +254,7 @@ fn a_replica_has_a_network_of_its_own_unless_it_asks_for_more() {
 
 #[test]
 fn replicas_run_only_where_and_while_the_owner_allows_it() {
+    rc_rig::needs!(Python);
     let trio = Trio::start_with(&[], |node| {
         node.flags.extend(
             if node.name == "attic" { ["--allow", "command,network_access"] } else { SERVING }.map(String::from),

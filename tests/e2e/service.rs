@@ -331,6 +331,7 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
 #[test]
 #[cfg(target_os = "linux")]
 fn the_ticket_goes_to_a_terminal_and_to_no_log() {
+    rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");
     // The terminal closes with the killed `python3`, which ends the node.
     let terminal = "import os, pty, sys\nif sys.argv[2] == 'run': pty.spawn(sys.argv[1:])\nelse: os.execv(sys.argv[1], sys.argv[1:])";

@@ -92,6 +92,7 @@ fn waits_with(node: &Device, id: &str, code: &str) -> String {
 
 #[test]
 fn software_is_downloaded_once_and_then_comes_from_other_devices() {
+    rc_rig::needs!(PackageManagers);
     let mut channel = TestChannel::start();
     let mut trio = cluster(&channel);
     let barn = &trio.nodes[1];
@@ -154,6 +155,7 @@ fn software_is_downloaded_once_and_then_comes_from_other_devices() {
 
 #[test]
 fn accepted_tasks_keep_their_versions_through_update_and_removal() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     channel.control(&["hide -2.0-"]);
     let trio = cluster(&channel);
@@ -200,6 +202,7 @@ fn accepted_tasks_keep_their_versions_through_update_and_removal() {
 
 #[test]
 fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let trio = cluster(&channel);
     let attic = &trio.nodes[0];
@@ -223,6 +226,7 @@ fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
 
 #[test]
 fn the_user_is_told_what_the_cluster_lacks() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &[]);
@@ -260,6 +264,7 @@ fn the_user_is_told_what_the_cluster_lacks() {
 
 #[test]
 fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command,software"]);
@@ -283,6 +288,7 @@ fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
 
 #[test]
 fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let trio = cluster(&channel);
     let attic = &trio.nodes[0];
@@ -309,6 +315,7 @@ fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
 
 #[test]
 fn guests_get_software_and_supply_none() {
+    rc_rig::needs!(PackageManagers);
     let (channel, own_channel) = (TestChannel::start(), TestChannel::start());
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut attic = device(&dir, "attic", &[]);

@@ -4,14 +4,10 @@ use crate::trio::{PATIENCE, device};
 use insta::assert_snapshot;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
 #[test]
 fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
-    if !Path::new("/usr/bin/python3").exists() {
-        eprintln!("SKIPPED: the handler is written for /usr/bin/python3, which is not there");
-        return;
-    }
+    rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");
     let home = dir.path().join("home");
     let write = |name: &str, text: &str, mode: u32| {
@@ -34,10 +30,7 @@ fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
 
     let mut node = device(&dir, "attic", &["--allow", "command", "--config", config.to_str().expect("UTF-8")]);
     node.start();
-    if node.json(&["status"])["sandbox_level"] == 0 {
-        eprintln!("SKIPPED: at sandbox level 0 commands see everything");
-        return;
-    }
+    rc_rig::needs!(SandboxLevel(1, node.sandbox_level()));
     // Depending on its level, the sandbox hides the program or denies access to it.
     let exec = |program| {
         node.say(&["exec", "--", program, "x"]).masking("No such file or directory|Permission denied", "[WHY]")

@@ -71,10 +71,8 @@ pub fn overtakes(release: Option<&Path>) {
         let has_waited = ms("submitted_at").zip(ms("started_at")).is_some_and(|(from, to)| to - from >= 100);
         assert!(device == "attic\n" && has_waited, "{task:#}");
     }
-    if cellar["mains"] != true || cellar["sandbox_level"] == 0 {
-        eprintln!("this machine may run on battery, or has no sandbox: no copy is made here");
-        return;
-    }
+    // No other device runs a copy.
+    rc_rig::needs!(Found("mains power", cellar["mains"] == true), SandboxLevel(1, attic.sandbox_level()));
 
     // The first command starts on the slow device, where none ever ends.
     assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);

@@ -57,6 +57,7 @@ fn a_sweep_has_its_parameters_on_any_device_and_after_a_restart() {
 
 #[test]
 fn rows_have_their_own_files_and_share_software() {
+    rc_rig::needs!(PackageManagers);
     let (channel, dir) = (TestChannel::start(), tempfile::tempdir().expect("a temporary directory"));
     let desk = SoftwareDesk::started(Some(&channel));
     let run = |line: &str, argv: &[&str]| batch(&desk.node, dir.path(), line, argv);

@@ -204,6 +204,7 @@ fn a_terminal_needs_no_node_but_a_terminal() {
 
 #[test]
 fn a_terminal_waits_for_its_software() {
+    rc_rig::needs!(PackageManagers);
     let (channel, dir) = (TestChannel::start(), tempfile::tempdir().expect("a temporary directory"));
     let desk = SoftwareDesk::started(Some(&channel));
     let Some(screen) = screen(&desk.node, dir.path()) else { return };

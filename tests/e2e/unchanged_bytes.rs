@@ -3,6 +3,7 @@
 use crate::trio::device;
 use insta::assert_snapshot;
 use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::{Prerequisite, require};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
@@ -98,7 +99,7 @@ fn an_interrupted_transfer_leaves_no_half_file() {
     while fs::read_dir(&to).expect("a directory").next().is_none() {
         assert!(get.try_wait().expect("a child").is_none(), "it writes a file");
     }
-    assert!(Command::new("kill").args(["-INT", &get.id().to_string()]).status().expect("it runs").success());
+    assert!(rc_rig::signals::send("INT", get.id()));
     let code = get.wait().expect("a child").code();
     let left: Vec<_> = fs::read_dir(&to).expect("a directory").map(|file| file.expect("a file").file_name()).collect();
     // It may have been faster than the signal.
@@ -214,10 +215,10 @@ fn a_command_that_lost_work_to_its_memory_limit_has_failed() {
     let hungry = "head -c 400000000 /dev/zero | tail -c 300000000 >/dev/null; sleep 1; echo done";
     let limits = ["--memory-limit", "60MB", "--max-retries", "0"];
     let said = node.say(&[&["exec"], &limits[..], &["--", "sh", "-c", hungry]].concat());
-    if node.json(&["peers"])[0]["enforces"].as_array().is_some_and(|limits| limits.iter().any(|limit| limit == "cpu")) {
+    let limits_cpu =
+        node.json(&["peers"])[0]["enforces"].as_array().is_some_and(|limits| limits.iter().any(|limit| limit == "cpu"));
+    if require(Prerequisite::ControlGroups(limits_cpu)) {
         assert!(said.code == 125 && said.err.contains("--memory-limit"), "{said:?}");
-    } else {
-        eprintln!("SKIPPED: no control groups can be made here");
     }
     let said = node.say(&["exec", "--memory-limit", "500", "--", "true"]);
     assert_snapshot!(said, @"

@@ -62,6 +62,7 @@ fn all_end(dir: &TempDir) {
 
 #[test]
 fn the_example_of_the_manual_loads_its_model_once() {
+    rc_rig::needs!(Python);
     let page = fs::read_to_string(repository().join("node/docs/task-types.md")).expect("the page");
     let (_, section) = page.split_once("\n### Warm workers").expect("a section");
     for (language, file) in [("toml", "config.toml"), ("python", "embed.py")] {
@@ -174,7 +175,7 @@ fn a_process_ends_when_the_owner_takes_the_device_back_and_with_the_node() {
     node.start();
     name(&node, &stubborn);
     let pid = fs::read_to_string(pid).expect("it wrote its number");
-    assert!(std::process::Command::new("kill").arg(pid.trim()).status().expect("it runs").success());
+    assert!(rc_rig::signals::send("TERM", pid.trim()));
     all_end(&dir);
 }
 

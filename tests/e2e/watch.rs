@@ -77,11 +77,8 @@ fn a_directory_that_is_away_costs_no_file_and_repeats_none() {
 fn a_growing_file_on_a_share_is_taken_once() {
     let desk = NodeWithWorkDir::new();
     let mount = "bindfs -o attr_timeout=8,entry_timeout=8 server in";
-    if desk.say(&format!("mkdir server in; unshare --mount sh -ec '{mount}; umount in'")).code != 0 {
-        assert!(std::env::var_os("CI").is_none(), "CI needs bindfs and root");
-        eprintln!("SKIPPED: this needs bindfs and root");
-        return;
-    }
+    let can_mount = desk.say(&format!("mkdir server in; unshare --mount sh -ec '{mount}; umount in'")).code == 0;
+    rc_rig::needs!(Root, Found("bindfs", can_mount));
     let script = format!(
         r#"{mount}; rc-node watch in --quiet 3s -- "wc -c < {{}} >> sizes" 2> log & trap "kill $!; umount -l in" EXIT
         said() {{ timeout 100 sh -c "until grep -q \"$1\" log; do sleep 0.1; done"; }}

@@ -114,6 +114,7 @@ impl Drop for RunningCommand {
 
 #[test]
 fn every_way_to_run_a_command_takes_software() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));
     let result = |id: &str| desk.node.result(id.trim(), PATIENCE)["result"]["stdout"].clone();
@@ -147,6 +148,7 @@ fn every_way_to_run_a_command_takes_software() {
 
 #[test]
 fn a_lone_device_runs_requirements_and_scripts_without_a_node() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::new(Some(&channel));
     // As `pip freeze > requirements.txt` writes it in PowerShell.
@@ -169,6 +171,7 @@ fn a_lone_device_runs_requirements_and_scripts_without_a_node() {
 
 #[test]
 fn a_mistake_ends_every_verb_with_code_2() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));
     desk.write("in/a", "");
@@ -193,6 +196,7 @@ fn a_mistake_ends_every_verb_with_code_2() {
 
 #[test]
 fn waiting_verbs_show_the_steps_and_end_at_ctrl_c() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));
     channel.control(&["stall repodata"]);
@@ -233,6 +237,7 @@ fn waiting_verbs_show_the_steps_and_end_at_ctrl_c() {
 
 #[test]
 fn an_installation_that_fails_is_reported() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));
     desk.write("in/a", "");
@@ -250,6 +255,7 @@ fn an_installation_that_fails_is_reported() {
 
 #[test]
 fn software_is_listed_updated_and_removed() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let desk = SoftwareDesk::started(Some(&channel));
     channel.control(&["hide -2.0-"]);
@@ -277,6 +283,7 @@ fn software_is_listed_updated_and_removed() {
 
 #[test]
 fn what_is_not_found_leads_to_with() {
+    rc_rig::needs!(Python);
     let desk = SoftwareDesk::started(None);
     desk.write("a", "");
     // The machine may have any program and module, so the commands look in no directory, and in none of packages.

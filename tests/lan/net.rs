@@ -9,24 +9,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::collections::HashMap;
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use tempfile::TempDir;
 
-/// The programs that a LAN needs, each with its Debian package.
-const PROGRAMS: [(&str, &str); 9] = [
-    ("ip", "iproute2"),
-    ("tc", "iproute2"),
-    ("nft", "nftables"),
-    ("nsenter", "util-linux"),
-    ("ping", "iputils-ping"),
-    ("vde_switch", "vde-switch"),
-    ("wirefilter", "vde-wirefilter"),
-    ("wg-quick", "wireguard-tools"),
-    ("wireguard-go", "wireguard-go"),
-];
+/// The programs that a LAN needs.
+const PROGRAMS: [&str; 9] =
+    ["ip", "tc", "nft", "nsenter", "ping", "vde_switch", "wirefilter", "wg-quick", "wireguard-go"];
 
 /// Tells the LANs of one process apart.
 static COUNT: AtomicU32 = AtomicU32::new(0);
@@ -80,28 +70,16 @@ pub fn unique_name() -> String {
     format!("rc{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Why this machine cannot make a LAN; `None` if it can.
-pub fn missing() -> Option<String> {
-    if !cfg!(target_os = "linux") {
-        return Some("network namespaces are Linux's".to_owned());
+/// Whether this machine can make a LAN. If not, a note says why.
+pub fn is_possible() -> bool {
+    rc_rig::needs!(Root, Python);
+    for program in PROGRAMS {
+        rc_rig::needs!(Program(program));
     }
-    if fs::metadata("/proc/self").map_or(1, |meta| meta.uid()) != 0 {
-        return Some("needs root".to_owned());
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    for (program, package) in PROGRAMS {
-        if !std::env::split_paths(&path).any(|dir| dir.join(program).exists()) {
-            return Some(format!("needs the program `{program}` (Debian: {package})"));
-        }
-    }
-    let probe = unique_name();
-    let made = Command::new("ip").args(["netns", "add", &probe]).output();
-    let _ = Command::new("ip").args(["netns", "del", &probe]).output();
-    match made {
-        Ok(output) if output.status.success() => None,
-        Ok(output) => Some(format!("no namespaces here: {}", String::from_utf8_lossy(&output.stderr).trim())),
-        Err(error) => Some(error.to_string()),
-    }
+
+    let probe = format!("ip netns add {0} && ip netns del {0}", unique_name());
+    rc_rig::needs!(Found("network namespaces", rc_rig::succeeds(&probe)));
+    true
 }
 
 /// Sends a signal to every process in a namespace.

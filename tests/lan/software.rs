@@ -49,6 +49,7 @@ fn waits_for(device: &Device, id: &str, words: &str) {
 
 #[test]
 fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
+    rc_rig::needs!(PackageManagers);
     let Some(mut lan) = Lan::new(4, Family::Both) else { return };
     let mut channel = channel_at(&lan, 0);
     // barn has micromamba, and reaches no source.
@@ -85,6 +86,7 @@ fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
 
 #[test]
 fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
+    rc_rig::needs!(PackageManagers);
     let Some(mut lan) = Lan::new(3, Family::Both) else { return };
     let channel = channel_at(&lan, 0);
     use_channel(&mut lan, 0, &channel);
@@ -106,6 +108,7 @@ fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
 
 #[test]
 fn after_a_split_one_lock_counts() {
+    rc_rig::needs!(PackageManagers);
     let Some(mut lan) = Lan::new(2, Family::Both) else { return };
     let channels = [0, 1].map(|host| channel_at(&lan, host));
     channels[0].control(&["hide -2.0-"]);

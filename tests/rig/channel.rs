@@ -1,4 +1,4 @@
-//! A tiny conda channel and wheel index on loopback, for the real micromamba and uv, which must be on the `PATH`.
+//! A tiny conda channel and wheel index on loopback, for the real micromamba and uv. Its tests need `PackageManagers`.
 //! `channel.py` builds and serves the packages, for x86_64 and aarch64.
 //!
 //! | conda package | has |
@@ -48,12 +48,6 @@ impl TestChannel {
     }
 
     fn start_by(mut python: Command) -> Self {
-        for tool in ["micromamba", "uv"] {
-            assert!(
-                Command::new(tool).arg("--version").output().is_ok(),
-                "the tests of software need {tool} on the PATH"
-            );
-        }
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join("control"), "").expect("a new file");
         python.args(["-c", include_str!("channel.py")]).arg(dir.path());

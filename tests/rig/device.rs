@@ -169,6 +169,11 @@ impl Device {
         said.json()
     }
 
+    /// The sandbox level that the node has started.
+    pub fn sandbox_level(&self) -> u8 {
+        self.json(&["status"])["sandbox_level"].as_u64().and_then(|level| level.try_into().ok()).unwrap_or(0)
+    }
+
     /// Joins the cluster that the ticket is from.
     pub fn join(&self, ticket: &str) {
         let said = self.say(&["join", ticket]);

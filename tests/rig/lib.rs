@@ -11,6 +11,7 @@ pub mod eventually;
 pub mod executable;
 pub mod own_process;
 pub mod pace;
+mod prerequisite;
 pub mod receiver;
 pub mod sample;
 pub mod screen;
@@ -21,3 +22,5 @@ pub mod signals;
 #[cfg(unix)]
 pub mod snapshot;
 pub mod wait;
+
+pub use prerequisite::{Prerequisite, require, succeeds};

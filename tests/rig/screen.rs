@@ -11,11 +11,7 @@ impl Screen {
     /// Starts `bash` after the words of `login`, in a window of 24 rows and 100 columns. `None`, after a message, without
     /// tmux.
     pub fn open(login: &[String]) -> Option<Self> {
-        if Command::new("tmux").arg("-V").output().is_err() {
-            assert!(std::env::var_os("CI").is_none(), "tmux is missing");
-            eprintln!("SKIPPED: tmux is missing");
-            return None;
-        }
+        crate::needs!(Program("tmux"), Program("pgrep"));
         let screen = Self(tempfile::tempdir().expect("a temporary directory"));
         let mut words = vec!["new-session", "-d", "-x", "100", "-y", "24"];
         words.extend(login.iter().map(String::as_str));

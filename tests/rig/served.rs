@@ -13,7 +13,7 @@ pub const SERVING: [&str; 2] = ["--allow", "command,serve,network_access"];
 
 /// The arguments that add the service `web`, which answers with `word`.
 pub fn add_web<'a>(node: &Device, word: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
-    let has_cells = node.json(&["status"])["sandbox_level"] == 2;
+    let has_cells = node.sandbox_level() == 2;
     let network = if has_cells { &[][..] } else { &["--allow-network"] };
     [&["serve", "add", "web", "--port", "8000"], network, flags, &["--", "python3", "-c", SERVER, "{port}", word]]
         .concat()

@@ -1,4 +1,4 @@
-//! Lets the programs that a test starts receive signals, however the tests were started.
+//! Signals for the programs that a test starts.
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -16,4 +16,10 @@ pub fn stop_ignoring() {
             runtime.shutdown_background();
         }
     }
+}
+
+/// Sends a signal, such as `KILL`, to a process, or to a group if `target` is negative. Returns whether that exists.
+/// Uses the shell, because a minimal system has no program `kill`.
+pub fn send(name: &str, target: impl std::fmt::Display) -> bool {
+    crate::succeeds(&format!("kill -s {name} -- {target}"))
 }

@@ -78,12 +78,11 @@ WantedBy=multi-user.target
     assert!(user.text.contains("WantedBy=default.target") && !user.text.contains("network-online"), "{}", user.text);
     assert!(user.start.iter().all(|step| step.words[..2] == ["systemctl", "--user"]));
     assert!(matches!(user.needs, BootPrerequisite::Unless(..)) && unit.needs == BootPrerequisite::Nothing);
+    rc_rig::needs!(Program("systemd-analyze"));
     for unit in [unit, user] {
         file::write(&unit, ServiceFileState::Nothing).expect("room");
-        let Ok(said) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&unit.file).output() else {
-            // This machine has no systemd.
-            return;
-        };
+        let said =
+            Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&unit.file).output().expect("it starts");
         let said = String::from_utf8_lossy(&said.stderr).into_owned();
         assert!(!said.contains("rc-node.service"), "{said}");
     }

@@ -43,6 +43,7 @@ fn task(parameters: &Value, output: &str) -> TaskResult {
 
 #[test]
 fn tables_that_python_writes_are_read_and_those_that_we_write_are_read_by_python() {
+    rc_rig::needs!(Python);
     let mut cells = Vec::new();
     for case in python(&["write", "1"], b"").as_array().unwrap() {
         let (bytes, names, rows): (Vec<u8>, Vec<String>, Vec<Vec<String>>) =

@@ -10,6 +10,7 @@ use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
 pub(crate) use rc_rig::eventually::eventually;
+use rc_rig::{Prerequisite, require};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -71,8 +72,7 @@ impl SandboxRig {
         let key = dir.path().file_name().and_then(|name| name.to_str()).expect("a name").replace('.', "");
         shelter.use_groups(CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key)).await;
         let shelter = Arc::new(shelter);
-        if shelter.tier() != tier {
-            eprintln!("SKIPPED for {}: {:?}", tier.text(), shelter.shortfalls());
+        if !has_tier(&shelter, tier) {
             return None;
         }
         if work_owner_differs(&work_root) {
@@ -115,18 +115,26 @@ impl SandboxRig {
     }
 }
 
-/// Every tier that restricts programs and works on this system. If there is none, a message says so.
+/// Whether a sandbox has started at this tier, as it must in CI.
+pub(crate) fn has_tier(sandbox: &Sandbox, tier: SandboxTier) -> bool {
+    if sandbox.tier() != tier {
+        eprintln!("{:?}", sandbox.shortfalls());
+    }
+    require(Prerequisite::SandboxLevel(tier as u8, sandbox.tier() as u8))
+}
+
+/// Whether a sandbox of namespaces also has a network of its own, as it must in CI.
+pub(crate) fn has_own_network(cell: &SandboxRig) -> bool {
+    cell.tier == SandboxTier::Namespaces
+        && require(Prerequisite::Found("network namespaces", cell.shelter.own_network()))
+}
+
+/// Every tier that restricts programs and works on this system.
 pub(crate) async fn cells() -> Vec<SandboxRig> {
+    rc_rig::needs!(Python);
     let mut cells = Vec::new();
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         cells.extend(SandboxRig::new(tier, CommandGrants::default()).await);
-    }
-    if cells.is_empty() {
-        eprintln!("SKIPPED: this system holds nothing, neither by namespaces nor by filters");
-    }
-    if !Path::new(PYTHON).exists() {
-        eprintln!("SKIPPED: the attacks are written for {PYTHON}, which is not there");
-        return Vec::new();
     }
     cells
 }

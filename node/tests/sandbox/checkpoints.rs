@@ -115,6 +115,7 @@ async fn logs_and_locks_that_stay_open_are_copied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_database_is_copied_whole() {
+    rc_rig::needs!(Python);
     let with_journal = async |journal: &str| {
         let open = "import sqlite3, time\ndb = sqlite3.connect(\"state/db\")\n";
         let write = format!(
@@ -134,6 +135,7 @@ async fn a_busy_database_is_copied_whole() {
 /// Changes to mapped memory leave the file's date as it is, and the file is large enough for its hash to be remembered.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mapped_file_is_copied_in_its_pauses() {
+    rc_rig::needs!(Python);
     let write = "import mmap, os, time\nfile = os.open(\"state/m\", os.O_RDWR | os.O_CREAT); os.ftruncate(file, 300000)\n\
                  memory = mmap.mmap(file, 0)\nwhile True:\n memory[0] += 1; memory[1] += 1; time.sleep(3)";
     let check = "first, second = open(\"state/m\", \"rb\").read(2); print(first == second, first > 1)";

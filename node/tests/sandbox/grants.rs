@@ -15,6 +15,7 @@ async fn ask(cell: &SandboxRig, sandbox: SandboxOptions, script: &str) -> Result
 
 #[tokio::test]
 async fn a_granted_path_opens_and_nothing_beside_it() {
+    rc_rig::needs!(Python);
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         let dir = tempfile::tempdir().unwrap();
         let (granted, beside) = (dir.path().join("granted"), dir.path().join("beside"));
@@ -76,6 +77,7 @@ attempt("by dots", lambda: open("{g}/../beside/file").read())
 
 #[tokio::test]
 async fn software_can_be_read_and_run_without_asking_but_not_changed() {
+    rc_rig::needs!(Python);
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         let dir = tempfile::tempdir().unwrap();
         let software = dir.path().join("software");
@@ -122,6 +124,7 @@ attempt("create", lambda: open("{software}/new", "w"))
 
 #[tokio::test]
 async fn what_this_device_cannot_enforce_is_refused_and_not_ignored() {
+    rc_rig::needs!(Python);
     let plain = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await.unwrap();
     assert_eq!(plain.handler.enforces(), ["file_size", "memory"]);
     let offline = SandboxOptions { allow_network: Some(false), ..SandboxOptions::default() };

@@ -23,10 +23,7 @@ fn left(cell: &SandboxRig) -> Vec<String> {
 #[tokio::test]
 async fn processor_time_is_that_of_all_processes_together() {
     for cell in cells().await {
-        if !cell.shelter.limits_cpu() {
-            eprintln!("SKIPPED for {}: {:?}", cell.tier.text(), cell.shelter.shortfalls());
-            continue;
-        }
+        rc_rig::needs!(ControlGroups(cell.shelter.limits_cpu()));
         let sandbox = SandboxOptions { cpu_percent: Some(20.0), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox, timeout: Duration::from_secs(60), ..quick() };
         // Three busy loops.

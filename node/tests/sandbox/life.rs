@@ -172,7 +172,7 @@ async fn when_the_spawner_is_killed_its_programs_die_and_the_next_one_starts() {
         let kill = async {
             eventually("it runs", async || alive_with(&token).len() >= 2).await;
             let spawner = alive_with(&token).into_iter().find_map(spawner_of).expect("it started them");
-            assert!(std::process::Command::new("kill").args(["-9", &spawner.to_string()]).status().unwrap().success());
+            assert!(rc_rig::signals::send("KILL", spawner));
         };
         let (done, ()) = tokio::join!(rc_node::handlers::TaskHandler::execute(&cell.handler, ctx, payload), kill);
         assert_eq!(done.unwrap_err().class, ErrorClass::ResourceExhausted);

@@ -4,7 +4,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-use super::cell::{SandboxRig, all_refused, attack, cells, eventually, open, quick, token};
+use super::cell::{SandboxRig, all_refused, attack, cells, eventually, has_own_network, open, quick, token};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{ErrorClass, SandboxOptions, TaskHandler, TaskLimits};
 use rc_node::sandbox::SandboxTier;
@@ -50,7 +50,7 @@ attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long
 "#
             ))
             .await;
-        let has_loopback = cell.tier == SandboxTier::Namespaces && cell.shelter.own_network();
+        let has_loopback = has_own_network(&cell);
         for own in ["udp", "listen"] {
             assert_eq!(seen.remove(own).unwrap(), if has_loopback { "done" } else { "EACCES" });
         }
@@ -61,16 +61,13 @@ attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long
         assert!(path_listener.accept().is_err(), "somebody connected");
         assert_eq!(seen["io_uring"], "EPERM");
         assert_eq!((&*seen["sctp"], &*seen["tcp"]), ("EACCES", if has_loopback { "ECONNREFUSED" } else { "EACCES" }));
-        if cell.tier == SandboxTier::Namespaces && !cell.shelter.own_network() {
-            eprintln!("note: no network of its own here; the filter alone refused");
-        }
     }
 }
 
 #[tokio::test]
 async fn a_command_has_a_loopback_of_its_own_at_level_2() {
     for cell in cells().await {
-        if cell.tier != SandboxTier::Namespaces || !cell.shelter.own_network() {
+        if !has_own_network(&cell) {
             continue;
         }
         let hold = r#"
@@ -128,6 +125,7 @@ attempt("pair", pair)
 
 #[tokio::test]
 async fn a_task_that_asks_and_is_granted_reaches_the_network() {
+    rc_rig::needs!(Python);
     let grants = CommandGrants { network: true, ..CommandGrants::default() };
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         let Some(cell) = SandboxRig::new(tier, grants.clone()).await else { continue };

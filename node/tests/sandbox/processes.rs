@@ -1,12 +1,12 @@
 //! No access to other processes, and no escape through namespaces or privileges.
 
 use super::cell::{Victim, all_refused, cells};
+use rc_rig::{Prerequisite, require};
 
 #[tokio::test]
 async fn no_process_outside_is_signalled_or_traced() {
     for cell in cells().await {
-        if !cell.shelter.guards_signals() {
-            eprintln!("SKIPPED for {}: this kernel does not restrict signals", cell.tier.text());
+        if !require(Prerequisite::Found("Landlock for signals", cell.shelter.guards_signals())) {
             continue;
         }
         let mut victim = Victim::new();
@@ -107,11 +107,8 @@ attempt("x32", lambda: call(libc.syscall, 0x40000000 + 39))
 }
 
 #[tokio::test]
+#[cfg(target_arch = "x86_64")]
 async fn a_program_of_another_architecture_is_killed_not_obeyed() {
-    if cfg!(not(target_arch = "x86_64")) {
-        eprintln!("SKIPPED: the attack is for x86_64");
-        return;
-    }
     for cell in cells().await {
         // `int 0x80` uses the 32-bit table of system calls, where the numbers have other meanings.
         let script = r#"

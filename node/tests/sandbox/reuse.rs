@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::cell::{SandboxRig, attack, cells, current_uid, eventually, open, token};
+use super::cell::{SandboxRig, attack, cells, eventually, has_own_network, open, token};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::sandbox::{AccessPolicy, LaunchError, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,12 +51,9 @@ impl ReuseRig {
     async fn new() -> Option<Self> {
         let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").expect("Linux has it");
         let version: Vec<u32> = release.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
-        if version[..] < [5, 8][..] || !Path::new("/usr/bin/python3").exists() {
-            eprintln!("SKIPPED: needs Linux 5.8 and /usr/bin/python3");
-            return None;
-        }
+        rc_rig::needs!(Python, Found("Linux 5.8", version[..] >= [5, 8][..]));
         let cell = SandboxRig::new(SandboxTier::Namespaces, CommandGrants::default()).await?;
-        cell.shelter.own_network().then_some(Self { cell, read: Vec::new(), network: false })
+        has_own_network(&cell).then_some(Self { cell, read: Vec::new(), network: false })
     }
 
     async fn launch(&self, argv: &[&str], cwd: &str) -> Result<SandboxedProcess, LaunchError> {
@@ -187,10 +184,7 @@ async fn a_program_gets_its_own_grants_as_they_are_now() {
 async fn changes_of_the_device_reach_the_next_program() {
     const INSIDE: &str = "RC_NODE_TEST_OWN_MOUNTS";
     if std::env::var_os(INSIDE).is_none() {
-        if current_uid() != 0 || !Command::new("unshare").args(["-m", "true"]).status().is_ok_and(|end| end.success()) {
-            eprintln!("SKIPPED: needs root and a mount namespace");
-            return;
-        }
+        rc_rig::needs!(Root, Python);
         let mut run = Command::new("unshare");
         run.arg("-m").arg(std::env::current_exe().unwrap()).env(INSIDE, "1");
         let output = run.args(["--exact", "reuse::changes_of_the_device_reach_the_next_program"]).output().unwrap();
@@ -256,7 +250,7 @@ async fn one_cell_at_most_waits_for_long_and_a_dead_one_is_replaced() {
     }
     eventually("the others end", async || cells.iter().filter(|pid| is_alive(**pid)).count() <= 1).await;
     let (waiting, _) = rig.shell("true").await;
-    Command::new("kill").args(["-9", &waiting.to_string()]).status().unwrap();
+    rc_rig::signals::send("KILL", waiting);
     assert_eq!(rig.shell("echo x >>once; cat once").await.1, "x\n");
 }
 

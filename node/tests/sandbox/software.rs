@@ -21,6 +21,7 @@ const POST_LINK: &str = "bin/.tool-post-link.sh";
 
 #[tokio::test]
 async fn commands_find_their_software_wherever_the_data_directory_is() {
+    rc_rig::needs!(PackageManagers);
     let program = format!("#!/bin/sh\ncat {PLACEHOLDER}/linked\n");
     let pack = TestPack::of(
         "tool",
@@ -56,6 +57,7 @@ async fn commands_find_their_software_wherever_the_data_directory_is() {
 
 #[tokio::test]
 async fn scripts_touch_only_their_environment_and_commands_only_read_it() {
+    rc_rig::needs!(PackageManagers);
     let (outside, word) = (TestDirectory::new(), token());
     open(&outside.0, 0o777);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -89,6 +91,7 @@ async fn scripts_touch_only_their_environment_and_commands_only_read_it() {
 
 #[tokio::test]
 async fn failures_are_reported_and_leave_nothing() {
+    rc_rig::needs!(PackageManagers);
     let dir = TestDirectory::new();
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;
@@ -115,6 +118,7 @@ async fn failures_are_reported_and_leave_nothing() {
 
 #[tokio::test]
 async fn an_older_micromamba_installs_too() {
+    rc_rig::needs!(PackageManagers);
     let pack = TestPack::of("tool", &[("bin/tool", "#!/bin/sh\necho ran\n"), (POST_LINK, "true")]);
     let older = r#"case "$*" in *--skip-run*) echo "not expected: $*" >&2; exit 109;; esac; exec %s "$@""#;
     shell(&pack.dir.0, &format!(r#"printf '#!/bin/sh\n{older}' "$(command -v micromamba)" >micromamba"#));
@@ -131,6 +135,7 @@ python -c 'import os, sys, pure; print(os.path.exists(pure.__cached__), pure.__f
 
 #[tokio::test]
 async fn wheels_go_into_the_python_of_the_pack() {
+    rc_rig::needs!(PackageManagers);
     let python = [("bin/python", "->/usr/bin/python3"), ("bin/python3", "->python"), ("pyvenv.cfg", "home = /usr/bin")];
     let pack = TestPack::of("python", &python).wheel("pure");
     let dir = TestDirectory::new();
@@ -144,6 +149,7 @@ async fn wheels_go_into_the_python_of_the_pack() {
 
 #[tokio::test]
 async fn a_phone_uses_its_own_python_and_what_its_owner_provides() {
+    rc_rig::needs!(PackageManagers);
     let phone: SoftwarePlatform = "android-aarch64 python=3.12".parse().unwrap();
     let mut pack = TestPack::new(phone.clone()).wheel("pure");
     pack.section.provided = vec!["sed".to_owned()];

@@ -10,10 +10,7 @@ const NOBODY: u32 = 65_534;
 #[test]
 fn all_of_it_holds_for_an_ordinary_user_too() {
     use std::os::unix::process::CommandExt;
-    if current_uid() != 0 {
-        eprintln!("SKIPPED: these tests run as an ordinary user already");
-        return;
-    }
+    rc_rig::needs!(Found("root", current_uid() == 0));
     // Copies, because the unprivileged user cannot read the originals.
     let dir = tempfile::tempdir().unwrap();
     open(dir.path(), 0o755);
@@ -28,9 +25,11 @@ fn all_of_it_holds_for_an_ordinary_user_too() {
     let own = dir.path().join("tmp");
     std::fs::create_dir(&own).unwrap();
     open(&own, 0o777);
+    let lacks = format!("root,control groups,{}", std::env::var("RC_TEST_LACKS").unwrap_or_default());
     let mut run = Command::new(tests);
     run.args(["--skip", "users::", "--test-threads", "1"])
         .env("RC_NODE_TEST_PROGRAM", node)
+        .env("RC_TEST_LACKS", lacks)
         .env("TMPDIR", &own)
         .current_dir(dir.path());
     let output = run.uid(NOBODY).gid(NOBODY).output().unwrap();

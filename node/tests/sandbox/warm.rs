@@ -110,6 +110,7 @@ async fn output_of_one_task_never_reaches_another() {
 /// Unlike a shell, Python reads all that is in the pipe.
 #[tokio::test]
 async fn a_line_that_a_program_prints_while_it_starts_is_not_taken_for_its_answer() {
+    rc_rig::needs!(Python);
     let program = "import sys, time\nprint('loading', flush=True); time.sleep(0.2)\n\
                    for line in sys.stdin: time.sleep(0.2); print(line.strip(), flush=True)";
     let check = |rig: WarmRig| async move {
@@ -193,9 +194,7 @@ async fn a_process_that_exits_ends_its_task_like_any_command() {
 #[tokio::test]
 async fn a_program_that_waits_for_input_without_an_answer_is_told_so() {
     // Kernels without their symbols do not say where a process sleeps.
-    if !std::path::Path::new("/proc/self/wchan").exists() {
-        return eprintln!("SKIPPED: this kernel has no wchan");
-    }
+    rc_rig::needs!(Found("wchan", std::path::Path::new("/proc/self/wchan").exists()));
     let check = |rig: WarmRig| async move {
         let stalls = async |argv: serde_json::Value| {
             let mut task = rig.task("printf 'no end'");

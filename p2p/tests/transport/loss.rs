@@ -128,7 +128,7 @@ async fn gossip_of_a_restarted_member_arrives_while_the_connection_of_its_old_pr
     let old = Victim::start(&key, &free_address(), &a.address);
     a.up_with(key.public().to_peer_id()).await;
     // It stands still without closing anything, as after a power cut.
-    assert!(Command::new("kill").args(["-STOP", &old.0.id().to_string()]).status().unwrap().success());
+    assert!(rc_rig::signals::send("STOP", old.0.id()));
     let mut new = node_with(&[&a], |config| config.keypair = key).await;
     new.up_with(a.id()).await;
     new.client.gossip(&b"news"[..]).unwrap();

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use rc_rig::device::{CliOutput, finish};
+use rc_rig::{Prerequisite, require};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -111,12 +112,7 @@ const REPAIRED: [(&str, &str, &str); 7] = [
 ];
 
 fn is_installed() -> bool {
-    let is_there = Command::new("parallel").arg("--version").output().is_ok_and(|said| said.stdout.starts_with(b"GNU"));
-    if !is_there {
-        assert!(std::env::var_os("CI").is_none(), "GNU parallel is not installed");
-        eprintln!("SKIPPED: this needs GNU parallel");
-    }
-    is_there
+    require(Prerequisite::Found("GNU parallel", rc_rig::succeeds("parallel --version | grep ^GNU")))
 }
 
 /// Runs a command line, followed by these files, in a new directory.

@@ -40,6 +40,7 @@ fn words_have_roles() {
 /// The oracle: a line needs bash exactly if dash does something else with it.
 #[test]
 fn a_line_needs_bash_if_dash_reads_it_in_another_way() {
+    rc_rig::needs!(Program("dash"), Program("bash"));
     let run = |shell: &str, line: &str| {
         let dir = tempfile::tempdir().unwrap();
         let said = Command::new(shell).args(["-c", line]).current_dir(dir.path()).output().ok()?;
@@ -73,9 +74,7 @@ fn a_line_needs_bash_if_dash_reads_it_in_another_way() {
         "case a in a) echo one;; *) echo two;; esac # &>",
         "{ echo a,b; }; [ a = a ]",
     ] {
-        let (Some(dash), Some(bash)) = (run("dash", line), run("bash", line)) else {
-            return eprintln!("SKIPPED: needs dash and bash");
-        };
+        let [dash, bash] = ["dash", "bash"].map(|shell| run(shell, line).expect("it starts"));
         assert_eq!(ShellLine::plain(line).needs_bash, dash != bash, "{line}");
     }
 }

@@ -25,14 +25,10 @@ fn with_files<T>(files: &FileContents, work: impl FnOnce(&FileAccess<'_>) -> T) 
 
 /// `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose other cases.
 fn compare(kind: &str, read: impl Fn(&FileAccess<'_>) -> Result<ListedSoftware, String>) {
-    let python = || Command::new("python3");
-    if !python().args(["-c", "import pip, tomllib"]).output().is_ok_and(|ended| ended.status.success()) {
-        assert!(std::env::var_os("CI").is_none(), "CI needs Python 3.11 with pip");
-        return eprintln!("SKIPPED: the oracle needs Python 3.11 with pip");
-    }
+    rc_rig::needs!(Found("Python 3.11 with pip", rc_rig::succeeds("python3 -c 'import pip, tomllib'")));
     let setting = |name, usual: &str| std::env::var(name).unwrap_or_else(|_| usual.to_owned());
     let numbers = [setting("RC_DIFFERENTIAL_CASES", "250"), setting("RC_DIFFERENTIAL_SEED", "1")];
-    let ended = python().args(["-c", include_str!("oracle.py"), kind]).args(numbers).output().unwrap();
+    let ended = Command::new("python3").args(["-c", include_str!("oracle.py"), kind]).args(numbers).output().unwrap();
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     let cases: Vec<OracleCase> = serde_json::from_slice(&ended.stdout).unwrap();
     let (mut accepted, mut refused) = (0, 0);

@@ -105,10 +105,7 @@ fn version_1_has_a_directory_for_each_controller_and_old_ones_are_swept() {
 async fn the_kernels_own_groups_are_made_limited_and_removed() {
     let key = format!("test-{}", std::process::id());
     let groups = CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key);
-    if !groups.has(CgroupController::Memory) {
-        eprintln!("SKIPPED: no control groups can be made here");
-        return;
-    }
+    rc_rig::needs!(ControlGroups(groups.has(CgroupController::Memory)));
     let group = groups.make(&GroupLimits { memory_bytes: Some(64 << 20), ..GroupLimits::default() }).unwrap();
     let (dir, fds) = (group.parts[0].dir.clone(), group.procs_fds().unwrap());
     let mut child = std::process::Command::new("sleep").arg("600").spawn().unwrap();

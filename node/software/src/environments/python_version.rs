@@ -42,6 +42,7 @@ for asked in sys.argv[1:]: print(all(f'3.12.{n}' in SpecifierSet(asked) for n in
 
     #[test]
     fn versions_are_judged_as_pip_judges_them() {
+        rc_rig::needs!(Python, PipWheel);
         let mut cases = Vec::new();
         for version in ["2", "3", "4", "3.9", "3.11", "3.12", "3.13", "3.11.4", "3.12.0", "3.12.4", "3.13.0"] {
             cases.extend(["==", "!=", ">=", ">", "<=", "<"].map(|operator| format!("{operator}{version}")));

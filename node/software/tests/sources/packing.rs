@@ -14,6 +14,7 @@ fn printed(line: &str, dir: &std::path::Path) -> String {
 
 #[tokio::test]
 async fn a_pack_has_what_an_installation_needs_and_each_package_is_downloaded_once() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let request = format!("hello scripted py-arrays python={} pip:binary pip:science", channel.python);
@@ -44,6 +45,7 @@ async fn a_pack_has_what_an_installation_needs_and_each_package_is_downloaded_on
 
 #[tokio::test]
 async fn a_file_with_another_sum_is_refused_or_downloaded_again() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let lock = device.resolve(&format!("hello python={} pip:pure", channel.python), &[ARM]).await.unwrap();
@@ -63,6 +65,7 @@ async fn a_file_with_another_sum_is_refused_or_downloaded_again() {
 
 #[tokio::test]
 async fn progress_is_reported_during_a_download_and_dropping_the_call_ends_it() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let lock = device.resolve("large", &[ARM]).await.unwrap();
@@ -95,6 +98,7 @@ async fn progress_is_reported_during_a_download_and_dropping_the_call_ends_it() 
 
 #[tokio::test]
 async fn the_lists_of_an_interrupted_call_are_not_used() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     device.resolve("hello", &[X86]).await.unwrap();
@@ -108,12 +112,11 @@ async fn the_lists_of_an_interrupted_call_are_not_used() {
 
 #[tokio::test]
 async fn a_full_disk_is_named_and_leaves_no_damage() {
+    rc_rig::needs!(PackageManagers, Root);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let run = |line: &str| printed(line, device.dir.path());
-    if run("mkdir cache && mount -t tmpfs -o size=4k none cache && echo mounted").is_empty() {
-        return eprintln!("skipped: mounting a small disk needs root");
-    }
+    assert!(!run("mkdir cache && mount -t tmpfs -o size=4k none cache && echo mounted").is_empty());
     let mut results = Vec::new();
     for size in ["4k", "8k", "16k", "32k", "1m", "300m"] {
         run(&format!("mount -o remount,size={size} cache"));
@@ -127,6 +130,7 @@ async fn a_full_disk_is_named_and_leaves_no_damage() {
 /// The test runs itself in other processes, and kills each after some more requests.
 #[tokio::test]
 async fn a_killed_call_leaves_no_damage() {
+    rc_rig::needs!(PackageManagers);
     const CACHE: &str = "RC_TEST_KILLED_CACHE";
     let work = async |device: PackingDevice| {
         let lock = device.resolve("large python=3 pip:pure", &[ARM]).await.unwrap();

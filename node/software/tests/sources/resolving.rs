@@ -18,6 +18,7 @@ async fn check(channel: &TestChannel, rows: &[(&str, &str, &str)]) {
 
 #[tokio::test]
 async fn conda_packages_are_chosen_or_the_mistake_is_named() {
+    rc_rig::needs!(PackageManagers);
     let rows = [
         ("hello", X86, "libgreet=2.0 hello=2.0"),
         ("hello oldfriend", ARM, "libgreet=1.0 hello=1.0 oldfriend=1.0"),
@@ -35,6 +36,7 @@ async fn conda_packages_are_chosen_or_the_mistake_is_named() {
 
 #[tokio::test]
 async fn wheels_get_a_python_that_has_them() {
+    rc_rig::needs!(PackageManagers);
     let rows = [
         ("pip:app[more]", X86, "python=NEXT.0 pip:app=1.0 pip:extra=1.0 pip:pure=2.0"),
         ("python=REAL pip:app", ARM, "python=REAL.0 pip:app=1.0 pip:armonly=1.0 pip:pure=2.0"),
@@ -51,6 +53,7 @@ async fn wheels_get_a_python_that_has_them() {
 
 #[tokio::test]
 async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
+    rc_rig::needs!(PackageManagers);
     let rows = [
         ("py-arrays pip:science", X86, "python=NEXT.0 py-arrays=2.0 pip:science=1.0"),
         ("python=REAL py-arrays pip:oldscience", X86, "python=REAL.0 py-arrays=1.0 pip:oldscience=1.0"),
@@ -66,6 +69,7 @@ async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
 
 #[tokio::test]
 async fn a_mistake_in_the_wheels_is_named() {
+    rc_rig::needs!(PackageManagers);
     let no_wheel = |project: &str, place: &str| {
         let advice = format!("source packages are not built; conda-forge may have it: --with {project}");
         format!("pip:{project} has no wheel for Python {place}, and {advice}")
@@ -87,6 +91,7 @@ async fn a_mistake_in_the_wheels_is_named() {
 
 #[tokio::test]
 async fn devices_share_the_oldest_section_and_one_without_a_solution_fails_no_other() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let lock = device.resolve("modern", &[X86, "linux-x86_64 2.17"]).await.unwrap();
@@ -103,6 +108,7 @@ async fn devices_share_the_oldest_section_and_one_without_a_solution_fails_no_ot
 
 #[tokio::test]
 async fn a_later_platform_gets_the_same_versions_where_it_can() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let request = format!("hello modern python={} pip:pure", channel.python);
@@ -126,6 +132,7 @@ async fn a_later_platform_gets_the_same_versions_where_it_can() {
 
 #[tokio::test]
 async fn a_source_that_fails_is_not_the_fault_of_the_request() {
+    rc_rig::needs!(PackageManagers);
     let mut channel = TestChannel::start();
     let device = PackingDevice::new(&channel);
     let mut results = Vec::new();

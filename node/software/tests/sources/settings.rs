@@ -18,6 +18,7 @@ fn with_files(channel: &TestChannel, files: &[(&str, String)]) -> PackingDevice 
 
 #[tokio::test]
 async fn mirrors_with_passwords_are_used_and_nothing_else_of_the_settings() {
+    rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
     let url = channel.url.replace("//", "//me:secret@");
     let mirrors = format!("mirrored_channels:\n  conda-forge: [{url}/gone, {url}/conda-forge]");
@@ -45,6 +46,7 @@ async fn mirrors_with_passwords_are_used_and_nothing_else_of_the_settings() {
 
 #[tokio::test]
 async fn proxies_are_used() {
+    rc_rig::needs!(PackageManagers);
     let (channel, proxy) = (TestChannel::start(), TestChannel::start());
     let files = [
         (".condarc", format!("channel_alias: {}\nproxy_servers: {{http: '{}'}}", channel.url, proxy.url)),

@@ -32,6 +32,7 @@ async fn be_the_victim(order: &str) {
 
 #[tokio::test]
 async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
+    rc_rig::needs!(PackageManagers);
     if let Ok(order) = std::env::var(VICTIM) {
         return be_the_victim(&order).await;
     }
@@ -83,6 +84,7 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
 
 #[tokio::test]
 async fn the_files_are_on_the_disk_before_their_record() {
+    rc_rig::needs!(PackageManagers, Program("strace"));
     if let Ok(order) = std::env::var(VICTIM) {
         return be_the_victim(&order).await;
     }
@@ -96,10 +98,7 @@ async fn the_files_are_on_the_disk_before_their_record() {
             .args(["-f", "-y", "-b", "execve", "-e", "trace=fsync,syncfs,openat"])
             .arg(std::env::current_exe().unwrap());
         traced.args(["--exact", std::thread::current().name().unwrap()]).env("TMPDIR", &dir.0);
-        let Ok(traced) = traced.env(VICTIM, format!("2\n{}\n{}", dir.0.display(), pack.dir.0.display())).output()
-        else {
-            return eprintln!("SKIPPED: strace is missing");
-        };
+        let traced = traced.env(VICTIM, format!("2\n{}\n{}", dir.0.display(), pack.dir.0.display())).output().unwrap();
         let calls = String::from_utf8_lossy(&traced.stderr);
         let calls: Vec<_> =
             calls.lines().filter(|call| call.contains("rc-node-software") && !call.contains("conda-meta")).collect();
@@ -111,6 +110,7 @@ async fn the_files_are_on_the_disk_before_their_record() {
 
 #[tokio::test]
 async fn an_installation_that_is_given_up_ends_and_the_next_one_waits_for_that() {
+    rc_rig::needs!(PackageManagers);
     let (dir, word) = (TestDirectory::new(), token());
     let (endless, next) =
         (TestPack::of("tool", &[(POST_LINK, &format!("sleep {word}"))]), TestPack::of("b", &[("b", "")]));
@@ -132,6 +132,7 @@ async fn an_installation_that_is_given_up_ends_and_the_next_one_waits_for_that()
 
 #[tokio::test]
 async fn the_next_start_removes_an_environment_that_is_not_as_it_was_recorded() {
+    rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), TestPack::of("tool", &[("bin/tool", "x"), ("bin/other", "y")]));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     // A power cut may lose the end of the record, and a disk that ignores syncs may lose files.
@@ -153,6 +154,7 @@ async fn the_next_start_removes_an_environment_that_is_not_as_it_was_recorded() 
 
 #[tokio::test]
 async fn a_command_never_runs_without_its_software() {
+    rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), TestPack::of("tool", &[("bin/tool", "#!/bin/sh\necho ran\n")]));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;

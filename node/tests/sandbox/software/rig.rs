@@ -172,9 +172,7 @@ impl DeviceHome {
         open(&work_root, 0o711);
         let config = SandboxConfig { program: program(), work_root: work_root.clone(), tier_max: self.tier };
         let sandbox = Arc::new(Sandbox::new(config).await.expect(SET_UP));
-        if sandbox.tier() != self.tier {
-            eprintln!("SKIPPED for {}: {:?}", self.tier.text(), sandbox.shortfalls());
-        }
+        crate::cell::has_tier(&sandbox, self.tier);
         let environments = EnvironmentStore::open(self.settings.clone(), Arc::clone(&sandbox)).await.expect(SET_UP);
         environments.loaded().await;
         self.software.get_or_insert_with(|| TestDirectory(environments.directory().to_owned()));

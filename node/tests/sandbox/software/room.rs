@@ -10,7 +10,6 @@ use rc_node_software::{InstallError, SoftwareLock};
 
 use super::POST_LINK;
 use super::rig::{DeviceHome, TestDevice, TestDirectory, TestPack, shell};
-use crate::cell::current_uid;
 use rc_rig::eventually::eventually;
 
 /// A tiny pack whose environment takes so many MiB.
@@ -32,6 +31,7 @@ fn no_room<T: std::fmt::Debug>(done: Result<T, InstallError>) -> String {
 
 #[tokio::test]
 async fn locks_with_equal_sections_share_an_environment_until_both_are_removed() {
+    rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), pack_of(0, "a"));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;
@@ -57,6 +57,7 @@ async fn locks_with_equal_sections_share_an_environment_until_both_are_removed()
 
 #[tokio::test]
 async fn software_stays_as_long_as_a_warm_process_uses_it() {
+    rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), pack_of(0, "a"));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;
@@ -72,6 +73,7 @@ async fn software_stays_as_long_as_a_warm_process_uses_it() {
 
 #[tokio::test]
 async fn the_least_recently_used_goes_first_and_never_one_that_is_needed() {
+    rc_rig::needs!(PackageManagers);
     let (dir, [a, b, c]) = (TestDirectory::new(), ["a", "b", "c"].map(|name| pack_of(1, name)));
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     home.settings.bytes_max = 2_500_000;
@@ -118,10 +120,7 @@ const OWN_DISK: &str = "RC_TEST_OWN_DISK";
 
 #[tokio::test]
 async fn a_full_disk_costs_unused_environments_and_damages_none() {
-    if current_uid() != 0 {
-        eprintln!("SKIPPED: only root can mount a small disk");
-        return;
-    }
+    rc_rig::needs!(PackageManagers, Root);
     let Some(disk) = std::env::var_os(OWN_DISK) else {
         let dir = TestDirectory::new();
         let mut own = Command::new("unshare");

@@ -60,6 +60,7 @@ fn listed_by_git(dir: &Path) -> BTreeSet<PathBuf> {
 
 #[test]
 fn the_files_that_go_along_are_those_that_git_lists() {
+    rc_rig::needs!(Program("git"));
     let (options, mut left_out) = (WalkOptions::default(), 0);
     for seed in seeds(40) {
         let (place, mut dice) = (TestPlace::new(), SeededDice::new(seed));

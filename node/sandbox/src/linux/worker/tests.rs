@@ -146,10 +146,7 @@ fn a_grant_opens_one_directory_and_nothing_beside_it() {
     });
     let without_landlock = ["error"];
     let all = ["full", "reads", "does not write", "not beside", "not by a link", "not by dots"];
-    if said == without_landlock {
-        eprintln!("SKIPPED: this kernel has no landlock, and granting files was refused");
-        return;
-    }
+    rc_rig::needs!(Found("Landlock", said != without_landlock));
     assert_eq!(said, all);
 }
 

@@ -49,30 +49,17 @@ fn the_configured_limit_refuses_like_a_full_disk() {
 
 #[test]
 fn a_real_full_disk_refuses_and_recovers() {
+    rc_rig::needs!(UserNamespaces);
     let dir = tempfile::tempdir().expect("dir");
     // A file system of 4 MiB, mounted in a separate mount namespace so that it disappears with the child.
-    let script = "mount -t tmpfs -o size=4m tmpfs \"$RC_FULL_DIR\" || exit 77; exec \"$@\"";
+    let script = "mount -t tmpfs -o size=4m tmpfs \"$RC_FULL_DIR\" && exec \"$@\"";
     let status = Command::new("unshare")
         .args(["--mount", "--map-root-user", "sh", "-c", script, "sh"])
         .arg(env::current_exe().expect("this binary"))
         .args(["--exact", &test_name(module_path!(), "child_on_a_small_disk"), "--ignored"])
         .env("RC_FULL_DIR", dir.path())
         .status();
-    match status.map(|status| status.code()) {
-        Ok(Some(0)) => {}
-        Ok(Some(1 | 77)) | Err(_) if !can_mount(dir.path()) => {
-            eprintln!("skipped: this system does not allow mounts")
-        }
-        other => panic!("{other:?}"),
-    }
-}
-
-fn can_mount(dir: &Path) -> bool {
-    Command::new("unshare")
-        .args(["--mount", "--map-root-user", "mount", "-t", "tmpfs", "tmpfs"])
-        .arg(dir)
-        .status()
-        .is_ok_and(|status| status.success())
+    assert!(status.expect("it starts").success());
 }
 
 #[test]
