@@ -17,8 +17,6 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The beginning of the versions that know no barriers.
-const WITHOUT_BARRIERS: &str = "0.1.0";
 /// The timeout that the first release gives a task without one.
 const FIRST_TIMEOUT: TimeSpan = TimeSpan::from_secs(300);
 /// Most dependencies of a flow that is searched for without barriers; earlier releases stalled long before that.
@@ -30,6 +28,12 @@ const SORTED_BYTES_MAX: usize = 1 << 20;
 /// A device that has just vanished must not hold up a submit for longer.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 
+/// Whether a device has one of the two releases that know neither barriers nor files inside tasks, keep no work
+/// directories, and answer no questions about their stores.
+pub(super) fn is_before_0_2(version: &str) -> bool {
+    version.starts_with("0.1.")
+}
+
 /// The earlier releases that members of the cluster run.
 #[derive(Clone, Copy, Default)]
 pub(super) struct OldMembers {
@@ -40,8 +44,11 @@ pub(super) struct OldMembers {
 impl OldMembers {
     pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>) -> Self {
         let peers = service.node().peers().await.unwrap_or_default();
-        let any = |version: &str| peers.iter().flat_map(|peer| &peer.version).any(|own| own.starts_with(version));
-        Self { first_release: any(FIRST_RELEASE), without_barriers: any(WITHOUT_BARRIERS) }
+        let versions = || peers.iter().filter_map(|peer| peer.version.as_deref());
+        Self {
+            first_release: versions().any(|version| version == FIRST_RELEASE),
+            without_barriers: versions().any(is_before_0_2),
+        }
     }
 
     /// Whether a new flow is submitted as these tasks, which have no barriers.

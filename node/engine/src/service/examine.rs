@@ -1,6 +1,7 @@
 //! Finds the device that keeps the work directory of a failed command, or has the terminal of a running one.
 
 use super::ClusterService;
+use super::earlier_releases::is_before_0_2;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use async_trait::async_trait;
@@ -135,7 +136,7 @@ impl<N: NodeApi> ClusterService<N> {
                 .hint("try again when it is online")
         })?;
         let answer = rc_node_workdirs::ask(stream, &request).await.map_err(|error| match version {
-            Some(version) if version != env!("CARGO_PKG_VERSION") && error.kind() != io::ErrorKind::TimedOut => {
+            Some(version) if is_before_0_2(&version) && error.kind() != io::ErrorKind::TimedOut => {
                 ApiProblem::work_dir_not_found(NOT_KEPT, format!("{name} runs rc-node {version}, which keeps none"))
                     .hint(format!("upgrade {name}, and run the command again"))
             }

@@ -1,6 +1,7 @@
 //! Decides whether clients should put small files inside their tasks.
 
 use super::ClusterService;
+use super::earlier_releases::is_before_0_2;
 use crate::node::api::NodeApi;
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::reports::PeerReport;
@@ -15,7 +16,7 @@ const LOG_BYTES_MAX: u64 = 512 << 20;
 fn is_old(peer: &PeerReport) -> bool {
     match &peer.record {
         Some(record) => !record.capacity.permissions.contains(Capacity::DATA_CAPABILITY),
-        None => peer.version.as_ref().is_some_and(|version| version.starts_with("0.1.")),
+        None => peer.version.as_deref().is_some_and(is_before_0_2),
     }
 }
 

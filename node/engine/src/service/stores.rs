@@ -1,6 +1,7 @@
 //! Lists and prunes the blob stores of all devices.
 
 use super::ClusterService;
+use super::earlier_releases::is_before_0_2;
 use crate::node::api::NodeApi;
 use crate::stores::{StoreAnswer, StoreExchange, StoreFailure, StoreRequest};
 use futures_util::future::join_all;
@@ -68,9 +69,9 @@ impl<'a> StoreRounds<'a> {
         let named = |(id, answer)| StoreView { device: name(id), device_id: id.to_string(), ..store(id, answer) };
         let unreached = |peer: &PeerReport| {
             let (reason, error) = self.failed.get(&peer.id)?;
-            let is_current = peer.version.as_deref() == Some(env!("CARGO_PKG_VERSION"));
+            let can_answer = peer.version.as_deref().is_some_and(|version| !is_before_0_2(version));
             let reason = match reason {
-                UnreachedReason::TooOld if is_current => UnreachedReason::Failed,
+                UnreachedReason::TooOld if can_answer => UnreachedReason::Failed,
                 reason => *reason,
             };
             let error = (reason == UnreachedReason::Failed).then(|| error.clone());
