@@ -20,7 +20,7 @@ fn lone(more: &[&str]) -> (Device, TempDir) {
     (node, dir)
 }
 
-fn submit(node: &Device, flags: &[&str], script: &str) -> String {
+pub fn submit(node: &Device, flags: &[&str], script: &str) -> String {
     let said =
         node.say(&[&["exec", "--detach", "--checkpoint", "state/"], flags, &["--", "sh", "-c", script]].concat());
     assert_eq!(said.code, 0, "{said:?}");
@@ -28,19 +28,19 @@ fn submit(node: &Device, flags: &[&str], script: &str) -> String {
 }
 
 /// Waits until `show` gives a task that meets a condition.
-fn shown(node: &Device, id: &str, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
+pub fn shown(node: &Device, id: &str, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
     let look = || node.show(id).and_then(|task| if is_met(&task) { Ok(task) } else { Err(format!("{task:#}")) });
     until(what, PATIENCE, look).0
 }
 
-fn prints(node: &Device, id: &str, line: &str) {
+pub fn prints(node: &Device, id: &str, line: &str) {
     until(line, PATIENCE, || match node.say(&["logs", id]) {
         said if said.out.lines().any(|printed| printed == line) => Ok(()),
         said => Err(format!("{said:?}")),
     });
 }
 
-fn stdout(node: &Device, id: &str) -> String {
+pub fn stdout(node: &Device, id: &str) -> String {
     let ended = node.result(id, PATIENCE);
     assert_eq!(ended["status"], "completed", "{ended:#}");
     ended["result"]["stdout"].as_str().expect("a command's result").to_owned()
@@ -67,7 +67,7 @@ fn stop_in_order(node: &mut Device) {
 
 /// Counts the stops, saves only when it gets SIGTERM, and takes longer for that than other commands may. The script
 /// that starts it ends at once.
-fn saves_when_stopped(stops: u32, seconds: u32) -> String {
+pub fn saves_when_stopped(stops: u32, seconds: u32) -> String {
     let program = format!(
         r#"n=$(cat state/n || echo 0); [ $n = {stops} ] && exec echo "done $n $RC_CHECKPOINT"
         trap "{{ sleep {seconds}; echo $((n + 1)); }} > state/n; exit 0" TERM; echo ready $n; while :; do sleep 1; done"#

@@ -9,10 +9,10 @@ use std::fs;
 use std::path::PathBuf;
 
 /// Tasks in a part of the batches of [`lines`].
-const PART: u64 = 140;
+pub const PART: u64 = 140;
 
 /// A batch as JSON lines, with payloads so long that few tasks fill a part.
-fn lines(tasks: u64, task: impl Fn(u64) -> (&'static str, Value)) -> String {
+pub fn lines(tasks: u64, task: impl Fn(u64) -> (&'static str, Value)) -> String {
     let line = |n| {
         let ((task_type, mut payload), spaces) = (task(n), " ".repeat(60_000));
         let after = payload.as_object_mut().and_then(|fields| fields.remove("after")).unwrap_or_default();
@@ -22,12 +22,12 @@ fn lines(tasks: u64, task: impl Fn(u64) -> (&'static str, Value)) -> String {
     "{\"name\": \"sweep\"}\n".to_owned() + &(0..tasks).map(line).collect::<String>()
 }
 
-fn post(node: &Device, headers: &str, lines: &str) -> Value {
+pub fn post(node: &Device, headers: &str, lines: &str) -> Value {
     let headers = format!("Content-Type: application/jsonl\r\n{headers}");
     node.api().call_with("POST", "/v1/batches", &headers, lines, 4 * PATIENCE).expect("an answer").json()
 }
 
-fn counts(batch: &Value) -> [u64; 4] {
+pub fn counts(batch: &Value) -> [u64; 4] {
     ["total", "completed", "failed", "cancelled"].map(|field| batch[field].as_u64().expect("a count"))
 }
 

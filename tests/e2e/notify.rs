@@ -23,13 +23,13 @@ fn alone(flags: &[&str]) -> (Device, TempDir) {
     (node, dir)
 }
 
-fn add(node: &Device, more: &[&str]) -> WebhookReceiver {
+pub fn add(node: &Device, more: &[&str]) -> WebhookReceiver {
     let receiver = WebhookReceiver::start();
     node.json(&[&["notify", "add", &receiver.url(), "--name", "hook"], more].concat());
     receiver
 }
 
-fn fail(node: &Device, name: &str, more: &[&str]) -> String {
+pub fn fail(node: &Device, name: &str, more: &[&str]) -> String {
     let id = node.submit(&[&["python_eval", "-p", "expression=1/0", "--name", name], more].concat());
     assert_eq!(node.result(&id, PATIENCE)["status"], "failed");
     id
@@ -41,7 +41,7 @@ fn set_mode(node: &Device, mode: &str) {
 }
 
 /// Waits until the first target is in a state.
-fn target(node: &Device, what: &str, holds: impl Fn(&Value) -> bool) {
+pub fn target(node: &Device, what: &str, holds: impl Fn(&Value) -> bool) {
     until(what, PATIENCE, || {
         let target = node.get("/v1/notify/targets")?[0].clone();
         if holds(&target) { Ok(()) } else { Err(target.to_string()) }

@@ -1,6 +1,8 @@
-//! Devices with the program of an earlier release in one cluster with today's. `.ci/run all` builds each release, and runs
-//! these tests with `RC_OLD_NODE=DIRECTORY/rc-node-COMMIT`.
+//! Devices with the program of an earlier release in one cluster with today's. `.ci/run upgrades` builds each release,
+//! and runs these tests with `RC_OLD_NODE=DIRECTORY/rc-node-COMMIT`.
 
+mod before_0_2;
+mod since_0_2;
 mod topics;
 
 use crate::doctor::shows_version;
@@ -18,7 +20,12 @@ const TODAY: &str = env!("CARGO_PKG_VERSION");
 pub fn release() -> (PathBuf, String) {
     let program = std::env::var("RC_OLD_NODE").expect("RC_OLD_NODE names the program");
     let (_, commit) = program.rsplit_once("rc-node-").expect("its name ends with the commit");
-    (PathBuf::from(&program), format!("0.1.0+{commit}"))
+    let version = match commit {
+        "fd43b88" | "b447ad51" => format!("0.1.0+{commit}"),
+        "89935ab1" => "0.2.0".to_owned(),
+        _ => panic!("{commit} is not a release"),
+    };
+    (PathBuf::from(&program), version)
 }
 
 /// Each device submits a task for each other one, which must complete.
@@ -33,7 +40,7 @@ fn all_work_for_all(trio: &Trio) {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
     let (old, version) = release();
     let today = Device::new("".as_ref(), "", &[]).program.clone();
@@ -86,7 +93,7 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -100,7 +107,7 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn an_older_device_is_a_second_disk_for_a_large_file_and_has_one() {
     let (old, _) = release();
     let mut trio = Trio::start_with(&[], |node| {
@@ -127,9 +134,9 @@ fn an_older_device_is_a_second_disk_for_a_large_file_and_has_one() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn files_travel_to_an_older_device_and_back() {
-    let (old, _) = release();
+    let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
         if node.name == "barn" {
             node.program.clone_from(&old);
@@ -143,7 +150,7 @@ fn files_travel_to_an_older_device_and_back() {
         cat all in/a out/* sum";
     let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!((said.code, &*said.out), (0, "0\n1\nx1\n2\n2\n"), "{said:?}");
-    assert!(said.err.contains("barn runs an older version"), "{said:?}");
+    assert_eq!(said.err.contains("barn runs an older version"), version.starts_with("0.1."), "{said:?}");
     // Today's command line with the older node, which knows no files inside tasks.
     let mut barn = Device::new("".as_ref(), "", &[]);
     barn.dir.clone_from(&trio.nodes[1].dir);
@@ -153,7 +160,7 @@ fn files_travel_to_an_older_device_and_back() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn films_pass_through_a_small_store_to_and_from_an_older_device() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| match node.name.as_str() {
@@ -176,7 +183,7 @@ fn films_pass_through_a_small_store_to_and_from_an_older_device() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn groups_of_files_work_with_an_older_node() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -198,7 +205,7 @@ fn groups_of_files_work_with_an_older_node() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -217,7 +224,7 @@ fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn frequent_schedules_run_beside_older_devices() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -240,7 +247,7 @@ fn frequent_schedules_run_beside_older_devices() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_upgrade() {
     let (old, version) = release();
     let mut trio = Trio::start_with(&[], |node| {
@@ -263,7 +270,7 @@ fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_up
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command", "--max-concurrent-tasks", "1"], |node| {
@@ -291,7 +298,7 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -316,69 +323,7 @@ fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
 }
 
 #[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
-    let (old, _) = release();
-    let mut trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name == "barn" {
-            node.program.clone_from(&old);
-        }
-    });
-    let home = tempfile::tempdir().expect("a temporary directory");
-    let say = |line: &str| crate::directories::shell(&trio.nodes[0], home.path(), line);
-    let submit = "rc-node submit command -p 'command=cat p/a' --in p";
-    let said = say(&format!("mkdir p; echo text > p/a; {submit} --only-device barn"));
-    assert!(said.code == 7 && said.err.contains("needs a newer rc-node"), "{said:?}");
-    let explained = say(&format!("rc-node explain {}", said.out.trim())).out;
-    assert!(explained.contains("a newer rc-node") && !explained.contains("--allow"), "{explained}");
-
-    assert_eq!(say("rc-node peers pause attic; rc-node peers pause cellar").code, 0);
-    let ids = say(&format!("for n in 1 2 3 4 5 6; do {submit} || true; done")).out;
-    trio.nodes[0].kill();
-    assert_eq!(trio.nodes[2].say(&["peers", "resume", "cellar"]).code, 0);
-    assert_eq!(ids.lines().count(), 6);
-    for id in ids.lines() {
-        let result = trio.nodes[1].result(id, PATIENCE);
-        assert!(result["result"]["stdout"] == "text\n" && result["device"] == "cellar", "{result:#}");
-    }
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
-    use crate::removal::{UserDirectory, on_disk, until_empty, until_ended};
-    let (old, today) = (release().0, Device::new("".as_ref(), "", &[]).program.clone());
-    let mut trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name == NAMES[1] {
-            node.program.clone_from(&old);
-        }
-    });
-    let id = UserDirectory::with(&["film"]).double(&trio.nodes[2], "film", &["--only-devices", NAMES[1]]);
-    trio.nodes.iter().for_each(|node| until_ended(node, &id));
-    trio.nodes[2].kill();
-    for args in [&["blob", "ls", "--all"][..], &["blob", "prune"], &["rm", &id]] {
-        let said = trio.nodes[0].say(args);
-        let is_named = |line: &str| line.starts_with(NAMES[1]) && line.contains("too old");
-        assert!(said.code == 0 && said.out.lines().any(is_named), "{said:?}");
-    }
-    until("the old device has the fact", PATIENCE, || match trio.nodes[1].say(&["history", &id]).out {
-        history if history.contains("kind 128") => Ok(()),
-        history => Err(history),
-    });
-    assert!(on_disk(&trio.nodes[0]) == 0 && on_disk(&trio.nodes[1]) > 0);
-    trio.nodes[0].kill();
-    let peer = crate::trio::address(&trio.nodes[1]);
-    trio.nodes[2].flags.extend(["--peer".to_owned(), peer]);
-    trio.nodes[2].start();
-    until_empty(&trio.nodes[2]);
-    trio.nodes[1].kill();
-    trio.nodes[1].program = today;
-    trio.nodes[1].start();
-    until_empty(&trio.nodes[1]);
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release"]
 fn a_blob_reaches_old_and_new_devices_from_either() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -397,18 +342,4 @@ fn a_blob_reaches_old_and_new_devices_from_either() {
             }
         });
     }
-}
-
-#[test]
-#[ignore = "needs the program of a release, which `.ci/run all` builds"]
-fn a_node_that_is_too_old_for_software_says_so() {
-    let mut desk = crate::with::SoftwareDesk::new(None);
-    let today = std::mem::replace(&mut desk.node.program, release().0);
-    desk.node.flags.iter_mut().filter(|flag| flag.contains("software")).for_each(|flag| *flag = "command".to_owned());
-    desk.node.start();
-    desk.node.program = today;
-    desk.fails("map --with a 'cat {}' a", 2, "too old");
-    desk.fails("software ls", 2, "too old");
-    // The first release accepts any payload, so the task fails.
-    desk.fails("exec --with a -- true", if release().1 == FIRST { 125 } else { 2 }, "too old");
 }

@@ -14,9 +14,9 @@ use tempfile::TempDir;
 
 /// A connection that the program has answered.
 #[derive(Debug)]
-struct OpenCall {
+pub struct OpenCall {
     device: String,
-    word: String,
+    pub word: String,
     /// Differs between the starts of a program.
     run: String,
     stream: BufReader<TcpStream>,
@@ -54,7 +54,7 @@ fn call(address: &str, path: &str) -> OpenCall {
 /// One open connection to each of these devices, in this order. A replica that is slow to accept is passed over, and one
 /// that was closed counts for a moment longer, so a busy machine may need several tries.
 #[track_caller]
-fn one_on_each(address: &str, devices: &[impl AsRef<str>]) -> Vec<OpenCall> {
+pub fn one_on_each(address: &str, devices: &[impl AsRef<str>]) -> Vec<OpenCall> {
     let spread = || {
         let mut open: Vec<_> = devices.iter().map(|_| call(address, "/echo")).collect();
         open.sort_by_key(|call| call.device.clone());

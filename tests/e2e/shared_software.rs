@@ -63,11 +63,11 @@ pub fn output(node: &Device, id: &str) -> String {
     ended["result"]["stdout"].as_str().unwrap_or_else(|| panic!("{ended:#}")).trim().to_owned()
 }
 
-fn run(node: &Device, request: &Value) -> String {
+pub fn run(node: &Device, request: &Value) -> String {
     output(node, &submit(node, request))
 }
 
-fn on(device: &str, mut request: Value) -> Value {
+pub fn on(device: &str, mut request: Value) -> Value {
     request["requirements"] = json!({"only_devices": [device]});
     request
 }

@@ -165,22 +165,16 @@ fn only_failures_are_kept_and_only_within_the_limits() {
     until("they expire", PATIENCE, || Some(()).filter(|()| kept(&node) == 0).ok_or_else(String::new));
 }
 
-mod old_version {
-    use super::*;
-
-    #[test]
-    #[ignore = "needs the program of a release, which `.ci/run all` builds"]
-    fn an_old_device_has_neither_kept_directories_nor_terminals() {
-        let old = crate::old_version::release().0;
-        let trio = Trio::start_with(&["--allow", "command"], |node| {
-            if node.name == "barn" {
-                node.program.clone_from(&old);
-            }
-        });
-        let id = fail(&trio.nodes[0], &["--only-device", "barn"], ": >a; exit 1", 1);
-        refuses(&trio.nodes[0], &["ls", &id], 3, "barn runs rc-node 0.1.0");
-        let id = fail(&trio.nodes[1], &["--only-devices", "cellar"], "echo why >log; exit 1", 1);
-        assert_eq!(trio.nodes[0].say(&["workdir", "cat", &id, "log"]).out, "why\n");
-        crate::terminal::beside_release(&trio);
-    }
+/// `barn` has a release that keeps no work directories.
+pub fn beside_release(old: &std::path::Path) {
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program = old.to_owned();
+        }
+    });
+    let id = fail(&trio.nodes[0], &["--only-device", "barn"], ": >a; exit 1", 1);
+    refuses(&trio.nodes[0], &["ls", &id], 3, "barn runs rc-node 0.1.0");
+    let id = fail(&trio.nodes[1], &["--only-devices", "cellar"], "echo why >log; exit 1", 1);
+    assert_eq!(trio.nodes[0].say(&["workdir", "cat", &id, "log"]).out, "why\n");
+    crate::terminal::beside_release(&trio);
 }
