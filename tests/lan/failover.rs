@@ -14,6 +14,13 @@ const ROUNDS: usize = 2;
 const HOSTS: usize = 4;
 /// Tasks that each device accepts in a round.
 const TASKS: usize = 3;
+/// Each device has room for all tasks.
+const AMPLE_SLOTS: usize = HOSTS * TASKS;
+/// The remaining devices have room for all tasks and three more.
+const FEW_SLOTS: usize = 5;
+/// Two coordinators may give away a device's last slot at once. One task then moves on after 2 s (rule 28a), for which its
+/// coordinator asks twice a second.
+const MOVE_TIME_MAX: Duration = Duration::from_millis(2_500);
 /// The promised time if a device falls silent: suspended, or its cable pulled.
 pub const SILENT_TIME_MAX: Duration = Duration::from_secs(6);
 /// The promised time if a node is killed on a host that lives on.
@@ -82,38 +89,57 @@ fn percentile(sorted: &[u64], percent: usize) -> u64 {
     sorted[(sorted.len() * percent).div_ceil(100).max(1) - 1]
 }
 
-#[test]
-fn a_task_runs_again_soon_wherever_its_device_has_gone() {
-    // Room for all tasks everywhere: of two that are given a device's last slot at once, one moves on only after 2 s (28a).
-    let slots = (HOSTS * TASKS).to_string();
-    let Some(mut lan) = Lan::cluster(HOSTS, &["--max-concurrent-tasks", &slots]) else { return };
+/// Loses devices that have so many slots, and checks that their tasks run again within the promised time.
+fn runs_again(loss: Loss, slots: usize, promised: Duration) {
+    let Some(mut lan) = Lan::cluster(HOSTS, &["--max-concurrent-tasks", &slots.to_string()]) else { return };
     let rounds = std::env::var("RC_FAILOVER_ROUNDS").map_or(ROUNDS, |text| text.parse().expect("a number of rounds"));
-    for loss in [Loss::Kill, Loss::Unplug, Loss::Freeze] {
-        let mut samples = Vec::new();
-        let pace = lan.pace();
-        let mut measured = 0;
-        for number in 0..10 * rounds {
-            let took = round(&mut lan, number, loss);
-            measured += usize::from(!took.is_empty());
-            samples.extend(took);
-            if measured == rounds {
-                break;
-            }
+
+    let mut samples = Vec::new();
+    let pace = lan.pace();
+    let mut measured = 0;
+    for number in 0..10 * rounds {
+        let took = round(&mut lan, number, loss);
+        measured += usize::from(!took.is_empty());
+        samples.extend(took);
+        if measured == rounds {
+            break;
         }
-        for (what, lost_acceptor) in [("holder", false), ("holder and acceptor", true)] {
-            let of = samples.iter().filter(|(_, lost)| *lost == lost_acceptor).map(|(took, _)| *took);
-            let mut took: Vec<_> = of.collect();
-            took.sort_unstable();
-            let Some(max) = took.last() else { continue };
-            note(&format!(
-                "{loss:?} of {what}: runs again after p50 {} ms, p99 {} ms, at most {max} ms ({} tasks)",
-                percentile(&took, 50),
-                percentile(&took, 99),
-                took.len()
-            ));
-        }
-        let most = samples.iter().map(|(took, _)| *took).max().expect("one per round");
-        let allowed = pace.allows(if loss == Loss::Kill { KILLED_TIME_MAX } else { SILENT_TIME_MAX });
-        assert!(u128::from(most) <= allowed.as_millis(), "{loss:?}: {most} ms, more than {allowed:?}");
     }
+
+    for (what, lost_acceptor) in [("holder", false), ("holder and acceptor", true)] {
+        let of = samples.iter().filter(|(_, lost)| *lost == lost_acceptor).map(|(took, _)| *took);
+        let mut took: Vec<_> = of.collect();
+        took.sort_unstable();
+        let Some(max) = took.last() else { continue };
+        note(&format!(
+            "{loss:?} of {what}, {slots} slots: runs again after p50 {} ms, p99 {} ms, at most {max} ms ({} tasks)",
+            percentile(&took, 50),
+            percentile(&took, 99),
+            took.len()
+        ));
+    }
+
+    let most = samples.iter().map(|(took, _)| *took).max().expect("one per round");
+    let allowed = pace.allows(promised);
+    assert!(u128::from(most) <= allowed.as_millis(), "{loss:?}: {most} ms, more than {allowed:?}");
+}
+
+#[test]
+fn a_task_runs_again_soon_after_a_kill() {
+    runs_again(Loss::Kill, AMPLE_SLOTS, KILLED_TIME_MAX);
+}
+
+#[test]
+fn a_task_runs_again_soon_after_a_pulled_cable() {
+    runs_again(Loss::Unplug, AMPLE_SLOTS, SILENT_TIME_MAX);
+}
+
+#[test]
+fn a_task_runs_again_soon_after_a_suspend() {
+    runs_again(Loss::Freeze, AMPLE_SLOTS, SILENT_TIME_MAX);
+}
+
+#[test]
+fn a_task_runs_again_soon_among_nearly_full_devices() {
+    runs_again(Loss::Kill, FEW_SLOTS, KILLED_TIME_MAX + MOVE_TIME_MAX);
 }
