@@ -11,7 +11,7 @@ const CODE_LINES_MAX: usize = 450;
 
 fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().expect("a crate lies in the repository").to_owned()
+    here.ancestors().nth(2).expect("a crate lies in the repository").to_owned()
 }
 
 /// Every Rust file of the repository, with its path from the root.

@@ -1,51 +1,98 @@
-//! The rules for the crates below `node/`. The compiler checks the imports; these tests check the manifests.
+//! The rules for the crates. The compiler checks the imports; these tests check the manifests.
 
 use super::{complain, root, sources};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::process::Command;
 
-/// The dependencies in the manifest of each crate, by its directory below `node/`.
-fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
-    let mut all = BTreeMap::new();
-    for entry in fs::read_dir(root().join("node")).expect("a readable directory").flatten() {
-        let Ok(manifest) = fs::read_to_string(entry.path().join("Cargo.toml")) else { continue };
-        let lines = manifest.lines().filter(|line| line.contains("workspace = true"));
-        let names = lines.filter_map(|line| line.split(['.', ' ']).next());
-        let names = names.map(|name| name.trim_start_matches("rc-node-").to_owned());
-        all.insert(entry.file_name().to_string_lossy().into_owned(), names.collect());
+/// Each crate with all crates of the workspace, and all [`CONFINED`] libraries, that it may use outside its tests.
+/// `node/docs/architecture.md` gives the reasons.
+const ALLOWED: &str = "
+    bench:      node p2p rig scheduler sim
+    node:       base checkpoint cli config device engine mcp model notify p2p runner sandbox scheduler serve server
+                software store sweep terminal tree workdirs
+    autostart:  sandbox scheduler
+    base:       p2p scheduler
+    checkpoint: base sandbox scheduler store tree
+    cli:        autostart base config device doctor manual map mcp model p2p sandbox scheduler store sweep terminal
+                tree workdirs
+    config:     base device model p2p scheduler store
+    device:     base p2p sandbox scheduler store
+    doctor:     base device model scheduler
+    engine:     base checkpoint config device model notify p2p runner sandbox scheduler secrets serve software store
+                terminal tree workdirs
+    manual:
+    map:        base model tree
+    mcp:
+    model:      axum base device p2p sandbox scheduler store
+    notify:     base model scheduler
+    runner:     base checkpoint device model monty sandbox scheduler secrets serve software store terminal tree
+                wasmi workdirs
+    sandbox:    base
+    secrets:    device p2p scheduler
+    serve:      base model sandbox scheduler
+    server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
+    software:   base sandbox
+    store:      base scheduler
+    sweep:      base map
+    terminal:   base sandbox scheduler
+    tree:       base scheduler store
+    workdirs:   base model sandbox scheduler
+    p2p:        membership
+    membership:
+    scheduler:
+    rig:
+    sim:        membership scheduler
+";
+
+/// The interpreters and the web framework.
+const CONFINED: [&str; 3] = ["axum", "monty", "wasmi"];
+
+fn short_name(package: &str) -> &str {
+    package.trim_start_matches("rc-node-").trim_start_matches("rc-")
+}
+
+fn allowed_edges() -> BTreeSet<String> {
+    let mut edges = BTreeSet::new();
+    let mut user = "";
+    for word in ALLOWED.split_whitespace() {
+        match word.strip_suffix(':') {
+            Some(name) => user = name,
+            None => drop(edges.insert(format!("{user} uses {word}"))),
+        }
     }
-    all
+    edges
+}
+
+fn declared_edges() -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--no-deps", "--offline", "--format-version=1"]).current_dir(root());
+    let metadata: Value = serde_json::from_slice(&cargo.output().expect("cargo starts").stdout).expect("JSON");
+
+    let mut edges = BTreeSet::new();
+    for package in metadata["packages"].as_array().expect("a list") {
+        for dependency in package["dependencies"].as_array().expect("a list") {
+            let [user, used] = [package, dependency].map(|it| it["name"].as_str().expect("a name"));
+            if dependency["kind"] != "dev" && (dependency["path"].is_string() || CONFINED.contains(&used)) {
+                edges.insert(format!("{} uses {}", short_name(user), short_name(used)));
+            }
+        }
+    }
+    edges
 }
 
 #[test]
 fn crates_depend_only_on_those_they_may() {
-    let all = dependencies();
-    let only_used_by: [(&str, &[&str]); _] = [
-        ("cli", &[]),
-        ("server", &[]),
-        ("doctor", &["cli"]),
-        ("map", &["cli", "sweep"]),
-        ("sweep", &["cli"]),
-        ("mcp", &["cli"]),
-        ("engine", &["server"]),
-        ("runner", &["engine", "server"]),
-        ("monty", &["runner"]),
-        ("wasmi", &["runner"]),
-        ("axum", &["model", "server"]),
-    ];
-    assert!(all["runner"].contains("wasmi") && all["server"].contains("engine"), "the manifests were not read");
-    let mut wrong = Vec::new();
-    for (used, allowed) in only_used_by {
-        let users = all.iter().filter(|(name, uses)| uses.contains(used) && !allowed.contains(&name.as_str()));
-        wrong.extend(users.map(|(name, _)| format!("{name} depends on {used}")));
-    }
-    complain("forbidden dependencies", wrong);
+    let allowed = allowed_edges();
+    let declared = declared_edges();
+    complain("forbidden dependencies", declared.difference(&allowed).cloned().collect());
+    complain("no longer needed in ALLOWED", allowed.difference(&declared).cloned().collect());
 }
 
 #[test]
 fn only_the_sandbox_may_have_unsafe_code() {
     let may_have = |(name, text): &(String, String)| {
-        let is_library = name.ends_with("/src/lib.rs") && name != "node/sandbox/src/lib.rs";
+        let is_library = name.ends_with("/lib.rs") && name != "node/sandbox/src/lib.rs";
         (is_library && !text.contains("#![forbid(unsafe_code)]")).then(|| name.clone())
     };
     complain("without `#![forbid(unsafe_code)]`", sources().iter().filter_map(may_have).collect());
