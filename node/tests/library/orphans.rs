@@ -41,7 +41,7 @@ fn a_process_with_a_child() {
 #[test]
 fn a_killed_node_takes_its_processes_along_but_a_thread_that_ends_does_not() {
     let mut node = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "a_process_with_a_child", "--nocapture"])
+        .args(["--exact", "orphans::a_process_with_a_child", "--nocapture"])
         .env(ROLE, "node")
         .stdout(Stdio::piped())
         .spawn()

@@ -1,6 +1,6 @@
 //! Runs the example of a program with a node in it.
 
-#[path = "../../examples/flow.rs"]
+#[path = "../../../examples/flow.rs"]
 #[expect(dead_code, reason = "a test has a beginning of its own")]
 mod flow;
 
