@@ -172,12 +172,26 @@ fn states_are_compared_as_enums() {
 }
 
 #[test]
-fn a_test_that_is_not_run_says_why() {
-    let silent = |(name, text): &(String, String)| {
-        let mute = name != "tests/tidy.rs" && text.contains("#[ignore]");
-        mute.then(|| name.clone())
-    };
-    complain("`#[ignore]` without a reason", sources().iter().filter_map(silent).collect());
+fn ci_runs_every_ignored_test() {
+    let script = fs::read_to_string(root().join(".ci/run")).expect("the script is there");
+    let calls = script.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(" ignored "));
+    let filters: Vec<_> = calls.filter_map(|(_, call)| call.split([' ', '"']).nth(1)).collect();
+
+    let mut forgotten = Vec::new();
+    for (name, text) in sources().iter().filter(|(name, _)| name != "tests/tidy.rs") {
+        let module = name.trim_end_matches(".rs").replace('/', "::");
+        for rest in text.split("#[ignore").skip(1) {
+            let function = rest.split("fn ").nth(1).and_then(|rest| rest.split('(').next()).expect("a test follows");
+            let test = format!("{module}::{function}");
+            // The child process of another test, or a tool.
+            let is_no_test = [" = \"run by ", " = \"writes golden/"].iter().any(|reason| rest.starts_with(reason));
+            let is_run = rest.starts_with(" = ") && filters.iter().any(|filter| test.contains(filter));
+            if !is_no_test && !is_run {
+                forgotten.push(test);
+            }
+        }
+    }
+    complain("each needs a reason, and a call of `ignored` in .ci/run", forgotten);
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Drop for Victim {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "started by the tests below as a separate process"]
+#[ignore = "run by the tests below as a separate process"]
 async fn member_process() {
     let Ok(hex) = std::env::var("RC_P2P_TEST_KEY") else {
         return;
