@@ -27,7 +27,7 @@ fn all_of_it_holds_for_an_ordinary_user_too() {
     open(&own, 0o777);
     let lacks = format!("root,control groups,{}", std::env::var("RC_TEST_LACKS").unwrap_or_default());
     let mut run = Command::new(tests);
-    run.args(["--skip", "users::", "--test-threads", "1"])
+    run.args(["--skip", "users::"])
         .env("RC_NODE_TEST_PROGRAM", node)
         .env("RC_TEST_LACKS", lacks)
         .env("TMPDIR", &own)
