@@ -144,6 +144,8 @@ pub struct ObservedDecision {
     pub contacts: DeviceSet,
     /// The devices that it had not been able to reach for so long that their work may go to others.
     pub silent: DeviceSet,
+    /// For a settlement, the devices that had written or stored an earlier one of the task.
+    pub informed: DeviceSet,
 }
 
 /// A started attempt.

@@ -63,3 +63,10 @@ fn classes_that_no_seed_chooses_keep_every_promise() {
     let seeds = amount(SEEDS, SOME_SEEDS) / 4;
     check(classes.flat_map(|class| (0..seeds).map(move |seed| RunPlan::of_seed(seed).with_class(*class))));
 }
+
+/// A split ends link by link. Both sides settle one task within a millisecond, before the device between them has stored
+/// either end.
+#[test]
+fn ends_that_cross_while_a_split_heals_are_within_the_promise() {
+    check([RunPlan::of_seed(185_194_198_768)].into_iter());
+}

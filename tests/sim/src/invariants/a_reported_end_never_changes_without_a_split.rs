@@ -57,7 +57,11 @@ pub fn check(world: &SimWorld, task: TaskId, told: &ObservedEnd) -> Result<bool,
             first_written.at > second.at && first_written.contacts.0 & (1 << second.device) == 0
         })
     });
-    if !world.plan.class.is_strict() && (apart || first_apart) {
+    // A contact that stored the first end only after the second decision could not have prevented that.
+    let crossed = first_written.zip(written).is_some_and(|((_, first_written), (_, second))| {
+        first_written.at < second.at && second.contacts.and(second.informed).is_empty()
+    });
+    if !world.plan.class.is_strict() && (apart || first_apart || crossed) {
         return Ok(true);
     }
     Err(format!(

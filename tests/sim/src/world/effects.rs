@@ -10,8 +10,8 @@ use crate::oracle::{DeviceSet, ObservedCopy, ObservedDecision, ObservedStart};
 use crate::workload::{AttemptPattern, SLOWER, TRANSFER_REPORT, script_of};
 use rc_membership::CertifiedRights;
 use rc_scheduler::{
-    AttemptOutcome, DeviceFault, DeviceRecord, DiskEntry, Effect, Epoch, ErrorClass, Fact, LeaseEnd, LeasedFact,
-    RefusalGrounds, ReleaseReason, SchedulerEvent, SettledFact, StartAttempt, TaskId, TimeSpan,
+    AttemptOutcome, DeviceFault, DeviceRecord, DiskEntry, Effect, Epoch, ErrorClass, Fact, FactKey, LeaseEnd,
+    LeasedFact, RefusalGrounds, ReleaseReason, SchedulerEvent, SettledFact, StartAttempt, TaskId, TimeSpan,
 };
 
 /// Two devices in undisturbed contact for longer than this have no excuse for different decisions: they had time to
@@ -107,7 +107,13 @@ impl SimWorld {
             invariants::written(self, device, task, fact);
         }
         let silent = DeviceSet::of(self.n(), |peer| self.net.apart_for(device, peer, self.now) >= SHORT_SILENCE);
-        let written = ObservedDecision { at: self.now, device, contacts: self.contacts(device), silent };
+        let written = ObservedDecision {
+            at: self.now,
+            device,
+            contacts: self.contacts(device),
+            silent,
+            informed: DeviceSet::default(),
+        };
         match fact {
             Fact::Submitted(f) => {
                 if let Some(script) = script_of(&f.payload) {
@@ -158,12 +164,22 @@ impl SimWorld {
                 let granter = f.verdict.epoch().filter(|_| f.term == SettledFact::BY_HOLDER);
                 let granted = granter.and_then(|epoch| self.oracle.leases.get(&(task, epoch)));
                 let contacts = granted.map_or(written.contacts, |lease| self.contacts(lease.device));
-                let written = ObservedDecision { contacts, ..written };
+                let written = ObservedDecision { contacts, informed: self.informed_of_end(task), ..written };
                 self.oracle.settlements.entry(task).or_default().push((f.clone(), written));
                 invariants::settled(self, device, task, f);
             }
             _ => {}
         }
+    }
+
+    /// The devices that have written or stored a settlement of a task.
+    fn informed_of_end(&self, task: TaskId) -> DeviceSet {
+        DeviceSet::of(self.n(), |device| {
+            self.oracle.settlements.get(&task).into_iter().flatten().any(|(settled, written)| {
+                let key = FactKey::Settled(settled.round, settled.term, settled.by, settled.by_inc);
+                written.device == device || self.devices[device].disk.has(task, &key)
+            })
+        })
     }
 
     /// The device itself and those with which it has been in contact for a long time.
