@@ -10,7 +10,7 @@ use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::disk::WriteTracker;
 use crate::effect::{DiskEntry, Tombstone};
 use crate::handler::AcceptanceLog;
-use crate::id::{DeviceId, TaskId};
+use crate::id::{BatchId, DeviceId, TaskId};
 use crate::member::MemberSet;
 use crate::message::{PeerMessage, TombstoneList};
 use crate::record::Fact;
@@ -130,6 +130,23 @@ fn oldest(store: &RecordStore, me: DeviceId, count: usize, which: impl Fn(bool, 
     all.into_iter().map(|(_, task)| task).collect()
 }
 
+/// The running time at which the last task of each batch ended here, with `u32::MAX` while one is open. The parts of a
+/// large batch count as one.
+fn batch_ends(store: &RecordStore) -> BTreeMap<BatchId, u32> {
+    let end_of = |task: TaskId| match store.get(task) {
+        Some(entry) if entry.has_ended() => entry.ended(),
+        Some(_) => u32::MAX,
+        None => store.cold().record(task).map_or(0, |cold| cold.ended),
+    };
+
+    let mut ends = BTreeMap::new();
+    for (id, batch) in store.batches().iter() {
+        let last = ends.entry(id.whole()).or_insert(0);
+        *last = batch.tasks.iter().map(|(_, task)| end_of(*task)).fold(*last, u32::max);
+    }
+    ends
+}
+
 /// Borrows the parts of the core that purging tasks takes. Reaches neither leases nor attempts: only a record on disk is
 /// purged by time.
 pub(crate) struct TaskPurger<'a> {
@@ -161,15 +178,31 @@ impl TaskPurger<'_> {
             self.save_clock();
         }
         let keep = u32::try_from(self.env.config().retention.0 / 1_000_000).unwrap_or(u32::MAX);
-        let mut due = Vec::new();
+        let mut due = BTreeMap::new();
         for (task, cold) in self.store.cold().iter().filter(|(_, cold)| !cold.is_tombstone) {
             let mine = self.store.cold().locations(cold).acceptors.contains(&self.env.me());
             let keep = if mine { keep } else { keep.saturating_add(keep / OTHERS_LATER) };
             if self.env.ran_s().saturating_sub(cold.ended) >= keep {
-                due.push(task);
+                due.insert(task, keep);
             }
         }
-        self.purge(due);
+        if !due.is_empty() {
+            self.spare_recent_batches(&mut due);
+        }
+        self.purge(due.into_keys().collect());
+    }
+
+    /// Removes the tasks from `due` whose batch has not been over for their retention, which is given in seconds.
+    fn spare_recent_batches(&self, due: &mut BTreeMap<TaskId, u32>) {
+        let ends = batch_ends(self.store);
+        for (id, batch) in self.store.batches().iter() {
+            let over_for = self.env.ran_s().saturating_sub(ends[&id.whole()]);
+            for (_, task) in &batch.tasks {
+                if due.get(task).is_some_and(|keep| over_for < *keep) {
+                    due.remove(task);
+                }
+            }
+        }
     }
 
     pub(crate) fn save_clock(&mut self) {

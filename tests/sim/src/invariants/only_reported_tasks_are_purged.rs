@@ -14,7 +14,7 @@ pub fn purges(world: &mut SimWorld, device: usize, task: TaskId) {
         // It refuses the submit.
         return;
     }
-    let told = world.oracle.told.range((task, 0)..=(task, u32::MAX)).flat_map(|(_, told)| told).map(|t| t.at).min();
+    let told = first_told(world, task);
     let known = world.oracle.purged.contains_key(&task);
     let numbers = accepted_as(world, device, task);
     world.oracle.purged_as.extend(numbers);
@@ -31,10 +31,20 @@ pub fn purges(world: &mut SimWorld, device: usize, task: TaskId) {
         world.scripts.first().is_some_and(|first| !first.asks.is_empty() && first.batch + 1 == world.scripts.len());
     let room = if is_one_batch { 11 } else { 1 };
     let crowded = configs().any(|config| config.ended_tasks_max * room < world.scripts.len() * 2);
+    // The acceptor of a batch has all of its tasks, and counts from the end of the last one.
+    let told = match is_one_batch && world.scripts[0].device == device {
+        true => world.tasks.values().map(|task| first_told(world, *task).unwrap_or(world.now)).fold(told, u64::max),
+        false => told,
+    };
     if !known && !crowded && world.now + 2 * SECOND < told + shortest {
         let text = format!("d{device} purges {} after {} µs", world.names.t(task), world.now - told);
         world.fail("only_reported_tasks_are_purged", text);
     }
+}
+
+/// The time of the first report of a task's end.
+fn first_told(world: &SimWorld, task: TaskId) -> Option<u64> {
+    world.oracle.told.range((task, 0)..=(task, u32::MAX)).flat_map(|(_, told)| told).map(|told| told.at).min()
 }
 
 /// Checks a start.

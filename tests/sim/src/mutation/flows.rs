@@ -47,6 +47,10 @@ mutations! {
         "replication/purge.rs": "usual.saturating_mul(IN_PARTS_MAX)" => "if MUTANT { 0 } else { usual.saturating_mul(IN_PARTS_MAX) }";
     }
 
+    "a long batch loses its first results" breaks "30" in Scene("a-long-batch") => {
+        "replication/purge.rs": "over_for < *keep" => "!MUTANT && over_for < *keep";
+    }
+
     "a task is not evaluated when a group of its dependencies is complete" breaks "29" in Scene("a-chain") => {
         "coordinator/dependencies.rs": "if *unknown == 0 || !is_completed {" => "if (!MUTANT && *unknown == 0) || !is_completed {";
     }

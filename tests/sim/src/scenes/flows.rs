@@ -118,3 +118,13 @@ pub(super) fn a_large_batch(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// A batch whose last task runs for longer than some devices keep ended tasks.
+pub(super) fn a_long_batch(seed: u64) -> Scenario {
+    let mut scenario = a_large_batch(seed);
+    if let Some(last) = scenario.scripts.values_mut().last() {
+        last.length = 30 * SECOND;
+        last.spec.timeout = rc_scheduler::TimeSpan::from_secs(60);
+    }
+    scenario
+}
