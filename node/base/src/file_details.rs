@@ -2,6 +2,7 @@
 //! command and the device that runs it share these types. Readers ignore fields that they do not know.
 
 use serde::{Deserialize, Serialize};
+use std::path::{Component, Path};
 use std::time::{Duration, SystemTime};
 
 /// The variable in a payload's `env` that holds [`InputDetails`] as JSON. Older versions refuse a payload with a field
@@ -67,6 +68,19 @@ pub struct FileDetails {
     pub linked: bool,
 }
 
+/// A symbolic link, or a further name of a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileLink {
+    /// Below the work directory.
+    pub path: BytePath,
+    /// The content of a symbolic link; for a hard link, the file's first path below the work directory.
+    pub target: BytePath,
+    /// It is a hard link. Both paths are listed as files, too.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hard: bool,
+}
+
 /// The details that go with a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -86,6 +100,9 @@ pub struct InputDetails {
     /// The number of entries of `in` that come from lists of results, and do not count toward its limit.
     #[serde(skip_serializing_if = "is_default")]
     pub passed: usize,
+    /// Symbolic links to create, which come from the result of another command.
+    #[serde(skip_serializing_if = "is_default")]
+    pub links: Vec<FileLink>,
 }
 
 /// The field `files_details` of a command's result.
@@ -120,6 +137,13 @@ pub struct OutputDetails {
     /// The patterns of `out` that match nothing.
     #[serde(skip_serializing_if = "is_default")]
     pub unmatched: Vec<String>,
+    /// The links that match `out`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub links: Vec<FileLink>,
+    /// The first entries that the command has left in its home and temporary directories, as `~/NAME` and `/tmp/NAME`,
+    /// except hidden ones. `None` if these are the work directory.
+    #[serde(skip_serializing_if = "is_default")]
+    pub left_outside: Option<Vec<BytePath>>,
 }
 
 impl OutputDetails {
@@ -160,6 +184,24 @@ pub fn out_matches(pattern: &[u8], path: &[u8]) -> bool {
     fast_glob::glob_match(pattern, path)
         || path.strip_prefix(pattern).is_some_and(|rest| rest.starts_with(b"/"))
         || pattern.strip_suffix(b"/**").is_some_and(|dir| dir == path)
+}
+
+/// Whether the target of a symbolic link stays inside a tree, if those of all other links do. `path` is that of the link
+/// in the tree.
+pub fn link_stays_inside(path: &[u8], target: &[u8]) -> bool {
+    let parts = || target.split(|byte| *byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
+    let climbs = parts().take_while(|part| *part == b"..").count();
+    let is_plain = !target.starts_with(b"/") && parts().skip(climbs).all(|part| part != b"..");
+    is_plain && climbs < path.split(|byte| *byte == b'/').count()
+}
+
+/// Whether a path lies among the programs, libraries and devices that every system has for itself.
+pub fn is_system_path(path: &Path) -> bool {
+    let is_plain = path.components().all(|part| part != Component::ParentDir);
+    is_plain
+        && ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/nix/store", "/dev/null"]
+            .iter()
+            .any(|top| path.starts_with(top))
 }
 
 /// A pattern that matches only this text.

@@ -3,12 +3,16 @@
 
 use super::command_payload::CommandFile;
 use super::inline_files::InlineFiles;
-use rc_node_base::file_details::OutputDetails;
+use rc_node_base::file_details::{FileLink, OutputDetails};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The field that is `true` in the result of a failed command whose work directory was kept.
+/// The field that is `true` in the result of a command whose work directory was kept.
 pub const KEPT_FIELD: &str = "workdir_kept";
+/// Ends the entry of a symbolic link in `files_skipped`. Clients up to 0.2.0 do not read the links in `files_details`.
+pub const SKIPPED_LINK: &str = "is a symbolic link";
+/// Ends the entry of a pipe or a socket there, which has no content to lose.
+pub const SKIPPED_SPECIAL: &str = "is not a regular file";
 
 /// The result of a `command` task.
 #[derive(Debug, Serialize)]
@@ -107,6 +111,16 @@ impl ResultFiles {
     /// The files that are listed one by one.
     pub fn single(&self) -> &[CommandFile] {
         self.listed.as_deref().unwrap_or_default()
+    }
+
+    /// The links among the results.
+    pub fn links(&self) -> &[FileLink] {
+        self.details.as_ref().map_or(&[], |details| &details.links)
+    }
+
+    /// The first results that stayed on the device, each with the reason.
+    pub fn stayed(&self) -> impl Iterator<Item = &String> {
+        self.skipped.iter().filter(|why| self.links().is_empty() || !why.ends_with(SKIPPED_LINK))
     }
 
     /// The hashes of the files and of their archive.

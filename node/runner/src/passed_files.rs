@@ -22,7 +22,7 @@ fn files_of(body: &str) -> ResultFiles {
 /// Why the list and the archive lack files that the command left.
 fn gap(left: &ResultFiles) -> Option<String> {
     let old = left.lacks_archive().then(|| "its device runs a version that returns only the first files".to_owned());
-    left.limit.clone().or_else(|| left.skipped.first().cloned()).or(old)
+    left.limit.clone().or_else(|| left.stayed().next().cloned()).or(old)
 }
 
 fn is_whole_list(reference: &ResultReference) -> bool {
@@ -127,6 +127,7 @@ fn with_details(filled: &str, whole: &[&ResultFiles], all: &BTreeMap<&String, Re
         details.archive = whole.iter().find_map(|left| Some(left.archive.as_ref()?.blob.clone()));
         let left = whole.iter().filter_map(|left| left.details.as_ref());
         details.directories = left.flat_map(|left| left.directories.clone()).collect();
+        details.links = whole.iter().flat_map(|left| left.links()).filter(|link| !link.hard).cloned().collect();
     }
     with_variable(serde_json::from_str(filled).ok()?, &details)
 }

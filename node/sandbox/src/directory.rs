@@ -31,8 +31,8 @@ pub struct FileStatus {
     pub bytes: u64,
     /// Its permissions; Windows has none.
     pub mode: Option<u32>,
-    /// Whether it has hard links.
-    pub has_other_names: bool,
+    /// The number of its hard links.
+    pub names: i128,
     /// Its date in nanoseconds since 1970.
     pub modified_ns: i64,
     /// The time of its last change, which programs do not set.

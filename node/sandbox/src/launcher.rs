@@ -266,7 +266,7 @@ impl Sandbox {
         }
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-        match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels).await {
+        match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels.clone()).await {
             Err(LaunchError::Gone) => {
                 // The spawner was killed, perhaps because memory ran out, and its programs with it. This program had
                 // not started, so it is safe to try again.

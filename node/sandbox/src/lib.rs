@@ -144,6 +144,11 @@ pub use worker::{WorkerGrants, WorkerRestrictions};
 /// Path of the work directory, as a program with its own file system sees it. `/tmp` is a link to it.
 #[cfg(unix)]
 const WORK: &str = "/task";
+/// The names of a program's work, home and temporary directories, if they lie side by side.
+pub const TASK_DIRS: [&str; 3] = ["task", "home", "tmp"];
+/// The directory in which a program with its own file system finds the [`TASK_DIRS`]. They share one mount, so that
+/// files can be renamed from one to another.
+pub const NESTED_WORK: &str = "/rc-node";
 
 /// The name of the directory with the read-only data of commands. A program with its own file system sees a granted
 /// `HASH/NAME` in it in a top-level directory of this name, so the node's directories, which may lie in `/tmp`, stay
@@ -268,13 +273,19 @@ impl WindowSize {
     }
 }
 
-/// The ways to reach a program besides its pipes.
-#[derive(Debug, Clone, Copy, Default)]
+/// The ways to reach a program besides its pipes, and the places of its directories.
+#[derive(Debug, Clone, Default)]
 pub struct ProgramChannels {
     /// It gets a terminal of this size in place of its pipes.
     pub terminal: Option<WindowSize>,
     /// The node gets sockets in its network. Needs [`SandboxTier::Namespaces`], and no access to the device's network.
     pub sockets: bool,
+    /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
+    ///
+    /// This field and the next one count only for [`SandboxTier::Namespaces`].
+    pub is_nested: bool,
+    /// Readable paths that it also finds in its work directory, each with the existing path there that it covers.
+    pub mounts: Vec<(PathBuf, PathBuf)>,
 }
 
 /// A process could not be started. Nothing of it is left running.

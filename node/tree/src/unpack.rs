@@ -19,8 +19,8 @@ use std::time::{Duration, SystemTime};
 /// How much older an entry without a date is made than it is, so that a change gives it another date.
 const OLDER: Duration = Duration::from_secs(1);
 
-/// Puts a large file, which has this blob and this mode, at a path without copying it. Returns whether it has done so.
-pub type LinkHook = Box<dyn Fn(BlobRef, u32, &Path) -> io::Result<bool> + Send>;
+/// Puts a large file, which has this blob, mode and date, at a path without copying it. Returns whether it has done so.
+pub type LinkHook = Box<dyn Fn(BlobRef, u32, Option<i64>, &Path) -> io::Result<bool> + Send>;
 
 /// The settings of a copy.
 #[derive(Default)]
@@ -179,7 +179,7 @@ impl TreeWriter {
             return Ok(());
         }
         if let Some(link) = self.options.link.as_ref().filter(|_| !file.is_packed)
-            && link(file.blob, self.mode(entry), local)?
+            && link(file.blob, self.mode(entry), entry.modified_ns, local)?
         {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use crate::format::{
 use crate::ignores::IgnoreStack;
 use crate::stamp::FileStamp;
 use crate::system;
-use rc_node_base::file_details::MODE_BITS;
+use rc_node_base::file_details::{MODE_BITS, link_stays_inside};
 use rc_node_base::units::show_size;
 use std::fs::{self, Metadata};
 use std::io;
@@ -187,14 +187,6 @@ fn is_own(name: &[u8]) -> bool {
     name == BACKUP_DIR.as_bytes() || name.starts_with(b".rc-node-") && name.ends_with(b".part")
 }
 
-/// Whether the target of the link `path` stays inside the tree, if those of all other links do.
-fn stays_inside(path: &[u8], target: &[u8]) -> bool {
-    let parts = || target.split(|byte| *byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
-    let climbs = parts().take_while(|part| *part == b"..").count();
-    let is_plain = !target.starts_with(b"/") && parts().skip(climbs).all(|part| part != b"..");
-    is_plain && climbs < path.split(|byte| *byte == b'/').count()
-}
-
 impl TreeWalker<'_> {
     fn check_size(&self) -> Result<(), TreeError> {
         let count = self.tree.entries.len();
@@ -227,7 +219,7 @@ impl TreeWalker<'_> {
             if target.len() > TARGET_BYTES_MAX {
                 return Err(TreeError::Limit(format!("the target of the link {} is too long", shown.display())));
             }
-            if self.options.is_exact && !stays_inside(&path, &target) {
+            if self.options.is_exact && !link_stays_inside(&path, &target) {
                 return Ok(());
             }
             let is_outside = || local.canonicalize().is_ok_and(|real| !real.starts_with(&self.tree.top));

@@ -28,6 +28,19 @@ pub struct KeptLimits {
     pub time_max: Duration,
 }
 
+/// The reason for which a directory is kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeptReason {
+    /// Its command has failed.
+    Failed,
+    /// Its command has succeeded, and left files that were not fetched.
+    LeftFiles,
+}
+
+/// Ends the name of a directory that is kept for [`KeptReason::LeftFiles`].
+const LEFT_SUFFIX: &str = "-left";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KeptEntry {
     task: TaskId,
@@ -36,17 +49,21 @@ pub(crate) struct KeptEntry {
     bytes: u64,
     /// The number of files that were deleted to make it fit.
     pub(crate) dropped: u64,
+    reason: KeptReason,
 }
 
 impl KeptEntry {
     fn name(&self) -> String {
-        format!("{}-{}-{}-{}", self.task, self.wall_ms, self.bytes, self.dropped)
+        let suffix = if self.reason == KeptReason::LeftFiles { LEFT_SUFFIX } else { "" };
+        format!("{}-{}-{}-{}{suffix}", self.task, self.wall_ms, self.bytes, self.dropped)
     }
 
     fn parse(name: &str) -> Option<Self> {
+        let (name, reason) =
+            name.strip_suffix(LEFT_SUFFIX).map_or((name, KeptReason::Failed), |rest| (rest, KeptReason::LeftFiles));
         let [task, wall_ms, bytes, dropped] = name.split('-').collect::<Vec<_>>()[..] else { return None };
         let (task, wall_ms) = (task.parse().ok()?, wall_ms.parse().ok()?);
-        Some(Self { task, wall_ms, bytes: bytes.parse().ok()?, dropped: dropped.parse().ok()? })
+        Some(Self { task, wall_ms, bytes: bytes.parse().ok()?, dropped: dropped.parse().ok()?, reason })
     }
 }
 
@@ -119,7 +136,7 @@ impl KeptDirs {
     /// files are deleted if it does not fit. Returns `false` if it stays where it is, because it is empty or cannot be
     /// kept.
     #[cfg(unix)]
-    pub fn keep(&self, task: TaskId, dir: &Path) -> bool {
+    pub fn keep(&self, task: TaskId, dir: &Path, reason: KeptReason) -> bool {
         use std::os::unix::fs::DirBuilderExt;
         self.remove_if(|other| *other == task);
         let kept = || {
@@ -131,7 +148,7 @@ impl KeptDirs {
             let others = self.entries().iter().map(|entry| entry.bytes).sum::<u64>();
             let budget = |own: u64| self.budget(others.saturating_add(own), free_bytes(dir));
             let Some((bytes, dropped)) = crate::walk::shrink(dir, budget)? else { return Ok(false) };
-            let entry = KeptEntry { task, wall_ms: system_ms(), bytes, dropped };
+            let entry = KeptEntry { task, wall_ms: system_ms(), bytes, dropped, reason };
             fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.0.root)?;
             fs::rename(dir, self.path(&entry))?;
             self.entries().push_back(entry);
@@ -143,7 +160,7 @@ impl KeptDirs {
 
     /// Windows keeps no directories.
     #[cfg(windows)]
-    pub const fn keep(&self, _: TaskId, _: &Path) -> bool {
+    pub const fn keep(&self, _: TaskId, _: &Path, _: KeptReason) -> bool {
         false
     }
 
@@ -160,9 +177,13 @@ impl KeptDirs {
             if !is_old && entries.len() <= count_max && kept <= self.budget(kept, free) && free >= needed {
                 return;
             }
-            entries.pop_front();
+
+            // A thousand commands that leave a log must not push out the one that has failed, nor the other way round.
+            let is_rare = 2 * entries.iter().filter(|entry| entry.reason == oldest.reason).count() < entries.len();
+            let first = entries.iter().position(|entry| is_old || (entry.reason == oldest.reason) != is_rare);
+            let Some(removed) = entries.remove(first.unwrap_or(0)) else { return };
             drop(entries);
-            self.delete(&oldest);
+            self.delete(&removed);
         }
     }
 

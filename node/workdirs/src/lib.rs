@@ -16,6 +16,6 @@ mod unpack;
 mod walk;
 mod wire;
 
-pub use kept::{KEPT_DIR, KeptDirs, KeptLimits};
+pub use kept::{KEPT_DIR, KeptDirs, KeptLimits, KeptReason};
 pub use unpack::unpack;
 pub use wire::{WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest, ask, fuzz_decode, serve};

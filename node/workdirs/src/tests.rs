@@ -17,7 +17,7 @@ fn fail(dirs: &KeptDirs, root: &Path, task: u8, files: &[usize]) -> bool {
         let mut noise = std::io::Read::take(fs::File::open("/dev/urandom").unwrap(), *kib as u64 * 1024);
         std::io::copy(&mut noise, &mut fs::File::create(work.path().join(at.to_string())).unwrap()).unwrap();
     }
-    dirs.keep(TaskId([task; 16]), work.path())
+    dirs.keep(TaskId([task; 16]), work.path(), crate::KeptReason::Failed)
 }
 
 fn kept(dirs: &KeptDirs, root: &Path) -> Vec<u8> {

@@ -51,8 +51,8 @@ impl CommandAccess {
     }
 }
 
-/// The device of a command's last failed attempt.
-fn failed_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
+/// The device of a command's last failed attempt, or else of its successful one.
+fn kept_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
     let has_failed = |attempt: &&AttemptReport| {
         let class = ErrorClass::from_word(&attempt.outcome);
         matches!(class, Some(ErrorClass::Task | ErrorClass::Timeout | ErrorClass::ResourceExhausted))
@@ -61,8 +61,9 @@ fn failed_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
     let why = match (report.attempts.iter().rev().find(has_failed), report.status) {
         _ if !is_command => "only tasks of the type `command` leave one".to_owned(),
         (Some(attempt), _) => return Ok(attempt.device),
+        (None, Status::Completed) if let Some(last) = report.attempts.last() => return Ok(last.device),
         (None, Status::Failed) => "the command did not start, or was lost with its device".to_owned(),
-        (None, status) => format!("only that of a failed command is, and the task's status is {status}"),
+        (None, status) => format!("only that of an ended command is, and the task's status is {status}"),
     };
     Err(ApiProblem::work_dir_not_found(NOT_KEPT, why))
 }
@@ -71,8 +72,8 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
     match refusal {
         WorkDirRefusal::NotKept => {
             let why = format!(
-                "{device} does not have it: it was empty, too large or too old, it gave way to other data, or it was \
-                 removed; that of a command with secrets or a terminal is never kept"
+                "{device} does not have it: the command left nothing in it, it was too large or too old, it gave way \
+                 to other data, or it was removed; that of a command with secrets or a terminal is never kept"
             );
             ApiProblem::work_dir_not_found(NOT_KEPT, why).hint("to run the command again: `rc-node retry`")
         }
@@ -122,7 +123,7 @@ impl<N: NodeApi> ClusterService<N> {
         }
         let device = match query.device {
             Some(name) => names.find(&name).map_err(|why| ApiProblem::new(ErrorCode::NoDevice, why))?,
-            None => failed_on(&report)?,
+            None => kept_on(&report)?,
         };
         let (name, request) = (names.name(device), WorkDirRequest { task: report.id, path, part });
         let unreached = |why: String| ApiProblem {

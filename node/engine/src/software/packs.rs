@@ -159,7 +159,7 @@ impl PackShelf {
         let (dir, source) = (self.scratch().await?, CheckedFiles { blobs: &self.blobs, last: Default::default() });
         let (mut options, last) = (rc_node_tree::UnpackOptions::default(), std::sync::Arc::clone(&source.last));
         options.keeps_top = true;
-        options.link = Some(Box::new(move |blob: BlobRef, mode: u32, path: &Path| {
+        options.link = Some(Box::new(move |blob: BlobRef, mode: u32, _, path: &Path| {
             let file = locked(&last).take().filter(|(hash, _)| *hash == blob.hash && mode & 0o100 == 0);
             Ok(file.is_some_and(|(_, file)| fs::hard_link(file, path).is_ok()))
         }));

@@ -95,6 +95,8 @@ pub struct CheckedCommand {
     pub input_archive: Option<BlobHash>,
     /// Directories to make in it, in order, with their modes.
     pub directories: Vec<(PathBuf, Option<u32>)>,
+    /// Symbolic links to make in it, with their targets.
+    pub links: Vec<(PathBuf, Vec<u8>)>,
     /// The submitter's umask.
     pub umask: Option<u32>,
     /// The packages that it needs; empty for most commands.
@@ -184,6 +186,8 @@ impl CheckedCommand {
         let data = data_inputs(fields.value("data"), &input_files, &input_trees)?;
         directories.retain(|(dir, _)| !data.iter().any(|data| dir.starts_with(&data.path)));
         directories.sort_unstable();
+        let links = details.links.into_iter().map(|link| Some((path_below(&link.path.0)?, link.target.0)));
+        let links = links.collect::<Option<_>>().ok_or_else(outside)?;
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
         for (field, entries) in [("argv", argv.len()), ("env", env.len())] {
             if entries > ENTRIES_MAX {
@@ -212,6 +216,7 @@ impl CheckedCommand {
             input_trees,
             input_archive: archive.transpose()?,
             directories,
+            links,
             umask: details.umask,
             software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,

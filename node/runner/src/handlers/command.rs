@@ -24,6 +24,7 @@ mod data;
 mod environment;
 mod files;
 mod hardware;
+mod home;
 mod launch_error;
 mod missing;
 mod output;
@@ -61,6 +62,7 @@ use absent::{EnvironmentGuard, TerminalSession};
 use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
+use home::TaskDirs;
 use launch_error::{group_failed, not_started};
 use output::StdinFeed;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
@@ -69,8 +71,8 @@ use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
-    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec, Sandbox,
-    SandboxTier, SandboxedProcess, TaskCgroup,
+    AccessPolicy, GroupLimits, LaunchError, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec,
+    Sandbox, SandboxTier, SandboxedProcess, TaskCgroup,
 };
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
@@ -202,21 +204,30 @@ impl CommandHandler {
         held
     }
 
+    /// The paths under which a program sees its directories.
+    fn dirs_seen(&self, dirs: &TaskDirs) -> TaskDirs {
+        match self.shelter.tier() {
+            SandboxTier::Namespaces if dirs.is_nested() => TaskDirs::nested(NESTED_WORK.as_ref()),
+            SandboxTier::Namespaces => TaskDirs::single(&self.shelter.work_seen(&dirs.work)),
+            _ => dirs.clone(),
+        }
+    }
+
     /// `grouped`: a control group limits the memory that the program uses. A second limit, on the memory that it
     /// reserves, would stop it earlier and in another way.
-    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, dir: &Path, grouped: bool) -> ProgramSpec {
+    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, seen: &TaskDirs, grouped: bool) -> ProgramSpec {
         let limits = ctx.limits();
-        let seen = self.shelter.work_seen(dir);
         let mut argv = payload.argv.iter().map(OsString::from);
         let mut env: Vec<(OsString, OsString)> =
             ctx.env().iter().filter(|(k, _)| k != SCOPE_VARIABLE).map(|(k, v)| (k.into(), v.into())).collect();
         env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
         env.push((system::ENCODING.0.into(), system::ENCODING.1.into()));
-        let home = |below: Option<&str>| below.map_or_else(|| seen.clone(), |below| seen.join(below));
+        let home = |below: Option<&str>| below.map_or_else(|| seen.home.clone(), |below| seen.home.join(below));
         env.extend(system::HOME_VARIABLES.map(|(name, below)| (name.into(), home(below).into())));
+        env.extend(system::TMP_VARIABLES.map(|name| (name.into(), seen.tmp.clone().into())));
         // As after `cd` in a shell.
-        env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.join(cwd).into())));
+        env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.work.join(cwd).into())));
         // Last, so that the payload's variables override those above.
         env.extend(payload.env.iter().map(|(k, v)| (k.into(), v.into())));
         ProgramSpec {
@@ -247,7 +258,7 @@ impl CommandHandler {
 
     /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
     /// device cannot enforce a restriction it asks for.
-    fn hold(&self, ctx: &TaskContext, dir: &Path) -> Result<AccessPolicy, TaskError> {
+    fn hold(&self, ctx: &TaskContext, dirs: &TaskDirs) -> Result<AccessPolicy, TaskError> {
         let asked = &ctx.limits().sandbox;
         let denied = |what: String| Err(TaskError::new(ErrorClass::PermissionDenied, what));
         let held = self.enforces();
@@ -282,7 +293,12 @@ impl CommandHandler {
         }
         read.extend(self.software.present());
         let processes_max = ctx.limits().processes_max;
-        Ok(AccessPolicy { work: dir.to_owned(), network, read, write, processes_max, groups: Vec::new() })
+        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
+        if !is_mounted && dirs.is_nested() {
+            write.extend([dirs.home.clone(), dirs.tmp.clone()]);
+        }
+        let work = if is_mounted { &dirs.top } else { &dirs.work }.clone();
+        Ok(AccessPolicy { work, network, read, write, processes_max, groups: Vec::new() })
     }
 }
 
@@ -320,16 +336,19 @@ impl TaskHandler for CommandHandler {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
-        let dir = WorkDir::create(&self.work_root, user).await?;
+        // A checkpoint may hold state that the program keeps in its home directory.
+        let layout = if payload.checkpoint.is_some() { TaskDirs::single } else { TaskDirs::nested };
+        let dir = WorkDir::create(&self.work_root, user, layout).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
-        let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
-            Ok(inputs) => match replica::key_of(&ctx) {
-                Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
-                None => self.run(&ctx, payload, inputs, &data, &environment).await,
-            },
-            Err(error) => Err(error),
-        };
+        let done =
+            match files::copy_inputs(&ctx, &dir.dirs, &payload, data.placements(&self.shelter), user, umask).await {
+                Ok(inputs) => match replica::key_of(&ctx) {
+                    Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
+                    None => self.run(&ctx, payload, inputs, &data, &environment).await,
+                },
+                Err(error) => Err(error),
+            };
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
@@ -346,24 +365,28 @@ impl CommandHandler {
         access: ProgramAccess<'_>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
-        let (dir, terminal) = (&inputs.work, if let ProgramAccess::Terminal(it) = access { Some(it) } else { None });
-        let mut hold = self.hold(ctx, dir)?;
+        let dirs = &inputs.dirs;
+        let seen = self.dirs_seen(dirs);
+        let terminal = if let ProgramAccess::Terminal(it) = access { Some(it) } else { None };
+        let mut hold = self.hold(ctx, dirs)?;
         hold.read.extend(data.granted().chain(environment.granted()));
         let group = self.group(ctx)?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }
         let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
-        let mut program = self.program(ctx, payload, dir, grouped);
+        let mut program = self.program(ctx, payload, &seen, grouped);
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
-        program.env.splice(at..at, environment.variables(&self.path, &self.shelter.work_seen(dir)));
+        program.env.splice(at..at, environment.variables(&self.path, &seen.home));
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
         let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
-        let channels = ProgramChannels { terminal, sockets };
-        let mut process = self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels).await;
+        let channels =
+            ProgramChannels { terminal, sockets, is_nested: dirs.is_nested(), mounts: data.mounts(&self.shelter) };
+        let mut process =
+            self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
             && let Some(program) = software::through_shell(program)
         {
@@ -378,9 +401,9 @@ impl CommandHandler {
         drop(hold);
         let bounds = UsageLimits {
             memory_bytes: ctx.limits().memory_bytes_max,
-            disk_bytes: ctx.limits().disk_bytes_max,
-            files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_files,
-            work: dir.to_owned(),
+            disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
+            files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,
+            work: dirs.top.clone(),
             kept: self.kept.clone(),
             may_rest: replica::key_of(ctx).is_some(),
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),

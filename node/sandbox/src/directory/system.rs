@@ -38,7 +38,7 @@ impl FileStatus {
             inode: about.st_ino.into(),
             bytes: about.st_size.try_into().unwrap_or(0),
             mode: Some(u32::try_from(i128::from(about.st_mode)).unwrap_or(0) & MODE_BITS),
-            has_other_names: about.st_nlink != 1,
+            names: about.st_nlink.into(),
             modified_ns: clamped(i128::from(about.st_mtime) * SECOND_NS + i128::from(about.st_mtime_nsec)),
             changed_ns: i128::from(about.st_ctime) * SECOND_NS + i128::from(about.st_ctime_nsec),
         }

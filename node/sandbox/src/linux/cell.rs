@@ -55,6 +55,8 @@ struct ReuseState {
     outer: File,
     /// The mount namespace of programs.
     inner: File,
+    /// The place of the work directory in it.
+    mount_point: &'static str,
     /// The granted paths, in the outer namespace.
     grants: Vec<PathStamp>,
     tmp_dirs: Vec<PathStamp>,
@@ -102,12 +104,22 @@ impl<'a> SandboxCell<'a> {
         let built = root::build(site, first)?;
         site.own_tmp = !built.tmp_dirs.is_empty();
         // A grant in the work directory would leave with it.
-        let is_lasting =
-            built.hides_init && !first.sockets && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK));
+        let is_lasting = built.hides_init
+            && !first.sockets
+            && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);
             let network = loopback.then(NetworkRecords::read).transpose().ok()?;
-            Some(ReuseState { device_mounts, outer, inner, grants, tmp_dirs: built.tmp_dirs, network, last_pid })
+            Some(ReuseState {
+                device_mounts,
+                outer,
+                inner,
+                mount_point: first.mount_point(),
+                grants,
+                tmp_dirs: built.tmp_dirs,
+                network,
+                last_pid,
+            })
         });
         let ended = child_signals().map_err(at(LaunchStep::Limits))?;
         forward_terminations();
@@ -189,7 +201,7 @@ impl<'a> SandboxCell<'a> {
         let identity = |dir| rustix::fs::fstat(dir).ok().map(|dir| (dir.st_dev, dir.st_ino));
         (identity(&work)? == identity(start.work.as_ref()?)?).then_some(())?;
         enter_mounts(&reuse.inner)?;
-        root::attach_work(&work).ok()?;
+        root::attach_work(&work, &start.launch).ok()?;
         ProgramReport::Accepted { cpu_micros: used_cpu_micros() }.send(&self.socket);
         Some(start)
     }
@@ -207,7 +219,7 @@ impl ReuseState {
             // Without this, ids tell how many processes came before, as `/proc/stat` does anyway.
             let _ = last_pid.write_at(b"1", 0);
         }
-        root::detach_work().ok()
+        root::detach_work(self.mount_point).ok()
     }
 }
 

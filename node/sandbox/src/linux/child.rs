@@ -197,7 +197,7 @@ impl PreparedLaunch {
             read.push("/".into());
             write = write.iter().map(|path| mounted_at(path)).collect();
             write.push("/dev".into());
-            write.push(WORK.into());
+            write.extend(self.launch.directories().map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));
         } else {
             write.extend(view::DEVICES.iter().map(PathBuf::from));

@@ -103,15 +103,22 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        ProgramChannels { terminal, sockets }: ProgramChannels,
+        ProgramChannels { terminal, sockets, is_nested, mounts }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
         let work = rustix::fs::open(&hold.work, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
-        let launch =
-            LaunchMessage { terminal, sockets, ..launch_message(id, program, hold, tier, processes_max, umask) };
+        let bytes = |path: &PathBuf| OsBytes::from(path.as_os_str().as_bytes());
+        let mounts = mounts.iter().map(|(source, target)| (bytes(source), bytes(target))).collect();
+        let launch = LaunchMessage {
+            terminal,
+            sockets,
+            is_nested,
+            mounts,
+            ..launch_message(id, program, hold, tier, processes_max, umask)
+        };
         loop {
             let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, mut theirs } =
                 ProgramPipes::make(launch.stdin && terminal.is_none()).map_err(failed)?;
@@ -218,6 +225,8 @@ fn launch_message(
         stdin: program.stdin,
         terminal: None,
         sockets: false,
+        is_nested: false,
+        mounts: Vec::new(),
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),

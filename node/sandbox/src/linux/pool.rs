@@ -25,11 +25,19 @@ pub(super) struct CellHandle {
     pub(super) pid: Option<i32>,
     read: Vec<OsBytes>,
     write: Vec<OsBytes>,
+    is_nested: bool,
 }
 
 impl CellHandle {
     pub(super) fn new(first: &LaunchMessage, socket: UnixStream) -> Self {
-        Self { id: first.id, socket, pid: None, read: first.read.clone(), write: first.write.clone() }
+        Self {
+            id: first.id,
+            socket,
+            pid: None,
+            read: first.read.clone(),
+            write: first.write.clone(),
+            is_nested: first.is_nested,
+        }
     }
 }
 
@@ -56,7 +64,9 @@ impl CellPool {
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
         let cells = &mut self.idle().cells;
         let may_reuse = launch.namespaces && !launch.sockets;
-        let fits = |cell: &CellHandle| may_reuse && cell.read == launch.read && cell.write == launch.write;
+        let fits = |cell: &CellHandle| {
+            may_reuse && cell.read == launch.read && cell.write == launch.write && cell.is_nested == launch.is_nested
+        };
         let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
         cells.remove(at).map(|(cell, _)| cell)
     }

@@ -80,22 +80,26 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     let granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
-    let work = staged(WORK);
+    let work = staged(launch.mount_point());
     make_dir(&work)?;
     bind(OsStr::new("."), &work, 0)?;
+    let [task, home, tmp] = launch.directories();
+    if launch.is_nested {
+        std::os::unix::fs::symlink(task, staged(WORK))?;
+    }
     if own_tmp {
         make_dir(&staged("/tmp"))?;
         let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME;
         mount(c"tmpfs", &staged("/tmp"), Some(c"tmpfs"), flags, Some(OWN_TMP))?;
     } else if !granted.iter().any(|(seen, _)| seen.starts_with("/tmp")) {
-        std::os::unix::fs::symlink(WORK, staged("/tmp"))?;
+        std::os::unix::fs::symlink(&tmp, staged("/tmp"))?;
     }
     make_dir(&staged("/etc"))?;
-    write_settings(site.user, launch.network)?;
+    write_settings(site.user, &home, launch.network)?;
     for (path, piece) in &site.view.pieces {
         show(path, piece)?;
     }
-    make_devices()?;
+    make_devices(&tmp)?;
     for (path, file) in granted {
         let target = staged_path(&path);
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -106,10 +110,10 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
 }
 
 /// Writes the files of `/etc` that describe the program's user and its loopback.
-fn write_settings(user: TaskUser, network: bool) -> io::Result<()> {
+fn write_settings(user: TaskUser, home: &str, network: bool) -> io::Result<()> {
     let write = |path: &str, text: &str| fs::File::create_new(staged(path))?.write_all(text.as_bytes());
     let TaskUser { uid, gid } = user.within_namespace();
-    write("/etc/passwd", &format!("task:x:{uid}:{gid}:task:{WORK}:/bin/sh\n"))?;
+    write("/etc/passwd", &format!("task:x:{uid}:{gid}:task:{home}:/bin/sh\n"))?;
     write("/etc/group", &format!("task:x:{gid}:\n"))?;
     if !network {
         write("/etc/hosts", &format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {HOST_NAME}\n"))?;
@@ -118,7 +122,7 @@ fn write_settings(user: TaskUser, network: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn make_devices() -> io::Result<()> {
+fn make_devices(tmp: &str) -> io::Result<()> {
     make_dir(&staged("/dev/pts"))?;
     // Programs without terminals also run on a kernel that has none.
     let _ = mount(c"devpts", &staged("/dev/pts"), Some(c"devpts"), libc::MS_NOSUID | libc::MS_NOEXEC, Some(TERMINALS));
@@ -135,7 +139,7 @@ fn make_devices() -> io::Result<()> {
         ("/proc/self/fd/1", "/dev/stdout"),
         ("/proc/self/fd/2", "/dev/stderr"),
         ("pts/ptmx", "/dev/ptmx"),
-        (WORK, "/dev/shm"),
+        (tmp, "/dev/shm"),
     ] {
         std::os::unix::fs::symlink(target, staged(name))?;
     }
@@ -152,7 +156,8 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     }
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
-    set_attributes(Path::new(WORK), ATTR_NODEV, ATTR_RDONLY, false)?;
+    set_attributes(Path::new(launch.mount_point()), ATTR_NODEV, ATTR_RDONLY, false)?;
+    mount_in_work(launch)?;
     for path in launch.write.iter().map(path_of).map(mounted_at) {
         if !is_system(&path) {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
@@ -201,20 +206,29 @@ pub(super) fn detached_mount(dir: &Path) -> io::Result<OwnedFd> {
 }
 
 /// Makes a [detached mount](detached_mount) the work directory.
-pub(super) fn attach_work(tree: &OwnedFd) -> io::Result<()> {
+pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<()> {
     /// From `linux/mount.h`.
     const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
-    let (from, work) = (tree.as_raw_fd(), CString::new(WORK)?);
+    let (from, work) = (tree.as_raw_fd(), CString::new(launch.mount_point())?);
     // SAFETY: an open file and NUL-terminated strings.
     check(unsafe {
         libc::syscall(libc::SYS_move_mount, from, c"".as_ptr(), libc::AT_FDCWD, work.as_ptr(), MOVE_MOUNT_F_EMPTY_PATH)
     })?;
-    set_attributes(Path::new(WORK), ATTR_NOSUID | ATTR_NODEV, 0, false)
+    set_attributes(Path::new(launch.mount_point()), ATTR_NOSUID | ATTR_NODEV, 0, false)?;
+    mount_in_work(launch)
+}
+
+/// Shows granted paths in the work directory, too. The new mounts are read-only like their sources.
+fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
+    for (source, target) in &launch.mounts {
+        bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), 0)?;
+    }
+    Ok(())
 }
 
 /// Takes the work directory out of the file system.
-pub(super) fn detach_work() -> io::Result<()> {
-    let work = CString::new(WORK)?;
+pub(super) fn detach_work(mount_point: &str) -> io::Result<()> {
+    let work = CString::new(mount_point)?;
     // SAFETY: a NUL-terminated string.
     check(unsafe { libc::umount2(work.as_ptr(), libc::MNT_DETACH) }).map(drop)
 }

@@ -57,6 +57,10 @@ pub(super) struct LaunchMessage {
     pub(super) env: Vec<OsBytes>,
     /// The path of the work directory on the device.
     pub(super) work: OsBytes,
+    /// `work` holds the work, home and temporary directories.
+    pub(super) is_nested: bool,
+    /// Granted paths as the program sees them, each with a path below the work directory to mount it on.
+    pub(super) mounts: Vec<(OsBytes, OsBytes)>,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
@@ -68,6 +72,19 @@ pub(super) struct LaunchMessage {
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,
     pub(super) limits: LaunchLimits,
+}
+
+impl LaunchMessage {
+    /// The path at which a program with its own file system finds [`Self::work`].
+    pub(super) const fn mount_point(&self) -> &'static str {
+        if self.is_nested { crate::NESTED_WORK } else { crate::WORK }
+    }
+
+    /// The work, home and temporary directories of such a program.
+    pub(super) fn directories(&self) -> [String; 3] {
+        let top = self.mount_point();
+        crate::TASK_DIRS.map(|name| if self.is_nested { format!("{top}/{name}") } else { top.to_owned() })
+    }
 }
 
 /// Limits on each process of a program.

@@ -45,7 +45,7 @@ impl FileStatus {
             inode: joined(about.nFileIndexHigh, about.nFileIndexLow).into(),
             bytes: joined(about.nFileSizeHigh, about.nFileSizeLow),
             mode: None,
-            has_other_names: about.nNumberOfLinks > 1,
+            names: about.nNumberOfLinks.into(),
             modified_ns: clamped(unix_ns(times.LastWriteTime)),
             changed_ns: unix_ns(times.ChangeTime),
         })

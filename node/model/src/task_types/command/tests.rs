@@ -49,6 +49,7 @@ fn both_forms_are_read() {
         input_trees: Vec::new(),
         input_archive: None,
         directories: Vec::new(),
+        links: Vec::new(),
         umask: None,
         software: SoftwareRequest::default(),
         warm: None,

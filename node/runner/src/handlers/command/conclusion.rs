@@ -39,7 +39,7 @@ pub(super) async fn conclude(
             && code == 128 + Signal::XFSZ.as_raw()
         {
             ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
-        } else if code != 0 && file_system_space(&inputs.work).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {
+        } else if code != 0 && file_system_space(&inputs.dirs.work).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {
             ended.why = CommandEndCause::OverLimit(ExceededLimit::FullDisk(code));
         }
     }
@@ -51,7 +51,7 @@ pub(super) async fn conclude(
     }
     ended.whole.add_lengths(ctx, &mut result.output);
     if matches!(ended.why, CommandEndCause::Exited)
-        && (!payload.output_globs.is_empty() || payload.umask.is_some())
+        && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
         && let Err(error) =
             outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
     {

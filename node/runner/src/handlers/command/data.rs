@@ -1,10 +1,11 @@
 //! Keeps the read-only `data` of commands ready between tasks. Does not know URLs: they are blobs by now.
 //!
 //! Each file or directory is a [`DataView`] at `HASH/RANDOM/NAME`. The sandbox grants `RANDOM`, which no other task can
-//! guess, and the work directory has a symbolic link to `NAME`. The store counts `HASH`, and removes it with the blob.
+//! guess, and `NAME` is [placed](placement) in the work directory. The store counts `HASH`, and removes it with the blob.
 //! No view outlives the node's process, so an unfinished one is never used, and each start checks the blobs again.
 
 mod changes;
+pub(super) mod placement;
 mod view;
 
 use std::collections::{HashMap, VecDeque};
@@ -17,6 +18,7 @@ use rc_scheduler::BlobHash;
 use serde_json::Value;
 
 use changes::ViewState;
+use placement::{DataMethod, DataPlacement};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::data::{DataInput, DataKind};
@@ -206,9 +208,23 @@ impl TaskData {
         self.views.iter().map(|(_, view)| view.dir().to_owned())
     }
 
-    /// The symbolic links for the work directory, each with its target.
-    pub(super) fn links(&self, sandbox: &Sandbox) -> Vec<(PathBuf, PathBuf)> {
-        self.views.iter().map(|(path, view)| (path.clone(), sandbox.read_seen(view.dir()).join(&view.name))).collect()
+    /// The way of each file or directory into the work directory.
+    pub(super) fn placements(&self, sandbox: &Sandbox) -> Vec<DataPlacement> {
+        let method = match sandbox.tier() {
+            SandboxTier::Namespaces => DataMethod::Mount,
+            _ if cfg!(windows) || sandbox.other_user().is_some_and(|user| user.uid != 0) => DataMethod::HardLinks,
+            _ => DataMethod::Copy,
+        };
+        let source = |view: &DataView| view.dir().join(&view.name);
+        self.views
+            .iter()
+            .map(|(path, view)| DataPlacement { path: path.clone(), source: source(view), method })
+            .collect()
+    }
+
+    /// Each file or directory as the command sees it, with the path below the work directory to mount it on.
+    pub(super) fn mounts(&self, sandbox: &Sandbox) -> Vec<(PathBuf, PathBuf)> {
+        self.views.iter().map(|(path, view)| (sandbox.read_seen(view.dir()).join(&view.name), path.clone())).collect()
     }
 
     /// Passes on the end of the command, unless its data has changed meanwhile: then its result may be wrong.

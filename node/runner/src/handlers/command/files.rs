@@ -9,6 +9,8 @@ use std::time::{Duration, SystemTime};
 use rc_scheduler::BlobRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
+use super::data::placement::{DataMethod, DataPlacement, DataUsage, notices_links};
+use super::home::{self, TaskDirs};
 use super::system;
 use super::trees::copy_trees;
 use super::watch::DISK_LIMIT;
@@ -56,7 +58,7 @@ impl CopiedInput {
 /// A work directory as the command found it. Paths are below it.
 #[derive(Debug)]
 pub(super) struct WorkDirSnapshot {
-    pub(super) work: PathBuf,
+    pub(super) dirs: TaskDirs,
     pub(super) user: Option<TaskUser>,
     pub(super) umask: u32,
     /// A warm process works in it. Its tasks are too short to search for files that nobody has asked for.
@@ -68,10 +70,9 @@ pub(super) struct WorkDirSnapshot {
     pub(super) directories: BTreeMap<PathBuf, u32>,
     /// The dates of the directories, if any came with dates.
     pub(super) directory_dates: BTreeMap<PathBuf, i64>,
-    /// The symbolic links to read-only data, which are neither inputs to compare nor outputs.
-    pub(super) data_links: BTreeSet<PathBuf>,
-    /// The entries that these links take.
-    pub(super) data_files: u64,
+    /// The paths of read-only data, which are neither inputs to compare nor outputs.
+    pub(super) data_paths: BTreeSet<PathBuf>,
+    pub(super) data_usage: DataUsage,
     /// The files with secrets, which are neither.
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
@@ -86,27 +87,28 @@ pub(super) fn not_copied(error: io::Error) -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, message)
 }
 
-/// Copies the files of `in` into the work directory, beside the links to `data`, each with its target. The directory
-/// is new, so no other process has changed it yet.
+/// Copies the files of `in` into the work directory, and places `data` beside them. The directory is new, so
+/// no other process has changed it yet.
 pub(super) async fn copy_inputs(
     ctx: &TaskContext,
-    work: &Path,
+    dirs: &TaskDirs,
     payload: &CheckedCommand,
-    data_links: Vec<(PathBuf, PathBuf)>,
+    mut data: Vec<DataPlacement>,
     user: Option<TaskUser>,
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
-    let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
+    let work = &dirs.work;
+    let mut inputs = WorkDirSnapshot::new(dirs.clone(), user, umask).map_err(not_copied)?;
     inputs.skips_unchanged = payload.skips_unchanged;
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
-    let locked = user.filter(|_| has_trees);
+    let locked = user.filter(|_| has_trees || !data.is_empty() || !payload.links.is_empty());
     locked.map_or(Ok(()), |_| system::take_back(work)).map_err(not_copied)?;
     for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
-    for (path, target) in data_links {
-        inputs.link(path, &target).map_err(not_copied)?;
+    for placement in &data {
+        inputs.reserve(placement).map_err(not_copied)?;
     }
     for file in &payload.input_files {
         if let Some(content) = &file.inline {
@@ -136,6 +138,24 @@ pub(super) async fn copy_inputs(
             }
         }
     }
+    for (path, target) in &payload.links {
+        inputs.add_link(path, target).map_err(not_copied)?;
+    }
+
+    // Without a mount, real files cost each task time in proportion to the data. Most programs follow a link.
+    let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
+    data.retain(|data| data.method == DataMethod::Mount || cfg!(windows) || notices_links(payload, work, is_input));
+    if !data.is_empty() {
+        let complete = move || {
+            data.iter().try_for_each(|data| data.complete(&inputs.dirs.work, &mut inputs.data_usage)).map(|()| inputs)
+        };
+        inputs = tokio::task::spawn_blocking(complete).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
+    }
+    // Symbolic links need a privilege on Windows.
+    if dirs.is_nested() && cfg!(unix) {
+        home::link_inputs(&inputs, payload).map_err(not_copied)?;
+    }
+
     inputs.secret_files.extend(payload.secrets.iter().filter_map(|secret| secret.file.clone()));
     inputs.secret_files.iter().for_each(|path| drop(inputs.files.remove(path)));
     system::hand_over(work, locked).map_err(not_copied)?;
@@ -143,11 +163,11 @@ pub(super) async fn copy_inputs(
 }
 
 impl WorkDirSnapshot {
-    pub(super) fn new(work: &Path, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
-        let began_ns = to_nanoseconds(fs::metadata(work)?.modified()?).unwrap_or(0);
+    pub(super) fn new(dirs: TaskDirs, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
+        let began_ns = to_nanoseconds(fs::metadata(&dirs.work)?.modified()?).unwrap_or(0);
         let (files, directories) = (BTreeMap::new(), BTreeMap::new());
         Ok(Self {
-            work: work.to_owned(),
+            dirs,
             user,
             umask,
             is_reused: false,
@@ -155,12 +175,24 @@ impl WorkDirSnapshot {
             files,
             directories,
             directory_dates: BTreeMap::new(),
-            data_links: BTreeSet::new(),
-            data_files: 0,
+            data_paths: BTreeSet::new(),
+            data_usage: DataUsage::default(),
             secret_files: BTreeSet::new(),
             skips_unchanged: false,
             bytes: 0,
         })
+    }
+
+    /// Whether an entry is read-only data, and not a file that the command has put in place of the link to it.
+    pub(super) fn is_data(&self, path: &Path, status: &FileStatus) -> bool {
+        self.data_paths.contains(path)
+            && status.mode.is_none_or(|mode| status.kind == FileKind::Link || mode & 0o222 == 0)
+    }
+
+    /// Whether a search is worthwhile although nobody has asked for files.
+    pub(super) fn may_have_results(&self) -> bool {
+        let has_files = || fs::read_dir(&self.dirs.work).is_ok_and(|mut entries| entries.next().is_some());
+        !self.is_reused && (has_files() || self.dirs.has_files_outside())
     }
 
     /// The mode of a directory that nobody has chosen one for.
@@ -185,7 +217,7 @@ impl WorkDirSnapshot {
             let message = format!("the files of `in` take more than {}, which {DISK_LIMIT}", show_size(max));
             return Err(TaskError::new(ErrorClass::ResourceExhausted, message));
         }
-        let room = file_system_space(&self.work).map_or(u64::MAX, |(_, free)| free);
+        let room = file_system_space(&self.dirs.work).map_or(u64::MAX, |(_, free)| free);
         if bytes.saturating_add(COMMAND_SPARE_BYTES) > room {
             return Err(not_copied(io::ErrorKind::StorageFull.into()));
         }
@@ -206,24 +238,38 @@ impl WorkDirSnapshot {
             if !self.directories.contains_key(&dir) {
                 // The node has to put files into it.
                 let mode = mode.filter(|_| dir == path).unwrap_or(self.directory_mode()) & MODE_BITS | 0o700;
-                fs::create_dir(self.work.join(&dir))?;
-                self.hand_over(&self.work.join(&dir), mode)?;
+                fs::create_dir(self.dirs.work.join(&dir))?;
+                self.hand_over(&self.dirs.work.join(&dir), mode)?;
                 self.directories.insert(dir.clone(), mode);
             }
         }
         Ok(())
     }
 
-    fn link(&mut self, path: PathBuf, target: &Path) -> io::Result<()> {
+    fn reserve(&mut self, data: &DataPlacement) -> io::Result<()> {
+        self.make_directories(data.path.parent().unwrap_or(Path::new("")), None)?;
+        self.data_paths.insert(data.path.clone());
+        self.data_usage.files += 1;
+        data.reserve(&self.dirs.work)
+    }
+
+    /// Makes a symbolic link, unless an input has its path.
+    fn add_link(&mut self, path: &Path, target: &[u8]) -> io::Result<()> {
+        if self.files.contains_key(path) {
+            return Ok(());
+        }
         self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
-        self.data_files += system::link_data(target, &self.work.join(&path))?;
-        self.data_links.insert(path);
+        system::symlink(target, &self.dirs.work.join(path))?;
+
+        let mark = FileStatus::at(&self.dirs.work.join(path))?;
+        let link = CopiedInput { blob: None, is_inline: false, mark, mode: None, _open: None, in_tree: None };
+        self.files.insert(path.to_owned(), link);
         Ok(())
     }
 
     fn create(&mut self, path: &Path) -> io::Result<File> {
         self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
-        system::create_private(&self.work.join(path))
+        system::create_private(&self.dirs.work.join(path))
     }
 
     /// Creates a file that the node writes for the command to read.
@@ -239,7 +285,7 @@ impl WorkDirSnapshot {
         // Some file systems keep no dates.
         drop(file.set_modified(modified));
         // The node has to read it afterwards.
-        self.hand_over(&self.work.join(path), mode & MODE_BITS | 0o400)?;
+        self.hand_over(&self.dirs.work.join(path), mode & MODE_BITS | 0o400)?;
         let copied = CopiedInput {
             blob: None,
             is_inline: false,
@@ -259,7 +305,8 @@ impl WorkDirSnapshot {
         let modified = input.details.modified_ns.map_or_else(|| SystemTime::now() - OLDER, from_nanoseconds);
         // A program that is open for writing cannot be started.
         // On Windows, it could not be replaced either, and no number of a file is used twice.
-        let open = (input.details.linked && cfg!(unix)).then(|| File::open(self.work.join(&input.path))).transpose()?;
+        let open =
+            (input.details.linked && cfg!(unix)).then(|| File::open(self.dirs.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, &file, mode, modified)?;
         *copied = CopiedInput {
             blob: input.inline.is_none().then_some(BlobRef { hash: input.blob, bytes }),
@@ -276,12 +323,12 @@ impl WorkDirSnapshot {
     pub(super) fn note_trees(&mut self) -> io::Result<()> {
         let mut open = vec![PathBuf::new()];
         while let Some(dir) = open.pop() {
-            for entry in fs::read_dir(self.work.join(&dir))? {
+            for entry in fs::read_dir(self.dirs.work.join(&dir))? {
                 let path = dir.join(entry?.file_name());
-                if self.data_links.contains(&path) {
+                if self.data_paths.contains(&path) {
                     continue;
                 }
-                let mark = FileStatus::at(&self.work.join(&path))?;
+                let mark = FileStatus::at(&self.dirs.work.join(&path))?;
                 if mark.kind == FileKind::Directory {
                     self.directories.insert(path.clone(), mark.mode.unwrap_or(self.directory_mode()));
                     self.directory_dates.insert(path.clone(), mark.modified_ns);
@@ -356,7 +403,7 @@ mod tests {
                 }
             }),
         ];
-        let mut inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
+        let mut inputs = WorkDirSnapshot::new(TaskDirs::single(&work), None, 0o022).unwrap();
         for (what, replaces, change) in changes {
             let details = FileDetails { linked: true, ..FileDetails::default() };
             let file = InputFile {

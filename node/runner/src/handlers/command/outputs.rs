@@ -9,7 +9,7 @@ use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use serde_json::json;
 
 use super::files::WorkDirSnapshot;
-use super::search::{open, search};
+use super::search::search;
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_base::windows_names::path_bytes;
@@ -52,8 +52,10 @@ pub(super) async fn store_outputs(
 ) -> Result<(), TaskError> {
     let is_asked = !globs.is_empty();
     let searched = tokio::task::spawn_blocking(move || search(&inputs, &globs).map(|found| (inputs, found)));
-    let (inputs, (root, mut search)) =
-        searched.await.map_err(io::Error::other).flatten().map_err(|error| unread(&error))?;
+    let (inputs, (root, mut search)) = match searched.await.map_err(io::Error::other).flatten() {
+        Err(_) if !is_asked => return Ok(()),
+        searched => searched.map_err(|error| unread(&error))?,
+    };
     if !is_asked {
         whole_result.files.details = Some(search.details);
         return Ok(());
@@ -64,7 +66,7 @@ pub(super) async fn store_outputs(
         let mut bytes = 0;
         let is_small = |path: &PathBuf| {
             let is_new = |about: &FileStatus| !inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(about));
-            let about = open(&root, &inputs, path).ok().map(|(_, about)| about).filter(is_new);
+            let about = root.open(&inputs, path).ok().map(|(_, about)| about).filter(is_new);
             let small = about.map(|about| about.bytes).filter(|own| *own < PACKED_BYTES_MAX);
             small.inspect(|own| bytes += own).is_some()
         };
@@ -82,7 +84,7 @@ pub(super) async fn store_outputs(
     let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
     let (result, mut files) = (&mut whole_result.files, Vec::new());
     for path in single {
-        let (file, about) = open(&root, &inputs, &path).map_err(|error| unread(&error))?;
+        let (file, about) = root.open(&inputs, &path).map_err(|error| unread(&error))?;
         whole(ctx, &path, &about).map_err(|error| unread(&error))?;
         let given = inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)));
         let bytes = about.bytes;
@@ -117,7 +119,7 @@ pub(super) async fn store_outputs(
             // Dropped when packing fails, so that storing ends, too.
             let mut sink = sink;
             for path in packed {
-                let (file, about) = open(&root, &inputs, &path)?;
+                let (file, about) = root.open(&inputs, &path)?;
                 whole(ctx, &path, &about)?;
                 let entry = ArchiveEntry {
                     path: path_bytes(&path),

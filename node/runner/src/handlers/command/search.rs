@@ -1,18 +1,22 @@
 //! Finds the files that a command leaves in its work directory, and what it has done to those that it got.
 //!
 //! Nothing outside the work directory is read: directories are opened one level at a time, symbolic links are not
-//! followed, and only regular files are returned that have a single name or came with a directory.
+//! followed, and only regular files are returned whose names are all the command's own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
-use super::files::{CopiedInput, WorkDirSnapshot};
+use super::files::WorkDirSnapshot;
+use super::home::TaskDirs;
 use super::warm::TASK_FILE;
-use rc_node_base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
+use rc_node_base::file_details::{BytePath, FileDetails, FileLink, OutputDetails, out_matches, to_nanoseconds};
 use rc_node_base::windows_names::path_bytes;
+use rc_node_model::command_result::{SKIPPED_LINK, SKIPPED_SPECIAL};
+use rc_node_sandbox::NESTED_WORK;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 
 /// Most directory entries that are searched.
@@ -35,7 +39,17 @@ pub(super) struct FoundOutputs {
     pub(super) details: OutputDetails,
 }
 
+/// An open work directory.
+pub(super) struct OutputRoot {
+    dir: OpenDirectory,
+    /// For each file with hard links, by its inode: the number of its names in the command's directories.
+    names: OnceLock<HashMap<i128, i128>>,
+}
+
 struct OutputSearch<'a> {
+    root: &'a OutputRoot,
+    /// The first path of each result with hard links, by its inode.
+    first_names: HashMap<i128, BytePath>,
     inputs: &'a WorkDirSnapshot,
     globs: &'a [String],
     /// The inputs that were not met yet.
@@ -45,20 +59,42 @@ struct OutputSearch<'a> {
 }
 
 /// Returns the open work directory, and the findings for the patterns of `out`.
-pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OpenDirectory, FoundOutputs)> {
-    let root = OpenDirectory::open(&inputs.work)?;
+pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OutputRoot, FoundOutputs)> {
+    let dirs = &inputs.dirs;
+    let root = OutputRoot { dir: OpenDirectory::open(&dirs.work)?, names: OnceLock::new() };
+    let mut found = search_work(&root, inputs, globs)?;
+    if !found.details.unmatched.is_empty() && dirs.move_results_in(&found.details.unmatched) {
+        found = search_work(&root, inputs, globs)?;
+    }
+
+    let is_used = dirs.has_files_outside();
+    found.details.left_count += usize::from(is_used);
+    found.details.left_outside = dirs.is_nested().then(|| if is_used { dirs.left_outside() } else { Vec::new() });
+    let links = found.details.links.iter().filter(|link| !link.hard).take(NAMED_MAX - found.skipped.len());
+    found.skipped.extend(links.map(|link| format!("{} {SKIPPED_LINK}", link.path)));
+    Ok((root, found))
+}
+
+fn search_work(root: &OutputRoot, inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<FoundOutputs> {
     let ran_ns = (inputs.began_ns, to_nanoseconds(SystemTime::now()).unwrap_or(i64::MAX));
     let details = OutputDetails { umask: inputs.umask, ran_ns, unmatched: globs.to_vec(), ..OutputDetails::default() };
     let unmet = inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
-    let mut search =
-        OutputSearch { inputs, globs, unmet, entries: 0, found: FoundOutputs { details, ..FoundOutputs::default() } };
-    search.walk(&root, Path::new(""), 0)?;
+    let mut search = OutputSearch {
+        root,
+        first_names: HashMap::new(),
+        inputs,
+        globs,
+        unmet,
+        entries: 0,
+        found: FoundOutputs { details, ..FoundOutputs::default() },
+    };
+    search.walk(&root.dir, Path::new(""), 0)?;
     if search.found.limit.is_none() {
         // The deepest first, so that a reader can remove them in this order.
         let removed = search.unmet.iter().rev().filter(|path| is_missed(inputs, globs, path));
         search.found.details.removed = removed.map(|path| bytes_of(path)).collect();
     }
-    Ok((root, search.found))
+    Ok(search.found)
 }
 
 /// Whether the removal of an input is reported. A directory may have thousands that nobody asks for.
@@ -72,21 +108,57 @@ fn bytes_of(path: &Path) -> BytePath {
     BytePath(path_bytes(path))
 }
 
-/// Opens a regular file below `root` without following links. Checks the opened file, because the name may have been
-/// replaced since. A second hard link may be a file outside.
-pub(super) fn open(
-    root: &OpenDirectory,
-    inputs: &WorkDirSnapshot,
-    path: &Path,
-) -> io::Result<(std::fs::File, FileStatus)> {
-    let dir = open_parent(root, path)?;
-    let name = path.file_name().unwrap_or_default();
-    let file = dir.as_ref().unwrap_or(root).file(name)?;
-    let about = FileStatus::of(&file)?;
-    match why_not(&about, inputs.files.get(path)) {
-        None => Ok((file, about)),
-        Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
+impl OutputRoot {
+    /// Opens a regular file without following links. Checks the opened file, because the name may have been replaced
+    /// since.
+    pub(super) fn open(&self, inputs: &WorkDirSnapshot, path: &Path) -> io::Result<(std::fs::File, FileStatus)> {
+        let dir = open_parent(&self.dir, path)?;
+        let file = dir.as_ref().unwrap_or(&self.dir).file(path.file_name().unwrap_or_default())?;
+        let status = FileStatus::of(&file)?;
+        match self.why_not(&inputs.dirs, &status) {
+            None => Ok((file, status)),
+            Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
+        }
     }
+
+    /// Why a file is not stored. The node may be able to read a file outside that the command can only link to.
+    fn why_not(&self, dirs: &TaskDirs, status: &FileStatus) -> Option<&'static str> {
+        let count = || {
+            let mut names = HashMap::new();
+            OpenDirectory::open(&dirs.top).iter().for_each(|top| count_names(top, 0, &mut names));
+            names
+        };
+        match status.kind {
+            FileKind::Regular if status.names == 1 => None,
+            FileKind::Regular if self.names.get_or_init(count).get(&status.inode) == Some(&status.names) => None,
+            FileKind::Regular => Some("has a second name (hard link) outside of the work directory"),
+            _ => Some(SKIPPED_SPECIAL),
+        }
+    }
+}
+
+/// Counts the names of the files with hard links below a directory.
+fn count_names(dir: &OpenDirectory, depth: usize, counts: &mut HashMap<i128, i128>) {
+    for name in dir.names().into_iter().flatten().flatten() {
+        let Ok(status) = dir.status(&name) else { continue };
+        if status.kind == FileKind::Regular && status.names > 1 {
+            *counts.entry(status.inode).or_default() += 1;
+        } else if status.kind == FileKind::Directory && depth <= DEPTH_MAX {
+            dir.directory(&name).iter().for_each(|below| count_names(below, depth + 1, counts));
+        }
+    }
+}
+
+/// The target of a symbolic link. One that names the work directory, as `ln -s "$PWD/a"` does, becomes relative.
+fn link_target(dirs: &TaskDirs, path: &Path) -> io::Result<BytePath> {
+    let target = dirs.work.join(path).read_link()?;
+    let tops = [&dirs.work, &TaskDirs::nested(NESTED_WORK.as_ref()).work, Path::new("/task")].map(Path::to_owned);
+    let Some(below) = tops.iter().find_map(|top| target.strip_prefix(top).ok()) else { return Ok(bytes_of(&target)) };
+
+    let dir = path.parent().unwrap_or(path);
+    let common = dir.iter().zip(below).take_while(|(own, other)| own == other).count();
+    let way: PathBuf = dir.iter().skip(common).map(|_| OsStr::new("..")).chain(below.iter().skip(common)).collect();
+    Ok(bytes_of(if way.as_os_str().is_empty() { Path::new(".") } else { &way }))
 }
 
 /// Opens the directory of a file below `root` without following links; `None` if that is `root`.
@@ -107,7 +179,7 @@ fn is_plain(glob: &str) -> bool {
 #[cfg(unix)]
 pub(super) fn are_absent(inputs: &WorkDirSnapshot, globs: &[String]) -> bool {
     let is_absent =
-        |name| FileStatus::at(&inputs.work.join(name)).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+        |name| FileStatus::at(&inputs.dirs.work.join(name)).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
     globs.iter().all(|glob| is_plain(glob) && is_absent(glob))
 }
 
@@ -117,26 +189,15 @@ pub(super) fn remove_matches(inputs: &WorkDirSnapshot, globs: &[String]) -> io::
     let (root, found) = search(inputs, globs)?;
     for path in &found.files {
         match inputs.files.get(path) {
-            Some(copied) if copied.is_unchanged(&open(&root, inputs, path)?.1) => {}
+            Some(copied) if copied.is_unchanged(&root.open(inputs, path)?.1) => {}
             Some(_) => return Ok(false),
             None => {
-                let dir = open_parent(&root, path)?;
-                dir.as_ref().unwrap_or(&root).remove(path.file_name().unwrap_or_default())?;
+                let dir = open_parent(&root.dir, path)?;
+                dir.as_ref().unwrap_or(&root.dir).remove(path.file_name().unwrap_or_default())?;
             }
         }
     }
     Ok(found.limit.is_none() && found.skipped.is_empty())
-}
-
-/// Why a file is not stored; `copied` had its name at the start.
-fn why_not(about: &FileStatus, copied: Option<&CopiedInput>) -> Option<&'static str> {
-    let is_from_tree = copied.is_some_and(|copied| copied.in_tree.is_some() && !copied.is_replaced(about));
-    match about.kind {
-        FileKind::Regular if !about.has_other_names || is_from_tree => None,
-        FileKind::Regular => Some("has a second name (hard link)"),
-        FileKind::Link => Some("is a symbolic link"),
-        _ => Some("is not a regular file"),
-    }
 }
 
 impl OutputSearch<'_> {
@@ -163,8 +224,7 @@ impl OutputSearch<'_> {
             let Ok(about) = dir.status(name) else { continue };
             let path = at.join(name);
             self.unmet.remove(path.as_path());
-            // On Windows, the data is no symbolic link.
-            if (about.kind == FileKind::Link || cfg!(windows)) && self.inputs.data_links.contains(&path) {
+            if self.inputs.is_data(&path, &about) {
                 continue;
             }
             if about.kind != FileKind::Directory {
@@ -220,11 +280,23 @@ impl OutputSearch<'_> {
         if is_unchanged && copied.is_some_and(|copied| copied.in_tree.is_some()) {
             return;
         }
-        if let Some(why) = why_not(about, copied) {
+        if about.kind == FileKind::Link {
+            return match link_target(&self.inputs.dirs, &path) {
+                Ok(target) => self.found.details.links.push(FileLink { path: bytes_of(&path), target, hard: false }),
+                Err(error) => self.skip(&path, &format!("cannot be read: {error}")),
+            };
+        }
+        if let Some(why) = self.root.why_not(&self.inputs.dirs, about) {
             return self.skip(&path, why);
         }
         if let Err(error) = dir.file(name) {
             return self.skip(&path, &format!("cannot be read: {error}"));
+        }
+        if about.names > 1 {
+            let target = self.first_names.entry(about.inode).or_insert_with(|| bytes_of(&path)).clone();
+            if target != bytes_of(&path) {
+                self.found.details.links.push(FileLink { path: bytes_of(&path), target, hard: true });
+            }
         }
         // The files of an archive are too many to be listed.
         match copied.filter(|copied| copied.blob.is_some() || copied.is_inline || copied.in_tree.is_some()) {
@@ -297,11 +369,11 @@ mod tests {
         fs::hard_link(outside.join("secret.txt"), work.join("hard.txt")).unwrap();
         #[cfg(target_os = "linux")]
         rustix::fs::mkfifoat(rustix::fs::CWD, work.join("pipe.txt"), rustix::fs::Mode::RWXU).unwrap();
-        let inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
+        let inputs = WorkDirSnapshot::new(TaskDirs::single(&work), None, 0o022).unwrap();
         let found = |globs: &[&str]| -> Vec<String> {
             let globs: Vec<_> = globs.iter().map(ToString::to_string).collect();
             let (root, found) = search(&inputs, &globs).unwrap();
-            assert!(found.files.iter().all(|path| open(&root, &inputs, path).is_ok()), "{found:?}");
+            assert!(found.files.iter().all(|path| root.open(&inputs, path).is_ok()), "{found:?}");
             found.files.into_iter().map(|path| path.to_str().unwrap().to_owned()).collect()
         };
         assert_eq!(found(&["**/*.txt"]), ["a/b/three.txt", "a/two.txt", "one.txt"]);
@@ -312,7 +384,7 @@ mod tests {
         assert!(all.skipped.iter().any(|why| why == "link.txt is a symbolic link"), "{all:?}");
         assert!(all.skipped.iter().any(|why| why.starts_with("hard.txt has a second name")), "{all:?}");
         for outside in ["link.txt", "hard.txt", "dir/secret.txt", "a/up/one.txt"] {
-            assert!(open(&root, &inputs, Path::new(outside)).is_err(), "{outside}");
+            assert!(root.open(&inputs, Path::new(outside)).is_err(), "{outside}");
         }
     }
 }

@@ -1,8 +1,10 @@
 //! The calls for the files and pipes of a command that Windows lacks. `windows/system.rs` has the same names.
 
+use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown, symlink};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,8 +13,9 @@ use rc_node_sandbox::TaskUser;
 pub(super) use std::os::fd::AsFd as PipeEnd;
 pub(super) use std::os::unix::fs::MetadataExt;
 
-/// The variables that name the work directory, each with the part below it.
-pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 2] = [("HOME", None), ("TMPDIR", None)];
+/// The variables that name the home directory, each with the part below it.
+pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 1] = [("HOME", None)];
+pub(super) const TMP_VARIABLES: [&str; 1] = ["TMPDIR"];
 /// The variable that makes programs write UTF-8.
 pub(super) const ENCODING: (&str, &str) = ("LANG", "C.UTF-8");
 
@@ -40,9 +43,8 @@ pub(super) fn take_back(path: &Path) -> io::Result<()> {
     chown(path, Some(rustix::process::geteuid().as_raw()), None)
 }
 
-/// Makes read-only data appear at a path. Returns the number of entries that it takes there.
-pub(super) fn link_data(target: &Path, path: &Path) -> io::Result<u64> {
-    symlink(target, path).map(|()| 1)
+pub(super) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(OsStr::from_bytes(target), path)
 }
 
 /// The bytes in a pipe; `None` if the system never tells.

@@ -54,7 +54,7 @@ pub(super) async fn copy_trees(
         let mut options = UnpackOptions::default();
         options.owner = inputs.user.map(|user| (user.uid, user.gid));
         options.keeps_top = path.as_os_str().is_empty();
-        let dir = inputs.work.join(path);
+        let dir = inputs.dirs.work.join(path);
         unpack(&source, *root, &dir, options).await.map_err(|failure| not_unpacked(ctx, failure))?;
     }
     let note = move || inputs.note_trees().map(|()| inputs);

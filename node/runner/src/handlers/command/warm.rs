@@ -19,6 +19,7 @@ use tokio::io::AsyncRead;
 use super::conclusion::conclude;
 use super::data::TaskData;
 use super::hardware::variable;
+use super::home::TaskDirs;
 use super::workdir::WorkDir;
 use super::{CommandHandler, files};
 use call::{CallEnd, CallOutcome};
@@ -169,15 +170,16 @@ impl CommandHandler {
         // The process has guards of its own, which keep its software and data beyond this task.
         let (environment, data) = (self.environment(ctx, payload)?, self.data.acquire(ctx, &payload.data).await?);
         let user = self.shelter.other_user();
-        let dir = WorkDir::create(&self.work_root, user).await?;
-        let mut inputs = files::copy_inputs(ctx, dir.path(), payload, data.links(&self.shelter), user, umask).await?;
+        let dir = WorkDir::create(&self.work_root, user, TaskDirs::single).await?;
+        let mut inputs =
+            files::copy_inputs(ctx, &dir.dirs, payload, data.placements(&self.shelter), user, umask).await?;
         inputs.is_reused = true;
         let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
         // No other process of any node on this host has that name, so it identifies the children of this one.
-        let name = dir.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = dir.dirs.top.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let own: [(OsString, OsString); 2] = [
             ("RC_WARM".into(), name.as_str().into()),
-            ("RC_TASK_FILE".into(), self.shelter.work_seen(dir.path()).join(TASK_FILE).into()),
+            ("RC_TASK_FILE".into(), self.shelter.work_seen(&dir.dirs.work).join(TASK_FILE).into()),
         ];
         let adjust = |program: &mut ProgramSpec| {
             program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));

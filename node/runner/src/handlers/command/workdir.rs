@@ -1,16 +1,20 @@
-//! Creates a private work directory for each command and removes it afterwards, unless the command has failed.
+//! Creates a private work directory for each command and removes it afterwards, unless the command has failed or
+//! has left files that nobody asked for.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::super::removal::remove_path;
-use super::system::{directory_builder, hand_over};
-use rc_node_model::command_result::KEPT_FIELD;
+use super::home::TaskDirs;
+use super::system::{directory_builder, set_mode};
+use rc_node_model::command_result::{KEPT_FIELD, ResultFiles};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::TaskUser;
-use rc_node_workdirs::{KEPT_DIR, KeptDirs};
+use rc_node_workdirs::{KEPT_DIR, KeptDirs, KeptReason};
+use rc_scheduler::TaskId;
+use serde::Deserialize;
 use serde_json::Value;
 
 impl super::CommandHandler {
@@ -26,70 +30,89 @@ impl super::CommandHandler {
 /// A directory that only its owner can enter. Dropping it removes it too, which covers tasks that are aborted.
 #[derive(Debug)]
 pub(super) struct WorkDir {
-    path: Option<PathBuf>,
+    pub(super) dirs: TaskDirs,
 }
 
 impl WorkDir {
     /// Creates a new directory below `root`. If commands run as another user, it belongs to that user.
-    pub(super) async fn create(root: &Path, user: Option<TaskUser>) -> Result<Self, TaskError> {
+    pub(super) async fn create(
+        root: &Path,
+        user: Option<TaskUser>,
+        layout: fn(&Path) -> TaskDirs,
+    ) -> Result<Self, TaskError> {
         let root = root.to_owned();
-        let made = tokio::task::spawn_blocking(move || make(&root, user)).await.map_err(io::Error::other);
-        let path = made.flatten().map_err(|e| {
+        let create = move || {
+            let dir = Self { dirs: layout(&make(&root, user)?) };
+            dir.dirs.create(user).map(|()| dir)
+        };
+        let made = tokio::task::spawn_blocking(create).await.map_err(io::Error::other);
+        made.flatten().map_err(|e| {
             TaskError::new(
                 ErrorClass::ResourceExhausted,
                 format!("cannot create a work directory for the command: {e}"),
             )
-        })?;
-        Ok(Self { path: Some(path) })
+        })
     }
 
-    pub(super) fn path(&self) -> &Path {
-        self.path.as_deref().unwrap_or(Path::new("/nonexistent"))
-    }
-
-    /// Passes the directory of a command that has failed to `kept`, and notes that in its result. Removes any other.
+    /// Passes the directory to `kept` if the command has failed or left files, and notes that in its result. Removes any
+    /// other.
     pub(super) async fn keep_or_remove(
         self,
         ctx: &TaskContext,
         kept: Option<&KeptDirs>,
         mut done: Result<Value, TaskError>,
     ) -> Result<Value, TaskError> {
-        // An attempt that is stopped has failed only if its time was up.
-        let has_failed = !ctx.is_cancelled() || ctx.is_over_own_limit();
-        if let Err(TaskError { result: Some(result), .. }) = &mut done
-            && let (Some(kept), Ok(task)) = (kept.filter(|_| has_failed).cloned(), ctx.task().parse())
-        {
-            // The thread owns the directory, so that it is not removed while it is being kept.
-            let keep = move || {
-                let mut dir = self;
-                let is_kept = kept.keep(task, dir.path());
-                dir.path.take_if(|_| is_kept).is_some()
-            };
-            if tokio::task::spawn_blocking(keep).await.unwrap_or(false) {
-                result[KEPT_FIELD] = true.into();
+        let wanted = match &mut done {
+            Ok(result) if has_left_files(result) => Some((result, KeptReason::LeftFiles)),
+            // An attempt that is stopped has failed only if its time was up.
+            Err(TaskError { result: Some(result), .. }) if !ctx.is_cancelled() || ctx.is_over_own_limit() => {
+                Some((&mut **result, KeptReason::Failed))
             }
-        } else {
+            _ => None,
+        };
+        let (Some((result, reason)), Some(kept), Ok(task)) = (wanted, kept.cloned(), ctx.task().parse()) else {
             self.remove().await;
+            return done;
+        };
+
+        // The thread owns the directory, so that it is not removed while it is being kept.
+        if tokio::task::spawn_blocking(move || self.keep(&kept, task, reason)).await.unwrap_or(false) {
+            result[KEPT_FIELD] = true.into();
         }
         done
     }
 
-    /// Removes the directory and everything in it, without following symbolic links.
-    pub(super) async fn remove(mut self) {
-        if let Some(path) = self.path.take() {
-            // A failed join means that the runtime is shutting down. The next start removes the directory
-            // (`sweep_work_root`).
-            let _ = tokio::task::spawn_blocking(move || clear(&path)).await;
+    fn keep(self, kept: &KeptDirs, task: TaskId, reason: KeptReason) -> bool {
+        if !self.dirs.is_intact() || set_mode(&self.dirs.top, 0o700).is_err() {
+            return false;
         }
+        self.dirs.gather();
+        kept.keep(task, &self.dirs.work, reason)
+    }
+
+    /// Removes the directory and everything in it, without following symbolic links.
+    pub(super) async fn remove(self) {
+        // A failed join means that the runtime is shutting down. The next start removes the directory
+        // (`sweep_work_root`).
+        let _ = tokio::task::spawn_blocking(move || drop(self)).await;
     }
 }
 
 impl Drop for WorkDir {
     fn drop(&mut self) {
-        if let Some(path) = self.path.take() {
-            clear(&path);
+        // A kept directory is gone.
+        if self.dirs.top.symlink_metadata().is_ok() {
+            clear(&self.dirs.top);
         }
     }
+}
+
+/// Whether a result names files that it does not bring along.
+fn has_left_files(result: &Value) -> bool {
+    let files = ResultFiles::deserialize(result).unwrap_or_default();
+    let mut left =
+        files.details.iter().flat_map(|details| details.left.iter().chain(details.left_outside.iter().flatten()));
+    left.next().is_some() || files.stayed().next().is_some() || files.limit.is_some()
 }
 
 /// Removes work directories that a killed node left behind. Call it at the start of a node, before its first task: two
@@ -121,11 +144,7 @@ fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
                 has_root = true;
             }
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
-            made => {
-                made?;
-                hand_over(&path, user)?;
-                return Ok(path);
-            }
+            made => return made.map(|()| path),
         }
     }
 }

@@ -7,6 +7,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use rc_scheduler::{BlobHash, BlobRef};
 
@@ -15,6 +16,7 @@ use super::super::trees::not_unpacked;
 use super::changes::{ChangeDetector, ViewState};
 use super::{DataExposure, blocking, locked, not_ready};
 use crate::handlers::removal::remove_path;
+use rc_node_base::file_details::from_nanoseconds;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::data::DataKind;
@@ -143,7 +145,7 @@ impl ViewOrder<'_> {
 
     async fn place(&self, blob: PathBuf, mode: u32, path: PathBuf) -> Result<(), TaskError> {
         let (from, to, may_link) = (blob.clone(), path.clone(), self.exposure != DataExposure::Writable);
-        let unlinked = move || (!(may_link && link(&from, mode, &to)?)).then(|| fs::metadata(&from)).transpose();
+        let unlinked = move || (!(may_link && link(&from, mode, None, &to)?)).then(|| fs::metadata(&from)).transpose();
         let Some(about) = blocking(unlinked).await? else { return Ok(()) };
         self.reserve(about.len()).await?;
         // File systems that can share blocks between files do so here.
@@ -166,8 +168,10 @@ impl ViewOrder<'_> {
                 bytes = bytes.saturating_sub(entry.large().map_or(0, |blob| blob.bytes));
             }
             let files = Arc::clone(&source.files);
-            options.link = Some(Box::new(move |blob: BlobRef, mode: u32, to: &Path| {
-                locked(&files).get(&blob.hash).map_or(Ok(false), |from| link(from, mode, to))
+            options.link = Some(Box::new(move |blob: BlobRef, mode: u32, date_ns: Option<i64>, to: &Path| {
+                locked(&files)
+                    .get(&blob.hash)
+                    .map_or(Ok(false), |from| link(from, mode, date_ns.map(from_nanoseconds), to))
             }));
         }
         self.reserve(bytes).await?;
@@ -189,18 +193,20 @@ fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
     Ok(OwnedDirectory(dir))
 }
 
-/// Gives a file of the store a further name, and this mode. Returns `false` if the file system cannot, or if another
-/// view has the file with another mode: all names share one.
-fn link(blob: &Path, mode: u32, to: &Path) -> io::Result<bool> {
+/// Gives a file of the store a further name, this mode and this date. Returns `false` if the file system cannot, or
+/// if another view has the file with another mode or date: all names share them.
+fn link(blob: &Path, mode: u32, date: Option<SystemTime>, to: &Path) -> io::Result<bool> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = locked(&ONE_AT_A_TIME);
     let about = fs::metadata(blob)?;
     let has = about.mode() & 0o777;
-    if about.nlink() > 1 && has != mode && [READABLE, RUNNABLE].contains(&has) {
+    let new_date = date.filter(|date| about.modified().ok() != Some(*date));
+    if about.nlink() > 1 && (has != mode || new_date.is_some()) && [READABLE, RUNNABLE].contains(&has) {
         return Ok(false);
     }
     let is_linked = fs::hard_link(blob, to).is_ok();
     if is_linked {
+        new_date.map_or(Ok(()), |date| fs::File::open(to)?.set_modified(date))?;
         set_mode(to, mode)?;
     }
     Ok(is_linked)

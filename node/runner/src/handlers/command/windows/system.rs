@@ -1,7 +1,7 @@
 //! The names of `system.rs` on Windows. It has no modes and no other user for commands, and a new file inherits who may
 //! read it.
 
-use std::fs::{self, DirBuilder, File, Metadata};
+use std::fs::{DirBuilder, File, Metadata};
 use std::io;
 use std::os::windows::fs::MetadataExt as _;
 use std::path::Path;
@@ -13,15 +13,9 @@ use rc_node_sandbox::TaskUser;
 pub(super) use std::os::windows::io::AsHandle as PipeEnd;
 
 /// Settings and caches go into hidden directories, as elsewhere, so that they are not taken for results.
-pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 7] = [
-    ("HOME", None),
-    ("TMPDIR", None),
-    ("USERPROFILE", None),
-    ("TEMP", None),
-    ("TMP", None),
-    ("APPDATA", Some(".config")),
-    ("LOCALAPPDATA", Some(".cache")),
-];
+pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 4] =
+    [("HOME", None), ("USERPROFILE", None), ("APPDATA", Some(".config")), ("LOCALAPPDATA", Some(".cache"))];
+pub(super) const TMP_VARIABLES: [&str; 3] = ["TMPDIR", "TEMP", "TMP"];
 /// Windows has no such variable for all programs.
 pub(super) const ENCODING: (&str, &str) = ("PYTHONUTF8", "1");
 
@@ -80,22 +74,8 @@ pub(super) const fn take_back(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Symbolic links need a privilege, so each file gets a hard link. FAT has none, and NTFS 1,023 for a file.
-pub(super) fn link_data(target: &Path, path: &Path) -> io::Result<u64> {
-    let (mut open, mut count) = (vec![(target.to_owned(), path.to_owned())], 0);
-    while let Some((from, to)) = open.pop() {
-        count += 1;
-        if fs::symlink_metadata(&from)?.is_dir() {
-            fs::create_dir(&to)?;
-            for entry in fs::read_dir(&from)? {
-                let name = entry?.file_name();
-                open.push((from.join(&name), to.join(name)));
-            }
-        } else if fs::hard_link(&from, &to).is_err() {
-            io::copy(&mut File::open(from)?, &mut File::create_new(to)?)?;
-        }
-    }
-    Ok(count)
+pub(super) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
+    std::os::windows::fs::symlink_file(String::from_utf8_lossy(target).replace('/', "\\"), path)
 }
 
 /// The question would wait for the read that is under way.

@@ -1,0 +1,112 @@
+//! Makes read-only data appear in a work directory.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use super::super::system;
+use rc_node_base::windows_names::path_bytes;
+use rc_node_model::task_types::command::CheckedCommand;
+
+/// Programs and functions that act on a symbolic link itself, and not on its target.
+const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
+    mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
+/// Most bytes of a script that are searched for them.
+const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
+
+/// The ways in which data gets to its path in the work directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DataMethod {
+    /// The sandbox mounts it there.
+    Mount,
+    /// Each file gets a hard link, which the command cannot write to, or only as it can write to the view.
+    HardLinks,
+    /// Landlock would let the command write to a hard link, so each file is copied.
+    Copy,
+}
+
+/// A file or directory of `data` for one command.
+#[derive(Clone, Debug)]
+pub(crate) struct DataPlacement {
+    /// Below the work directory.
+    pub(crate) path: PathBuf,
+    pub(crate) source: PathBuf,
+    pub(crate) method: DataMethod,
+}
+
+/// The entries and the bytes that data takes in a work directory.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DataUsage {
+    pub(crate) files: u64,
+    pub(crate) bytes: u64,
+}
+
+/// Whether a command, or a script that it names, may tell a symbolic link from its target.
+pub(crate) fn notices_links(payload: &CheckedCommand, work: &Path, is_input: impl Fn(&Path) -> bool) -> bool {
+    let is_aware = |text: &str| {
+        let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+        words.any(|word| LINK_AWARE.split(' ').any(|aware| aware == word))
+    };
+    let script = |word: &str| {
+        let path = payload.cwd.clone().unwrap_or_default().join(word.trim_start_matches("./"));
+        let mut text = String::new();
+        is_input(&path)
+            .then(|| File::open(work.join(path)))?
+            .ok()?
+            .take(SCRIPT_BYTES_MAX)
+            .read_to_string(&mut text)
+            .ok()?;
+        Some(text)
+    };
+
+    let words = payload.argv.iter().flat_map(|word| word.split(|c: char| c.is_whitespace() || "'\";&|".contains(c)));
+    payload.argv.iter().any(|word| is_aware(word))
+        || words.chain(["Makefile"]).filter_map(script).any(|text| is_aware(&text))
+}
+
+impl DataPlacement {
+    /// Takes the data's path, in constant time: with a mount point, or with a symbolic link.
+    pub(crate) fn reserve(&self, work: &Path) -> io::Result<()> {
+        let path = work.join(&self.path);
+        if self.method == DataMethod::Mount || cfg!(windows) {
+            File::create_new(path).map(drop)
+        } else {
+            system::symlink(&path_bytes(&self.source), &path)
+        }
+    }
+
+    /// Replaces that with a real file or directory. Call it after the directories of `in` are copied, which would
+    /// otherwise add their files to it.
+    pub(crate) fn complete(&self, work: &Path, usage: &mut DataUsage) -> io::Result<()> {
+        let path = work.join(&self.path);
+        match self.method {
+            DataMethod::Mount if !self.source.is_dir() => system::set_mode(&path, 0o444),
+            DataMethod::Mount => fs::remove_file(&path).and_then(|()| system::directory_builder(0o555).create(&path)),
+            _ => fs::remove_file(&path).and_then(|()| self.replicate(&self.source, &path, usage)),
+        }
+    }
+
+    fn replicate(&self, from: &Path, to: &Path, usage: &mut DataUsage) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(from)?;
+        usage.files += 1;
+        usage.bytes += system::MetadataExt::blocks(&metadata) * 512;
+
+        if metadata.is_symlink() {
+            return system::symlink(&path_bytes(&fs::read_link(from)?), to);
+        } else if metadata.is_dir() {
+            fs::create_dir(to)?;
+            for entry in fs::read_dir(from)? {
+                let name = entry?.file_name();
+                self.replicate(&from.join(&name), &to.join(name), usage)?;
+            }
+            fs::set_permissions(to, metadata.permissions())?;
+        } else if self.method == DataMethod::HardLinks && fs::hard_link(from, to).is_ok() {
+            return Ok(());
+        } else {
+            fs::copy(from, to)?;
+        }
+        // Some file systems keep no dates.
+        drop(File::open(to).and_then(|copy| copy.set_modified(metadata.modified()?)));
+        Ok(())
+    }
+}
