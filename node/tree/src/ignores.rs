@@ -1,11 +1,14 @@
-//! Decides which files of a directory are left out: those that `.gitignore` names, as git reads it, and `.git`.
+//! Decides which files of a directory are left out: those that `.gitignore` names and git does not track, and `.git`.
 //! `.rcignore` has the same syntax, and wins over both.
 
 use crate::error::TreeError;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// Longest file with patterns, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -29,6 +32,18 @@ struct DirectoryRules {
     git: Option<Gitignore>,
     /// The `.gitignore` of the directories above does not apply: a repository begins here, or this is its `.git`.
     is_boundary: bool,
+    /// `.gitignore` names it, so only its tracked files go along.
+    has_only_tracked: bool,
+    /// For the top of a repository, the files that git tracks, once a pattern has matched.
+    tracked: OnceCell<Option<BTreeSet<PathBuf>>>,
+}
+
+impl DirectoryRules {
+    /// Whether these patterns of the directory leave an entry out, if any matches.
+    fn verdict(&self, patterns: Option<&Gitignore>, path: &Path, is_dir: bool) -> Option<bool> {
+        let found = patterns?.matched(path.strip_prefix(&self.dir).ok()?, is_dir);
+        (!found.is_none()).then(|| found.is_ignore())
+    }
 }
 
 /// The patterns of a directory and of those above it, the innermost last.
@@ -42,6 +57,20 @@ pub(crate) struct IgnoreStack {
 
 fn is_repository(dir: &Path) -> bool {
     dir.join(".git").symlink_metadata().is_ok()
+}
+
+/// The paths below the top of a repository that git tracks; `None` if git does not tell.
+fn tracked_files(top: &Path) -> Option<BTreeSet<PathBuf>> {
+    // A repository without an index tracks nothing. In a work tree or a submodule, `.git` is a file.
+    if !top.join(".git/index").exists() && !top.join(".git").is_file() {
+        return Some(BTreeSet::new());
+    }
+
+    let mut git = Command::new("git");
+    // The monitor is a program that the repository's settings name. A hook's variables would name another repository.
+    git.args(["-c", "core.fsmonitor=", "ls-files", "-z"]).env_remove("GIT_DIR").env_remove("GIT_INDEX_FILE");
+    let listed = git.current_dir(top).stdin(Stdio::null()).output().ok().filter(|done| done.status.success())?;
+    Some(listed.stdout.split(|byte| *byte == 0).map(crate::system::path_of).collect())
 }
 
 /// A pattern of git as the crate `ignore` needs it, for which braces list alternatives.
@@ -70,7 +99,7 @@ impl IgnoreStack {
         let repository = chain.iter().position(|dir| is_repository(dir)).unwrap_or(0);
         for at in (0..repository).rev() {
             stack.enter(chain[at + 1])?;
-            if stack.is_ignored(chain[at], true) {
+            if stack.own_verdict(chain[at], true).unwrap_or_else(|| stack.matches_git(chain[at], true)) {
                 stack.levels.clear();
             }
         }
@@ -118,7 +147,9 @@ impl IgnoreStack {
         let git = self.read(&of_git)?;
         let own = self.read(&[dir.join(".rcignore")])?;
         let is_boundary = is_top || dir.ends_with(".git");
-        self.levels.push(DirectoryRules { dir: dir.to_owned(), own, git, is_boundary });
+        let has_only_tracked = !is_boundary && self.own_verdict(dir, true).is_none() && self.matches_git(dir, true);
+        let tracked = OnceCell::new();
+        self.levels.push(DirectoryRules { dir: dir.to_owned(), own, git, is_boundary, has_only_tracked, tracked });
         Ok(())
     }
 
@@ -127,15 +158,42 @@ impl IgnoreStack {
     }
 
     /// Whether an entry of the directory that was entered last is left out.
-    pub(crate) fn is_ignored(&self, path: &Path, is_dir: bool) -> bool {
-        let verdict = |level: &DirectoryRules, rules: Option<&Gitignore>| {
-            let found = rules?.matched(path.strip_prefix(&level.dir).ok()?, is_dir);
-            (!found.is_none()).then(|| found.is_ignore())
-        };
-        let repository = &self.levels[self.levels.iter().rposition(|level| level.is_boundary).unwrap_or(0)..];
-        let own = self.levels.iter().rev().find_map(|level| verdict(level, level.own.as_ref()));
+    pub(crate) fn is_ignored(&mut self, path: &Path, is_dir: bool) -> bool {
+        self.own_verdict(path, is_dir).unwrap_or_else(|| self.matches_git(path, is_dir) && !self.is_tracked(path))
+    }
+
+    /// Whether `.rcignore` leaves an entry out, if it says anything.
+    fn own_verdict(&self, path: &Path, is_dir: bool) -> Option<bool> {
+        let own = self.levels.iter().rev().find_map(|level| level.verdict(level.own.as_ref(), path, is_dir));
         own.or_else(|| path.ends_with(".git").then_some(true))
-            .or_else(|| repository.iter().rev().find_map(|level| verdict(level, level.git.as_ref())))
-            .unwrap_or(false)
+    }
+
+    /// The index of the first level of the innermost repository.
+    fn repository(&self) -> usize {
+        self.levels.iter().rposition(|level| level.is_boundary).unwrap_or(0)
+    }
+
+    fn matches_git(&self, path: &Path, is_dir: bool) -> bool {
+        let mut levels = self.levels[self.repository()..].iter().rev();
+        self.levels.last().is_some_and(|level| level.has_only_tracked)
+            || levels.find_map(|level| level.verdict(level.git.as_ref(), path, is_dir)).unwrap_or(false)
+    }
+
+    /// Whether git tracks this file, or one below this directory.
+    fn is_tracked(&mut self, path: &Path) -> bool {
+        let top = &self.levels[self.repository()];
+        let tracked = top.tracked.get_or_init(|| {
+            let tracked = tracked_files(&top.dir);
+            if tracked.is_none() {
+                let dir = top.dir.display();
+                self.notices
+                    .push(format!("`git ls-files` fails in {dir}, so .gitignore leaves out tracked files, too"));
+            }
+            tracked
+        });
+
+        let below = path.strip_prefix(&top.dir).unwrap_or(path);
+        let next = tracked.as_ref().and_then(|tracked| tracked.range(below.to_owned()..).next());
+        next.is_some_and(|next| next.starts_with(below))
     }
 }

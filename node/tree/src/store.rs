@@ -11,11 +11,12 @@ use crate::system;
 use crate::walk::LocalTree;
 use futures_util::stream::{self, StreamExt};
 use rc_scheduler::{BlobHash, BlobRef};
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::{File, Metadata};
 use std::io::{self, Cursor, Read, Seek};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use tokio::io::AsyncRead;
@@ -172,17 +173,30 @@ pub async fn store_file<S: BlobSink>(
     Ok(blob)
 }
 
-/// The directory of a tree, and the only user whose files are read.
-type TreeTop<'a> = (&'a Path, Option<u32>);
+/// The parts of a [`LocalTree`] that reading its files takes.
+struct TreeTop {
+    dir: PathBuf,
+    followed: Arc<BTreeMap<Vec<u8>, PathBuf>>,
+    owner: Option<u32>,
+    is_exact: bool,
+}
+
+impl TreeTop {
+    /// Whether a file was removed since the walk, and the tree is of use without it.
+    fn has_lost(&self, error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::NotFound && !self.is_exact && self.dir.is_dir()
+    }
+}
 
 /// Opens the file of an entry, and brings the entry up to date: the walk may have been minutes ago.
-fn open_entry((top, owner): TreeTop<'_>, entry: &mut TreeEntry) -> io::Result<(File, FileStamp)> {
-    let file = system::open_regular(&top.join(system::path_of(&entry.path)))?;
+fn open_entry(top: &TreeTop, entry: &mut TreeEntry) -> io::Result<(File, FileStamp)> {
+    let path = top.followed.get(&entry.path).cloned().unwrap_or_else(|| top.dir.join(system::path_of(&entry.path)));
+    let file = system::open_regular(&path)?;
     let about = file.metadata()?;
     if !about.is_file() {
         return Err(changed_while_read());
     }
-    if owner.is_some_and(|owner| !system::is_owned_by(&about, owner)) {
+    if top.owner.is_some_and(|owner| !system::is_owned_by(&about, owner)) {
         return Err(io::Error::other("it belongs to another user"));
     }
     let stamp = FileStamp::of(&about);
@@ -198,7 +212,7 @@ fn set_blob(entry: &mut TreeEntry, blob: BlobRef) {
 }
 
 /// Appends a small file to a pack. Returns its stamp, unless it has changed meanwhile.
-fn pack_file(top: TreeTop<'_>, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
+fn pack_file(top: &TreeTop, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
     let ((file, stamp), begin) = (open_entry(top, entry)?, pack.len());
     // The limit keeps a file that has grown since the walk from filling the memory.
     if stamp.bytes > 4 * LARGE_BYTES {
@@ -236,7 +250,9 @@ impl LocalTree {
         let mut all = all.buffered(SEGMENTS_AHEAD);
         while let Some(stored) = all.next().await {
             let (blob, index) = stored?;
-            root.add(blob, &index);
+            if !index.entries.is_empty() {
+                root.add(blob, &index);
+            }
         }
         drop(all);
         let (content, stored) = root.finish()?;
@@ -251,6 +267,13 @@ impl LocalTree {
         cached: &CachedSink<'_, S>,
         range: Range<usize>,
     ) -> Result<(BlobRef, SegmentIndex), TreeFailure<S::Error>> {
+        let top = TreeTop {
+            dir: self.top.clone(),
+            followed: Arc::clone(&self.followed),
+            owner: self.owner,
+            is_exact: self.is_exact,
+        };
+        let mut lost = HashSet::new();
         let stamps = self.stamps[range.clone()].to_vec();
         let mut index = SegmentIndex { pack: None, entries: self.entries[range].to_vec() };
         let key = |(entry, walked): (&TreeEntry, &Option<FileStamp>)| {
@@ -262,7 +285,13 @@ impl LocalTree {
                 set_blob(entry, blob);
             } else if entry.large().is_some() {
                 let shown = self.shown(&entry.path);
-                let (file, stamp) = open_entry((&self.top, self.owner), entry).map_err(TreeError::read(&shown))?;
+                let (file, stamp) = match open_entry(&top, entry) {
+                    Err(error) if top.has_lost(&error) => {
+                        lost.insert(entry.path.clone());
+                        continue;
+                    }
+                    opened => opened.map_err(TreeError::read(&shown))?,
+                };
                 let blob = cached.put_large(&entry.path, &shown, &file, stamp).await?;
                 set_blob(entry, blob);
             }
@@ -274,9 +303,8 @@ impl LocalTree {
         {
             return Ok((blob, SegmentIndex { pack, ..index }));
         }
-        let (top, owner, shown) = (self.top.clone(), self.owner, self.shown.clone());
-        let (mut index, pack, is_as_walked) =
-            blocking(move || read_pack((&top, owner), &shown, index, &stamps)).await?;
+        let shown = self.shown.clone();
+        let (mut index, pack, is_as_walked) = blocking(move || read_pack(&top, &shown, index, &stamps, lost)).await?;
         if !pack.is_empty() {
             index.pack = Some(cached.put_made(pack, &self.shown).await?);
         }
@@ -290,17 +318,25 @@ impl LocalTree {
 }
 
 /// Reads the small files of a segment. Returns the index with their hashes, the pack, and whether all have these stamps.
+/// The index lacks the paths in `lost`, and further files that were removed since the walk.
 fn read_pack(
-    top: TreeTop<'_>,
+    top: &TreeTop,
     shown: &Path,
     mut index: SegmentIndex,
     stamps: &[Option<FileStamp>],
+    mut lost: HashSet<Vec<u8>>,
 ) -> Result<(SegmentIndex, Vec<u8>, bool), TreeError> {
     let (mut pack, mut is_as_walked) = (Vec::new(), true);
     for (entry, walked) in index.entries.iter_mut().zip(stamps).filter(|(entry, _)| is_packed(entry)) {
         let read = pack_file(top, entry, &mut pack);
+        if read.as_ref().is_err_and(|error| top.has_lost(error)) {
+            lost.insert(entry.path.clone());
+            continue;
+        }
         let path = || -> PathBuf { shown.join(system::path_of(&entry.path)) };
         is_as_walked &= read.map_err(|source| TreeError::Read { path: path(), source })? == *walked;
     }
-    Ok((index, pack, is_as_walked))
+
+    index.entries.retain(|entry| !lost.contains(&entry.path));
+    Ok((index, pack, is_as_walked && lost.is_empty()))
 }

@@ -8,11 +8,13 @@ use crate::format::{
 use crate::ignores::IgnoreStack;
 use crate::stamp::FileStamp;
 use crate::system;
-use rc_node_base::file_details::{MODE_BITS, link_stays_inside};
+use rc_node_base::file_details::{MODE_BITS, is_system_path, link_stays_inside};
 use rc_node_base::units::show_size;
+use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 /// The directory beside a file that has its versions which would otherwise be lost.
@@ -40,6 +42,8 @@ pub struct WalkOptions {
     pub is_exact: bool,
     /// The only user whose files are read.
     pub owner: Option<u32>,
+    /// A symbolic link that leads out of the directory counts as its target, which it would not find on another device.
+    pub follows_links: bool,
 }
 
 /// The files of a directory that go along, besides the choices of `.rcignore`.
@@ -77,6 +81,10 @@ pub struct LocalTree {
     pub(crate) owner: Option<u32>,
     /// The sentences for the user about things that are left out unasked.
     pub notices: Vec<String>,
+    /// The files and directories that patterns leave out, by their paths for messages.
+    pub ignored: Vec<PathBuf>,
+    /// The entries that stand for the target of a symbolic link, each with the path of that.
+    pub(crate) followed: Arc<BTreeMap<Vec<u8>, PathBuf>>,
 }
 
 struct TreeWalker<'a> {
@@ -87,7 +95,9 @@ struct TreeWalker<'a> {
     /// The files with several names.
     linked: Vec<(usize, (u64, u64))>,
     bytes: u64,
-    has_ignored: bool,
+    /// The open directories that links have led to: the length of the link's path, and its target.
+    detours: Vec<(usize, PathBuf)>,
+    home: Option<PathBuf>,
 }
 
 impl LocalTree {
@@ -101,9 +111,9 @@ impl LocalTree {
         if data_dir.as_ref().is_some_and(|data_dir| top.starts_with(data_dir)) {
             return Err(TreeError::Invalid(format!("{} belongs to the node's own data, with its keys", dir.display())));
         }
-        let doubt = match home {
+        let doubt = match &home {
             _ if top.parent().is_none() => Some("is the whole file system"),
-            Some(home) if home == top => Some("is your home directory"),
+            Some(home) if *home == top => Some("is your home directory"),
             Some(home) if home.starts_with(&top) => Some("contains your home directory"),
             _ => None,
         };
@@ -123,13 +133,16 @@ impl LocalTree {
             is_exact: options.is_exact,
             owner: options.owner,
             notices: Vec::new(),
+            ignored: Vec::new(),
+            followed: Arc::default(),
         };
         let mut walker =
-            TreeWalker { tree, options, data_dir, ignores, linked: Vec::new(), bytes: 0, has_ignored: false };
+            TreeWalker { tree, options, data_dir, ignores, linked: Vec::new(), bytes: 0, detours: Vec::new(), home };
         walker.add(Vec::new(), &top, &about)?;
-        let TreeWalker { mut tree, mut ignores, linked, has_ignored, .. } = walker;
+        let TreeWalker { mut tree, mut ignores, linked, .. } = walker;
         group_links(&mut tree.entries, linked);
         tree.notices.append(&mut ignores.notices);
+        let has_ignored = tree.ignored.iter().any(|path| !path.ends_with(".git"));
         if has_ignored && tree.entries.iter().all(|entry| entry.kind == EntryKind::Directory) {
             tree.notices.push(format!(
                 "no file of {} goes along, because .gitignore or .rcignore names them all; `!*` in a .rcignore there sends them",
@@ -222,10 +235,13 @@ impl TreeWalker<'_> {
             if self.options.is_exact && !link_stays_inside(&path, &target) {
                 return Ok(());
             }
-            let is_outside = || local.canonicalize().is_ok_and(|real| !real.starts_with(&self.tree.top));
-            if self.options.selection == TreeSelection::Data && is_outside() {
-                let advice = "its target does not go along; `cp -rL` makes a directory without links";
-                self.tree.notices.push(format!("the link {} leads out of the data, so {advice}", shown.display()));
+            if let Some(real) = self.outside_target(&path, local, &target) {
+                match self.why_not_followed(local, &real) {
+                    None => return self.follow(path, local, real),
+                    Some(why) => {
+                        self.tree.notices.push(format!("the target of the link {} stays here: {why}", shown.display()))
+                    }
+                }
             }
             mode = MODE_BITS;
             EntryKind::Symlink(target)
@@ -242,10 +258,63 @@ impl TreeWalker<'_> {
         below.map_or(Ok(()), |path| self.add_content(&path, local))
     }
 
+    /// The target of a link that works here, and would lead nowhere in a copy of the directory.
+    fn outside_target(&self, path: &[u8], local: &Path, target: &[u8]) -> Option<PathBuf> {
+        let below = self.detours.last().map_or(path, |(length, _)| &path[length + 1..]);
+        if link_stays_inside(below, target) {
+            return None;
+        }
+        let real = local.canonicalize().ok()?;
+        let is_on_every_device = target.starts_with(b"/") && is_system_path(&real) && !is_system_path(&self.tree.top);
+        (!is_on_every_device).then_some(real)
+    }
+
+    fn why_not_followed(&self, local: &Path, real: &Path) -> Option<&'static str> {
+        let parent = local.parent().and_then(|parent| parent.canonicalize().ok());
+        let mut open = self.detours.iter().map(|(_, dir)| dir).chain([&self.tree.top]).chain(&parent);
+        let is_settings = |home: &PathBuf| {
+            let first = real.strip_prefix(home).ok().and_then(|below| below.iter().next());
+            first.is_some_and(|name| name.as_encoded_bytes().starts_with(b".") && name != ".cache")
+        };
+
+        if !self.options.follows_links {
+            Some("it lies outside of the directory")
+        } else if open.any(|dir| dir.starts_with(real)) {
+            Some("it contains the link")
+        } else if self.data_dir.iter().any(|dir| dir.starts_with(real) || real.starts_with(dir)) {
+            Some("it has the node's keys")
+        } else if self.home.iter().any(|home| home.starts_with(real) || is_settings(home)) {
+            // A repository from a stranger may have a link to `~/.ssh`.
+            Some("it has your settings and keys; if the command needs it, name it with --in")
+        } else {
+            None
+        }
+    }
+
+    /// Adds the target of a link in its place.
+    fn follow(&mut self, path: Vec<u8>, local: &Path, real: PathBuf) -> Result<(), TreeError> {
+        let metadata = fs::metadata(&real).map_err(TreeError::read(&self.tree.shown(&path)))?;
+        // A pattern such as `data/` matches no link, but is meant for this one.
+        if metadata.is_dir() && self.ignores.is_ignored(local, true) {
+            self.tree.ignored.push(self.tree.shown(&path));
+            return Ok(());
+        }
+
+        Arc::make_mut(&mut self.tree.followed).insert(path.clone(), real.clone());
+        self.detours.push((path.len(), real));
+        let added = self.add(path, local, &metadata);
+        self.detours.pop();
+        added
+    }
+
     fn add_content(&mut self, dir: &[u8], local: &Path) -> Result<(), TreeError> {
         let named = |entry: io::Result<fs::DirEntry>| {
             let entry = entry?;
-            Ok((system::bytes_of(entry.file_name().as_ref()), entry.file_name(), entry.file_type()?.is_dir()))
+            Ok((
+                system::bytes_of(entry.file_name().as_ref()),
+                entry.file_name(),
+                entry.file_type().is_ok_and(|kind| kind.is_dir()),
+            ))
         };
         let names = fs::read_dir(local).and_then(|entries| entries.map(named).collect::<io::Result<Vec<_>>>());
         let mut names = names.map_err(TreeError::read(&self.tree.shown(dir)))?;
@@ -260,7 +329,7 @@ impl TreeWalker<'_> {
                 continue;
             }
             if is_filtered && self.ignores.is_ignored(&local, is_dir) {
-                self.has_ignored |= name != b".git";
+                self.tree.ignored.push(self.tree.shown(dir).join(system::path_of(&name)));
                 continue;
             }
             let path = if dir.is_empty() { name } else { [dir, &name].join(&b'/') };
@@ -268,11 +337,11 @@ impl TreeWalker<'_> {
                 continue;
             }
             check_path(&path)?;
-            match fs::symlink_metadata(&local) {
-                Ok(about) => self.add(path, &local, &about)?,
+            let metadata = fs::symlink_metadata(&local).map_err(TreeError::read(&self.tree.shown(&path)));
+            match metadata.and_then(|metadata| self.add(path, &local, &metadata)) {
                 // It was removed a moment ago.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(TreeError::read(&self.tree.shown(&path))(error)),
+                Err(TreeError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
+                added => added?,
             }
         }
         self.ignores.leave();
