@@ -11,7 +11,7 @@ const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli config device engine mcp model notify p2p runner sandbox scheduler serve server
                 software store sweep terminal tree workdirs
-    autostart:  sandbox scheduler
+    autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
     cli:        autostart base config device doctor manual map mcp model p2p sandbox scheduler store sweep terminal

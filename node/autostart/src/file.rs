@@ -61,18 +61,16 @@ pub fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
     let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
     let made_before = if let ServiceFileState::Own { directories } = found { directories } else { 0 };
     fs::create_dir_all(dir)?;
-    if found != ServiceFileState::Nothing {
-        // It may be a link to somebody else's file.
-        fs::remove_file(&unit.file)?;
-    }
-    fs::write(&unit.file, marked(unit, missing + made_before))?;
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::PermissionsExt;
-        let mode = if unit.is_executable { 0o755 } else { 0o644 };
-        fs::set_permissions(&unit.file, fs::Permissions::from_mode(mode))?;
-    }
-    Ok(())
+    // This replaces a link, which may lead to somebody else's file.
+    rc_node_base::durable::replace(&unit.file, marked(unit, missing + made_before).as_bytes(), |_file| {
+        #[cfg(unix)]
+        _file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(if unit.is_executable {
+            0o755
+        } else {
+            0o644
+        }))?;
+        Ok(())
+    })
 }
 
 /// Removes the file, and the directories that were made for it unless they are in use.

@@ -9,7 +9,7 @@ pub use key::SettingKey;
 use super::file::{self, FileError};
 use super::layer::SettingsLayer;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use toml::Spanned;
@@ -150,24 +150,14 @@ impl ConfigFile {
         if old.as_ref().is_some_and(|old| !old.is_file()) {
             return Err(io::Error::other("it is not a regular file"));
         }
-        let draft = self.path.with_added_extension("rc-node-draft");
-        let _ = fs::remove_file(&draft);
-        let write = || {
-            let mut options = fs::OpenOptions::new();
-            #[cfg(unix)]
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-            let mut file = options.write(true).create_new(true).open(&draft)?;
+        rc_node_base::durable::replace(&self.path, text.0.as_bytes(), |file| {
             #[cfg(unix)]
             if let Some(like) = old.clone().or_else(|| fs::metadata(self.path.parent()?).ok()) {
                 use std::os::unix::fs::{MetadataExt, fchown};
                 // Only root can give a file away, and only root needs to.
-                let _ = fchown(&file, Some(like.uid()), Some(like.gid()));
+                let _ = fchown(file, Some(like.uid()), Some(like.gid()));
             }
-            old.iter().try_for_each(|old| file.set_permissions(old.permissions()))?;
-            file.write_all(text.0.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&draft, &self.path)
-        };
-        write().inspect_err(|_| drop(fs::remove_file(&draft)))
+            old.iter().try_for_each(|old| file.set_permissions(old.permissions()))
+        })
     }
 }

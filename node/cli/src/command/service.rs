@@ -76,6 +76,9 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
         let hint = if is_system || cfg!(windows) { "see `rc-node service logs`" } else { hint };
         return Err(CliError::new(ExitKind::Failed, "the service cannot be started", why, hint));
     }
+    // The service manager has made links of its own, and owners unplug a board right after setting it up.
+    #[cfg(unix)]
+    rustix::fs::sync();
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("installed {}", unit.file.display()));
     if let Some(user) = &start.user {

@@ -3,7 +3,7 @@
 use super::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use crate::error::MapError;
 use std::collections::BTreeMap;
-use std::fs::{self, TryLockError};
+use std::fs::TryLockError;
 use std::path::{Path, PathBuf};
 
 fn is_in_subdirectory(file: &Path) -> bool {
@@ -44,8 +44,7 @@ impl MapJournal {
                 }
             }
             // With only some of them, the others would be new.
-            let draft = journal.path.with_extension("new");
-            fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
+            rc_node_base::durable::replace(&journal.path, &lines, |_| Ok(())).map_err(journal.unwritten())?;
         }
         if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
             let what = "this command watches this directory already".to_owned();
