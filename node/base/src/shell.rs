@@ -2,6 +2,7 @@
 //! only bash has. Accepts any text; the shell itself reports syntax errors. Knows nothing of files and tasks.
 
 mod reader;
+pub mod values;
 
 use std::collections::BTreeSet;
 use std::ops::Range;

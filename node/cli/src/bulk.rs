@@ -15,9 +15,10 @@ use super::error::{CliError, ExitKind};
 use super::files::{LocalInputs, STDIN};
 use super::input::InputText;
 use super::progress::ProgressReporter;
-use super::replacement::{is_in, left_in, replaced};
+use super::replacement::{is_in, left_in, values_in};
 use super::request::RawObject;
 use rc_node_base::parse_error::json_cause;
+use rc_node_base::shell::values::{ValueSource, edited, protect, uses};
 use rc_node_base::text::{list_of, place_of};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{
@@ -27,6 +28,7 @@ use rc_node_model::api::{
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
 use rc_node_sweep::ParameterTable;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -317,8 +319,13 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
         CliError::new(ExitKind::Usage, "the batch is not valid", why, hint)
     };
     let raws: Vec<&RawValue> = if text.trim_start().starts_with('[') {
+        // Counting takes no memory.
+        check_count(serde_json::from_str::<Vec<IgnoredAny>>(text).map_err(|error| broken(&error))?.len())?;
         serde_json::from_str(text).map_err(|error| broken(&error))?
     } else {
+        check_count(
+            serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>().take_while(Result::is_ok).count().max(1),
+        )?;
         let values = serde_json::Deserializer::from_str(text).into_iter();
         values.collect::<Result<_, _>>().map_err(|error| broken(&error))?
     };
@@ -342,9 +349,6 @@ fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
         let why = match left_in(word) {
             Some(left) if left.is_certain && args.files.is_given() => return Err(left.refusal().into()),
             Some(left) => left.notice(),
-            None if !args.files.is_given() && is_in(&word.replace(PLACEHOLDER, "")) => {
-                format!("{word}: without --in or --out, only {{}} is replaced")
-            }
             None => continue,
         };
         ProgressReporter::stderr().notice(&format!("rc-node: {why}"));
@@ -352,7 +356,7 @@ fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Builds the command task for a value. Commands with files have all replacement strings, others only the first.
+/// Builds the command task for a value.
 fn command(
     argv: &[String],
     value: &str,
@@ -360,11 +364,24 @@ fn command(
     flags: &CommandFlags,
     files: &mut LocalInputs,
 ) -> Result<RawObject, CliError> {
-    let all_strings = flags.is_given();
-    let fill =
-        |word: &String| if all_strings { replaced(word, value, number) } else { word.replace(PLACEHOLDER, value) };
-    let mut words: Vec<_> = argv.iter().map(fill).collect();
-    if !argv.iter().any(|word| word.contains(PLACEHOLDER) || (all_strings && is_in(word))) {
+    // A request with a key must equal that of 0.2.0, which knew only `{}` in a command without files.
+    let has_all_strings = flags.is_given() || !files.options.is_keyed;
+    let mut words = Vec::new();
+    let mut has_placeholder = false;
+    for (word, usage) in argv.iter().zip(uses(argv)) {
+        let mut values = values_in(word, value, number);
+        // `${#}` belongs to the shell.
+        values.retain(|(at, _)| {
+            &word[at.clone()] == PLACEHOLDER || (has_all_strings && !word[..at.start].ends_with('$'))
+        });
+        has_placeholder |= !values.is_empty();
+
+        let hint = "pass it in a variable: --env 'NAME={}'";
+        let assignments = protect(word, usage, &mut values, ValueSource::Lines);
+        let assignments = assignments.map_err(|error| CliError::usage(error.to_string(), hint))?;
+        words.push(assignments + &edited(word, values));
+    }
+    if !has_placeholder {
         words.push(value.to_owned());
     }
     let mut payload = CommandPayload::of_argv(words);

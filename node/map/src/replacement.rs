@@ -1,6 +1,7 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
 use super::error::MapError;
+use rc_node_base::shell::values::{WordEdit, edited};
 use std::ops::Range;
 
 /// A part of a file's name, or the file's number.
@@ -173,19 +174,19 @@ pub fn is_in(text: &str) -> bool {
     text.char_indices().any(|(at, _)| FileNamePart::at(&text[at..]).is_some())
 }
 
+/// The values for the replacement strings of a text.
+pub fn values_in(text: &str, name: &str, number: u64) -> Vec<WordEdit> {
+    let value = |(at, _)| {
+        let (part, length) = FileNamePart::at(&text[at..])?;
+        // A part of a text ends at an ASCII character, so it is text, too.
+        Some((at..at + length, String::from_utf8_lossy(&part.of(name.as_bytes(), number)).into_owned()))
+    };
+    text.match_indices('{').filter_map(value).collect()
+}
+
 /// A text with the parts of a name in place of its replacement strings.
 pub fn replaced(text: &str, name: &str, number: u64) -> String {
-    let (mut whole, mut rest) = (Vec::new(), text);
-    while let Some(c) = rest.chars().next() {
-        let (value, length) = match FileNamePart::at(rest) {
-            Some((part, length)) => (part.of(name.as_bytes(), number), length),
-            None => (c.to_string().into_bytes(), c.len_utf8()),
-        };
-        whole.extend(value);
-        rest = &rest[length..];
-    }
-    // A part of a text ends at an ASCII character, so it is text, too.
-    String::from_utf8_lossy(&whole).into_owned()
+    edited(text, values_in(text, name, number))
 }
 
 /// A replacement string of GNU parallel that is not filled in here.

@@ -4,7 +4,7 @@
 mod repeat;
 mod script;
 
-pub use script::{assignment, quoted};
+pub use rc_node_base::shell::values::{assignment, quoted};
 
 use crate::error::MapError;
 use crate::replacement::{FileNamePart, ReplacementString, UnknownString};

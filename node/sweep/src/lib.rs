@@ -10,7 +10,6 @@ mod parameters;
 mod placeholders;
 mod records;
 mod results;
-mod shell;
 #[cfg(test)]
 mod tests;
 

@@ -7,7 +7,7 @@ mod row;
 pub use row::SweepRow;
 
 use crate::cells::{is_number, with_decimal_point};
-use crate::placeholders::{braced, columns_named, is_name};
+use crate::placeholders::{braced, columns_named, is_name, near_miss};
 use crate::records::{RecordReader, TableRecord};
 use crate::{SweepError, encoding};
 use rc_node_base::suggest::suggestion;
@@ -19,7 +19,9 @@ const SEPARATORS: [Option<char>; 5] = [None, Some(','), Some(';'), Some('\t'), S
 /// Rows among which the names of the columns are searched.
 const HEADER_ROWS_MAX: usize = 50;
 /// Most columns; a spreadsheet has no more.
-const COLUMNS_MAX: usize = 16_384;
+pub(crate) const COLUMNS_MAX: usize = 16_384;
+/// Most rows, as a batch has no more tasks.
+const ROWS_MAX: usize = 1_000_000;
 const QUOTES_HINT: &str = "put a cell with a separator or a quote into quotes, and double its own: \"5\"\", wide\"";
 
 /// The command that runs for each row.
@@ -89,6 +91,17 @@ impl<'a> HeaderRow<'a> {
         best.map(|(_, header)| header)
     }
 
+    fn refuse_near_misses(&self, file: &str, command: &SweepCommand<'_>) -> Result<(), SweepError> {
+        let words: Vec<_> = command.argv.iter().chain(&command.options).map(String::as_str).collect();
+        match self.names.iter().find_map(|name| Some((name, near_miss(&words, name)?))) {
+            Some((name, text)) => Err(SweepError::new(
+                format!("{file}:{}: {text} would not be filled from the column {name}", self.line),
+                format!("write {{{name}}}; for a variable, add --env '{name}={{{name}}}'"),
+            )),
+            None => Ok(()),
+        }
+    }
+
     fn placeholders(
         &self,
         file: &str,
@@ -148,6 +161,7 @@ impl ParameterTable {
             )
         };
         let header = HeaderRow::find(&text, &wanted).ok_or_else(no_rows)?;
+        header.refuse_near_misses(file, command)?;
         let placeholders = header.placeholders(file, &wanted)?;
         let needed = placeholders.values().map(|(column, _)| column + 1).max().unwrap_or(0);
         let HeaderRow { line: header_line, names, above, below } = header;
@@ -166,6 +180,10 @@ impl ParameterTable {
                 is_numeric[column] &= command.has_decimal_commas && with_decimal_point(cell).is_some();
             }
             surplus = surplus.or((cells.len() > named).then_some(line));
+            if rows.len() == ROWS_MAX {
+                let why = format!("{file}:{line}: the table has more rows than a batch takes; the limit is {ROWS_MAX}");
+                return Err(SweepError::new(why, "let each command do several points, or submit several batches"));
+            }
             rows.push((line, start));
         }
         if rows.is_empty() {

@@ -49,3 +49,47 @@ pub(crate) fn columns_named(inner: &str, names: &[String]) -> Option<(Vec<usize>
         (!columns.is_empty()).then_some((columns, part))
     })
 }
+
+/// The first text in these words that looks like a placeholder for a column, and is none: `${rate}`, `$rate`, `{ rate }`
+/// or `{rate:.2f}`. After `rate={rate}`, these mean a variable of the command.
+pub(crate) fn near_miss<'a>(words: &[&'a str], column: &str) -> Option<&'a str> {
+    let is_name_part = |c: char| c.is_alphanumeric() || c == '_';
+    let places = || {
+        let all = words.iter().flat_map(|word| {
+            word.match_indices(column).map(|(at, _)| (*word, &word[..at], &word[at + column.len()..]))
+        });
+        all.filter(|(_, before, after)| !before.ends_with(is_name_part) && !after.starts_with(is_name_part))
+    };
+    let miss = |(word, before, after): (&'a str, &str, &str)| {
+        if before.ends_with('$') {
+            return Some(&word[before.len() - 1..word.len() - after.len()]);
+        }
+        let outside = before.trim_end().strip_suffix('{').filter(|outside| !outside.ends_with('{'))?;
+        let (rest, _) = after.split_once('}')?;
+        let is_variable = outside.ends_with('$');
+        let has_spaces = rest.trim().is_empty() && (!rest.is_empty() || before.ends_with(' '));
+        let range = outside.len() - usize::from(is_variable)..=word.len() - after.len() + rest.len();
+        (is_variable || has_spaces || is_format(rest)).then(|| &word[range])
+    };
+    let is_assignment = |(_, before, after): (&str, &str, &str)| {
+        let value = after.trim_start().strip_prefix('=').and_then(|value| value.split_whitespace().next());
+        let is_use = |value: &str| {
+            [format!("${column}"), format!("${{{column}"), format!("{{{column}:")].iter().any(|it| value.contains(it))
+        };
+        ["for ", "read ", "--arg ", "as $"].iter().any(|word| before.ends_with(word))
+            || (!before.ends_with('-') && value.is_some_and(|value| !is_use(value)))
+    };
+
+    if !is_name(column) || places().any(is_assignment) {
+        return None;
+    }
+    places().find_map(miss)
+}
+
+/// Whether a text is a format of Python, such as `:.2f` or `!r`.
+fn is_format(text: &str) -> bool {
+    let format = text.strip_prefix([':', '!']).filter(|format| !format.is_empty());
+    format.is_some_and(|format| {
+        format.trim_start_matches(|c: char| c.is_ascii_digit() || "<>^=+-#,._".contains(c)).len() <= 1
+    })
+}

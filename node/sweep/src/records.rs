@@ -3,6 +3,7 @@
 //! The `csv` crate does not fit: it takes the rest of the file as one cell after a quote that is never closed, and does
 //! not recognise a quote after a space. Both would change a sweep without a word.
 
+use crate::parameters::COLUMNS_MAX;
 use std::borrow::Cow;
 
 /// A row that has at least one value.
@@ -66,6 +67,9 @@ impl<'a> RecordReader<'a> {
         let mut cells = vec![self.cell()?];
         while let Some(separator) = self.separator.filter(|separator| self.text[self.at..].starts_with(*separator)) {
             self.at += separator.len_utf8();
+            if cells.len() > 4 * COLUMNS_MAX {
+                return Err("the row has far more cells than a spreadsheet has columns");
+            }
             cells.push(self.cell()?);
         }
         Ok(cells)

@@ -38,10 +38,9 @@ Examples:
   ls photos/*.jpg | rc-node batch submit --each-line --in {} --out 'small-*' \\
       --wait -- convert {} -resize 800x small-{/}
 With --csv, {NAME} is replaced with the cell of the column NAME, and {#} with the row's number. \
-Otherwise {} is replaced with the line or the number; without {}, it becomes the last argument. With --in or \
---out, commands and files also know {.}, {/}, {//}, {/.} and {#}, as in `rc-node map`.
-{NAME} is safe inside the script of a shell. Write {} after the script, or the shell could run parts of a file's name:
-  rc-node batch submit --each-line --in {} -- sh -c 'wc -l \"$1\"' sh {}")]
+Otherwise {} is replaced with the line or the number; without {}, it becomes the last argument. Commands \
+and options also know {.}, {/}, {//}, {/.} and {#}, as in `rc-node map`.
+A value stays a value, also in the script of `sh -c`. Only a {} that is a whole command, as in `sh -c {}`, runs its line.")]
     Submit(Box<BatchSubmitArgs>),
     /// List the cluster's batches and flows, newest first
     #[command(after_help = "Example:\n  rc-node batch ls -o json")]

@@ -2,6 +2,7 @@
 
 use super::CommandTemplate;
 use crate::replacement::{FileNamePart, ReplacementString};
+use rc_node_base::shell::values::{assignment, reference};
 use rc_node_base::shell::{ShellQuoting, WordPiece};
 use std::collections::BTreeSet;
 
@@ -57,13 +58,12 @@ impl CommandTemplate {
             };
             let variable = NameVariable { file, part, begins: found.begins_word && part != FileNamePart::Number };
             used.insert(variable);
-            let value = format!("${{{}}}", variable.name());
-            line.push_str(&match found.quoting {
-                ShellQuoting::Single => format!("'\"{value}\"'"),
-                // Arithmetic takes no quotes, and a number needs none.
-                ShellQuoting::Bare if part != FileNamePart::Number => format!("\"{value}\""),
-                _ => value,
-            });
+            // Arithmetic takes no quotes, and a number needs none.
+            let is_bare_number = part == FileNamePart::Number && found.quoting == ShellQuoting::Bare;
+            line.push_str(&reference(
+                &variable.name(),
+                if is_bare_number { ShellQuoting::Double } else { found.quoting },
+            ));
         }
         line.push_str(&self.command[done..]);
         if self.ends_in_background() {
@@ -121,32 +121,4 @@ fn is_literal(text: &str) -> bool {
     });
     // An empty word has no pieces, and would get lost.
     is_plain && quote.is_none() && !text.contains("''") && !text.contains("\"\"")
-}
-
-/// A word for the shell with exactly these bytes. In text that is not UTF-8, newlines at the end are lost.
-pub fn quoted(value: &[u8]) -> String {
-    match std::str::from_utf8(value) {
-        Ok(text) => format!("'{}'", text.replace('\'', "'\\''")),
-        Err(_) => format!("\"$(printf '{}')\"", escaped(value)),
-    }
-}
-
-/// A line that gives a variable exactly these bytes. The script itself can only contain text.
-pub fn assignment(variable: &str, value: &[u8]) -> String {
-    match std::str::from_utf8(value) {
-        Ok(_) => format!("{variable}={}\n", quoted(value)),
-        // The shell removes newlines at the end of what a program prints.
-        Err(_) => format!("{variable}=$(printf '{}.')\n{variable}=${{{variable}%.}}\n", escaped(value)),
-    }
-}
-
-/// The bytes as `printf` reads them.
-fn escaped(value: &[u8]) -> String {
-    let one = |byte: &u8| match *byte {
-        // Some shells read the escapes first, and then the percent signs.
-        b'%' => "%%".to_owned(),
-        byte if byte.is_ascii_alphanumeric() || b"/._ ".contains(&byte) => char::from(byte).into(),
-        byte => format!("\\{byte:03o}"),
-    };
-    value.iter().map(one).collect()
 }

@@ -1,6 +1,7 @@
 //! Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
 
 mod dependencies;
+mod file_names;
 mod local_files;
 mod value;
 mod variables;
@@ -285,7 +286,8 @@ impl<'a> FlowPlanner<'a> {
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
-                self.value(&field.value, &own, !uses.is_empty(), true)?
+                let payload = file_names::protected(&field.value, |name| own.get(name).or(self.variables.get(name)))?;
+                self.value(&payload, &own, !uses.is_empty(), true)?
             } else {
                 let mut value = self.value(&field.value, &own, false, false)?;
                 if is_word(&field.name) {

@@ -3,8 +3,8 @@
 use super::ParameterTable;
 use crate::SweepError;
 use crate::placeholders::{braced, is_name};
-use crate::shell::{self, WordEdit, WordUse};
 use rc_node_base::file_details::glob_escaped;
+use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordEdit, WordUse, edited, protect, uses};
 use serde_json::value::{RawValue, to_raw_value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -44,13 +44,7 @@ impl SweepRow<'_> {
         let needs_escape = |inner| inner == "#" || is_name(inner) || self.table.placeholders.contains_key(inner);
         let escaped = braced(text).filter(|found| found.is_escaped && needs_escape(found.inner));
         edits.extend(escaped.map(|found| (found.range, format!("{{{}}}", found.inner))));
-        edits.sort_by_key(|(range, _)| range.start);
-        let (mut whole, mut done) = (String::new(), 0);
-        for (range, value) in edits {
-            whole.extend([&text[done..range.start], &value]);
-            done = range.end;
-        }
-        whole + &text[done..]
+        edited(text, edits)
     }
 
     /// The value of an option.
@@ -72,20 +66,12 @@ impl SweepRow<'_> {
     pub fn argv(&self, argv: &[String]) -> Result<Vec<String>, SweepError> {
         let word = |(word, usage): (&String, WordUse)| {
             let mut values = self.values(word);
-            let assignments = match (usage, values.iter().find(|(_, value)| !shell::is_plain(value))) {
-                (WordUse::Argument, _) | (_, None) => String::new(),
-                (WordUse::Script, Some(_)) => shell::protect(word, &mut values)?,
-                (WordUse::OtherScript, Some((_, value))) => return Err(value.clone()),
-            };
+            let assignments = protect(word, usage, &mut values, ValueSource::Cells)?;
             Ok(assignments + &self.edited(word, values))
         };
-        argv.iter().zip(shell::uses(argv)).map(word).collect::<Result<_, String>>().map_err(|value| {
-            let value: String = value.chars().take(60).collect();
+        argv.iter().zip(uses(argv)).map(word).collect::<Result<_, UnsafeValue>>().map_err(|error| {
             SweepError::new(
-                format!(
-                    "{}: the shell could run a part of {value:?} where its placeholder stands",
-                    self.table.place(self.index)
-                ),
+                format!("{}: {error}", self.table.place(self.index)),
                 "correct the cell, or pass it in a variable: --env 'NAME={column}'",
             )
         })
