@@ -72,13 +72,13 @@ pub mod cli {
 /// A client for the node on this device: HTTP/1.1 over its unix socket, one request after another on one connection.
 /// Knows the API's paths and errors, but nothing about terminals.
 pub mod client {
-    pub use rc_node_cli::client::{
+    pub use rc_node_client::client::{
         ApiClient, ApiResponse, ClientError, TransferError, download, get_blob, put_blob, upload,
     };
     pub use rc_node_model::endpoint::path_part;
 
     // The names of earlier releases.
-    pub use rc_node_cli::client::{ApiClient as Client, ApiResponse as Answer};
+    pub use rc_node_client::client::{ApiClient as Client, ApiResponse as Answer};
 }
 
 /// Reads the clocks. The rest of the node receives the time as a value.

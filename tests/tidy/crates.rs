@@ -9,13 +9,14 @@ use std::process::Command;
 /// `node/docs/architecture.md` gives the reasons.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli config device engine mcp model notify p2p runner sandbox scheduler serve server
-                software store sweep terminal tree workdirs
+    node:       base checkpoint cli client config device engine mcp model notify p2p runner sandbox scheduler serve
+                server software store sweep terminal tree workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
-    cli:        autostart base config device doctor manual map mcp model p2p sandbox scheduler store sweep terminal
-                tree workdirs
+    cli:        autostart base client config device doctor manual map mcp model p2p sandbox scheduler store sweep
+                terminal tree workdirs
+    client:     base map model scheduler tree
     config:     base device model p2p scheduler store
     device:     base p2p sandbox scheduler store
     doctor:     base device model scheduler

@@ -141,12 +141,17 @@ pub struct OutputDetails {
     #[serde(skip_serializing_if = "is_default")]
     pub links: Vec<FileLink>,
     /// The first entries that the command has left in its home and temporary directories, as `~/NAME` and `/tmp/NAME`,
-    /// except hidden ones. `None` if these are the work directory.
+    /// hidden ones last. `None` if these are the work directory.
     #[serde(skip_serializing_if = "is_default")]
     pub left_outside: Option<Vec<BytePath>>,
 }
 
 impl OutputDetails {
+    /// The entries of [`Self::left_outside`] that are not hidden, as caches and settings are.
+    pub fn visible_outside(&self) -> impl Iterator<Item = &BytePath> {
+        self.left_outside.iter().flatten().filter(|name| !name.0.windows(2).any(|pair| pair == b"/."))
+    }
+
     /// The date of a file, if the command chose it. A file that it merely wrote has the time of the device's clock,
     /// which may be years off.
     pub fn chosen_date(&self, modified_ns: i64) -> Option<i64> {

@@ -10,9 +10,10 @@ mod values;
 use range::NumberRange;
 use values::CommandValues;
 
-use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
+use super::args::{BatchSubmitArgs, TaskFlags};
+use super::command_files::{command_line, print_preview, warn_ahead};
 use super::error::{CliError, ExitKind};
-use super::files::{LocalInputs, STDIN};
+use super::files::{CommandSpec, InputNaming, InputStager, STDIN};
 use super::input::InputText;
 use super::progress::ProgressReporter;
 use super::replacement::{is_in, left_in, values_in};
@@ -32,7 +33,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Replaced with the line or the number in each command.
@@ -182,28 +183,83 @@ impl<'a> BatchInput<'a> {
         }
     }
 
+    /// Names the row of a table in an error.
+    fn in_row(&self, index: usize, error: CliError) -> CliError {
+        let TaskSource::Table(table) = &self.source else { return error };
+        CliError { what: format!("{}: {}", table.place(index), error.what), ..error }
+    }
+
+    /// The command for a number, a line or a row, and all that goes with it.
+    fn command(
+        &self,
+        index: usize,
+        is_keyed: bool,
+    ) -> Result<(CommandPayload<'static>, CommandSpec, InputNaming), CliError> {
+        let BatchSubmitArgs { argv, files: flags, .. } = self.args;
+        let with_spec = |words: Vec<String>, values: CommandValues<'_>| {
+            let (spec, naming) =
+                files::spec(flags, &values, &words, is_keyed).map_err(|error| self.in_row(index, error))?;
+            Ok((CommandPayload { cwd: spec.cwd.clone().into(), ..CommandPayload::of_argv(words) }, spec, naming))
+        };
+
+        if let TaskSource::Table(table) = &self.source {
+            let row = table.row(index);
+            return with_spec(row.argv(argv)?, CommandValues::Row(&row));
+        }
+        let value = self.value(index);
+        let number = index as u64 + 1;
+        // A request with a key must equal that of 0.2.0, which knew only `{}` in a command without files.
+        with_spec(words_for(argv, &value, number, flags.is_given() || !is_keyed)?, CommandValues::One(&value, number))
+    }
+
+    /// Names the likely mistakes of the first command, whose directories are listed.
+    pub(super) fn warn(&self, files: &InputStager) -> Result<(), CliError> {
+        if !matches!(self.source, TaskSource::Json(..)) {
+            let (payload, spec, naming) = self.command(0, files.options.is_keyed)?;
+            spec.doubts(files, &naming)
+                .iter()
+                .for_each(|text| ProgressReporter::stderr().notice(&format!("rc-node: {text}")));
+            warn_ahead(&spec, files, &payload);
+        }
+        Ok(())
+    }
+
+    /// Prints each command with its files, for `--dry-run`.
+    pub(super) fn print(&self, files: &InputStager) -> Result<u8, CliError> {
+        let mut known = BTreeSet::new();
+        for index in 0..self.count() {
+            if matches!(self.source, TaskSource::Json(..)) {
+                print_preview(&format!("{}\n", self.value(index)))?;
+            } else {
+                let (payload, spec, _) = self.command(index, files.options.is_keyed)?;
+                print_preview(&format!("{}\n{}", command_line(&payload), spec.describe(files, &mut known)))?;
+            }
+        }
+        Ok(ExitKind::Ok.code())
+    }
+
     /// Appends a task as JSON. The hashes of files that are not stored yet are placeholders.
-    fn write_task(&self, index: usize, files: &mut LocalInputs, out: &mut Vec<u8>) -> Result<(), CliError> {
+    fn write_task(&self, index: usize, files: &mut InputStager, out: &mut Vec<u8>) -> Result<(), CliError> {
         let wrong = |error: serde_json::Error| {
             refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
         let mut task = match &self.source {
             TaskSource::Json(..) => serde_json::from_str(&self.value(index)).map_err(wrong)?,
-            TaskSource::Table(table) => {
-                let row = table.row(index);
-                let mut payload = CommandPayload::of_argv(row.argv(&self.args.argv)?);
-                files::apply(files, &self.args.files, &CommandValues::Row(&row), &mut payload)
-                    .map_err(|error| CliError { what: format!("{}: {}", table.place(index), error.what), ..error })?;
-                RawObject::of(&TaskRequest { metadata: Some(row.metadata()?), ..TaskRequest::command(&payload) })?
+            _ => {
+                let (mut payload, spec, _) = self.command(index, files.options.is_keyed)?;
+                files.add(&spec).map_err(|error| self.in_row(index, error.into()))?;
+                spec.fill(files, &mut payload, files.options.is_keyed);
+                let metadata =
+                    if let TaskSource::Table(table) = &self.source { Some(table.row(index).metadata()?) } else { None };
+                RawObject::of(&TaskRequest { metadata, ..TaskRequest::command(&payload) })?
             }
-            _ => command(&self.args.argv, &self.value(index), index as u64 + 1, &self.args.files, files)?,
         };
         task.apply(&self.flags)?;
         serde_json::to_writer(out, &task).map_err(wrong)
     }
 
     /// The request as one JSON value, checked as the node will; `None` if it is too large for that.
-    pub(super) fn json(&self, files: &mut LocalInputs) -> Result<Option<Vec<u8>>, CliError> {
+    pub(super) fn json(&self, files: &mut InputStager) -> Result<Option<Vec<u8>>, CliError> {
         let mut body = serde_json::to_vec(&self.head).unwrap_or_default();
         body.pop();
         body.extend(if body.len() > 1 { &b",\"tasks\":["[..] } else { b"\"tasks\":[" });
@@ -235,7 +291,7 @@ impl<'a> BatchInput<'a> {
     /// The request as JSON lines, in pieces.
     pub(super) fn lines<'s>(
         &'s self,
-        files: &'s mut LocalInputs,
+        files: &'s mut InputStager,
     ) -> impl Iterator<Item = Result<Vec<u8>, CliError>> + 's {
         const PIECE_BYTES: usize = 64 * 1024;
         let (mut piece, mut indices) = (serde_json::to_vec(&self.head).unwrap_or_default(), 0..self.count());
@@ -356,16 +412,8 @@ fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Builds the command task for a value.
-fn command(
-    argv: &[String],
-    value: &str,
-    number: u64,
-    flags: &CommandFlags,
-    files: &mut LocalInputs,
-) -> Result<RawObject, CliError> {
-    // A request with a key must equal that of 0.2.0, which knew only `{}` in a command without files.
-    let has_all_strings = flags.is_given() || !files.options.is_keyed;
+/// The words of the command for a line or a number.
+fn words_for(argv: &[String], value: &str, number: u64, has_all_strings: bool) -> Result<Vec<String>, CliError> {
     let mut words = Vec::new();
     let mut has_placeholder = false;
     for (word, usage) in argv.iter().zip(uses(argv)) {
@@ -384,7 +432,5 @@ fn command(
     if !has_placeholder {
         words.push(value.to_owned());
     }
-    let mut payload = CommandPayload::of_argv(words);
-    files::apply(files, flags, &CommandValues::One(value, number), &mut payload)?;
-    RawObject::of(&TaskRequest::command(&payload))
+    Ok(words)
 }

@@ -56,6 +56,8 @@ mod template;
 mod wait;
 mod workdir;
 
+pub(crate) use exec::hints;
+
 #[cfg(feature = "mcp")]
 use super::args::McpArgs;
 use super::args::{
@@ -193,7 +195,7 @@ it starts when a device becomes available.")]
     Result(ResultArgs),
     /// Print a task's output; with -f, follow it until the task ends
     Logs(LogsArgs),
-    /// List and fetch the files that a failed command has left
+    /// List and fetch the files that a failed command has left, or that no --out matched
     Workdir(workdir::WorkDirArgs),
     /// Wait for tasks to end and print their results
     Wait(WaitArgs),

@@ -3,10 +3,12 @@
 use super::width::{prose_for_stderr, shown_lines};
 use crate::client::{ClientError, TransferError};
 use rc_node_base::text::strip_os_error_code;
+use rc_node_client::FilesError;
 use rc_node_map::MapError;
 use rc_node_model::problem::{
     ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, WORK_DIR_NOT_FOUND,
 };
+use rc_node_tree::{TreeError, TreeFailure};
 use std::io::Write;
 
 /// Exit codes; `exec` also passes on the command's own.
@@ -184,6 +186,33 @@ impl From<MapError> for CliError {
             MapError::Usage { what, why, hint } => Self::new(ExitKind::Usage, what, why, hint),
             MapError::File { verb, name, source } => Self::file(verb, name, &source),
         }
+    }
+}
+
+impl From<FilesError> for CliError {
+    fn from(error: FilesError) -> Self {
+        match error {
+            FilesError::Usage { what, hint } => Self::usage(what, hint),
+            FilesError::File { verb, name, source } => Self::file(verb, name, &source),
+            FilesError::Unconfirmed(why) => {
+                let hint = "name a smaller directory, or leave files out with .rcignore; --yes sends it as it is";
+                Self::new(ExitKind::Usage, "nothing was sent", why, hint)
+            }
+            FilesError::Failed { what, why, hint } => Self::new(ExitKind::Failed, what, why, hint),
+            FilesError::Node(error) => error.into(),
+        }
+    }
+}
+
+impl From<TreeError> for CliError {
+    fn from(error: TreeError) -> Self {
+        FilesError::from(error).into()
+    }
+}
+
+impl<E: Into<FilesError>> From<TreeFailure<E>> for CliError {
+    fn from(failure: TreeFailure<E>) -> Self {
+        FilesError::from(failure).into()
     }
 }
 

@@ -16,10 +16,10 @@ fn cannot_catch(error: &std::io::Error) -> CliError {
 }
 
 /// Fetches files. A signal ends that, and removes what is half written.
-pub(super) async fn fetched<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
+pub(super) async fn fetched<T, E: Into<CliError>>(work: impl Future<Output = Result<T, E>>) -> Result<T, CliError> {
     let mut interrupt = InterruptListener::arm()?;
     tokio::select! {
-        done = work => done,
+        done = work => done.map_err(Into::into),
         () = interrupt.hit() => {
             let hint = "run the command again";
             Err(CliError::new(ExitKind::Interrupted, "interrupted before all files were written", "", hint))

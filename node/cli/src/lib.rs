@@ -6,17 +6,16 @@
 mod advice;
 mod args;
 mod bulk;
-pub mod client;
 mod command;
+mod command_files;
+mod dialog;
 mod error;
-mod files;
 mod input;
 mod interrupt;
 mod key_values;
 pub mod launcher;
 mod logs;
 mod manual;
-mod notices;
 mod output;
 mod output_writer;
 mod progress;
@@ -24,8 +23,6 @@ mod request;
 mod screen;
 mod session;
 mod software;
-mod stored;
-mod system;
 mod watch;
 mod width;
 
@@ -35,6 +32,7 @@ pub use launcher::EngineError;
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use launcher::NodeLauncher;
+use rc_node_client::{client, files, notices, stored, system};
 use rc_node_map::replacement;
 use std::io::Write;
 use std::process::ExitCode;
@@ -103,22 +101,23 @@ const ONLY_THESE: &str = "Fetch only files whose names match, e.g. 'small-*', hi
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
     command::CliArgs::command()
-        .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")))
+        .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")).mut_arg("script", |arg| arg.hide(true)))
         .mut_subcommand("plan", |plan| {
             let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));
-            ["wait", "ack"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
+            ["wait", "ack", "script", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
         })
         .mut_subcommand("map", |map| {
-            map.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE))
+            map.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
         })
         .mut_subcommand("watch", |watch| {
-            watch.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE))
+            watch.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
         })
         .mut_subcommand("schedule", |schedule| {
             schedule.mut_subcommand("add", |add| {
                 add.mut_arg("idempotency_key", |arg| arg.hide(true))
                     .mut_arg("outs", kept_until("rc-node result --out DIR"))
-                    .mut_arg("ins", |arg| {
+                    .mut_arg("dry_run", |arg| arg.help("Only print the next five runs, and on standard error the command with its files"))
+.mut_arg("ins", |arg| {
                         arg.help("Copy this file, as it is now, into the command's directory before each run, optionally as NAME; may be repeated")
                     })
             })

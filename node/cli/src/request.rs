@@ -3,8 +3,8 @@
 mod flags;
 
 use super::args::{SubmitArgs, TaskFlags};
+use super::command_files::CommandFiles;
 use super::error::{CliError, ExitKind};
-use super::files::CommandFiles;
 use super::input::SubmitInput;
 use super::key_values::pair;
 use data_encoding::BASE64;
@@ -191,6 +191,34 @@ pub(super) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
     parse(&serde_json::to_vec(&object).map_err(|error| invalid(error.to_string()))?)
 }
 
+/// Checks the files that the flags of `submit` name.
+pub(super) fn files_of(args: &SubmitArgs, input: &SubmitInput) -> Result<CommandFiles, CliError> {
+    let is_keyed = args.task.idempotency_key.is_some();
+    let has_own_key = input.file.as_ref().is_some_and(|text| text.contains("\"idempotency_key\""));
+    let naming = args
+        .files
+        .naming(&[input.file.as_slice(), input.payload.as_slice(), &args.param].concat(), is_keyed || has_own_key);
+
+    let mut files = CommandFiles::open(&args.files, naming)?;
+    files.stager.options.is_keyed = is_keyed;
+    Ok(files)
+}
+
+impl RequestBody {
+    /// The payload, if it is a single command.
+    pub(super) fn command(&self) -> Option<CommandPayload<'_>> {
+        let fields: BTreeMap<&str, &RawValue> =
+            serde_json::from_slice(&self.bytes).ok().filter(|_| self.needs_command)?;
+        Some(CommandPayload::decode(fields.get("payload")?.get().as_bytes()))
+    }
+
+    /// See [`CommandFiles::preview`]. Other requests are shown as JSON.
+    pub(super) fn preview(&self, files: &CommandFiles) -> String {
+        let json = || format!("{}\n{}", String::from_utf8_lossy(&self.bytes), files.stager.describe());
+        self.command().map_or_else(json, |payload| files.preview(&payload))
+    }
+}
+
 /// Builds the request that the flags of `submit` ask for.
 pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &CommandFiles) -> Result<RequestBody, CliError> {
     if args.wait == Some(None)
@@ -247,7 +275,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &CommandF
             object.set("module", module)?;
             task.set("payload", &object.0)?;
         }
-        if !files.is_empty() {
+        if !files.spec.is_empty() {
             if task.0.get("task_type").is_none_or(|word| word.get() != "\"command\"") {
                 return Err(CliError::usage(
                     "--in, --data, --out, --stdin, --env and --with only work with tasks of type `command`",
@@ -257,7 +285,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &CommandF
             let mut object = task.take("payload")?;
             let given = serde_json::to_vec(&object).map_err(|error| CliError::usage(error.to_string(), ""))?;
             let mut command = CommandPayload::decode(&given);
-            files.apply(&mut command, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"))?;
+            files.fill(&mut command, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"));
             // Unknown fields stay, so that the check names them.
             object.0.extend(RawObject::of(&command)?.0);
             task.set("payload", &object.0)?;

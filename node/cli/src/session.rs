@@ -6,7 +6,9 @@ use super::error::{CliError, ExitKind};
 use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, no_runtime};
 use super::system;
 use crate::client::{ApiClient, ClientError};
+use crate::dialog::StderrDialog;
 use rc_node_base::text::strip_os_error_code;
+use rc_node_client::LocalNode;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
 use rc_scheduler::Capacity;
 use std::ffi::OsString;
@@ -23,8 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The data directory, socket and config file that this invocation uses.
 #[derive(Debug, Clone)]
 pub(super) struct NodePaths {
-    pub(super) data_dir: PathBuf,
-    pub(super) socket: PathBuf,
+    node: LocalNode,
     config: Option<PathBuf>,
     /// Whether `--data-dir` named the directory, so that the next command needs it, too.
     by_flag: bool,
@@ -32,6 +33,14 @@ pub(super) struct NodePaths {
     needs_software: bool,
     /// Starts the node of this directory in this process.
     pub(super) launcher: &'static dyn NodeLauncher,
+}
+
+impl std::ops::Deref for NodePaths {
+    type Target = LocalNode;
+
+    fn deref(&self) -> &LocalNode {
+        &self.node
+    }
 }
 
 fn env(name: &'static str) -> Option<OsString> {
@@ -56,7 +65,8 @@ impl NodePaths {
             CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
         })?;
         let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
-        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), needs_software: false, launcher })
+        let node = LocalNode { data_dir, socket, user: &StderrDialog };
+        Ok(Self { node, config, by_flag: global.data_dir.is_some(), needs_software: false, launcher })
     }
 
     /// The same for a verb whose commands may name software.
@@ -115,6 +125,7 @@ pub(super) fn next(command: &str, note: &str) -> String {
 /// A connection to a node, and the node itself if it runs in this process.
 pub(super) struct NodeSession {
     pub(super) client: ApiClient,
+    pub(super) data_dir: PathBuf,
     embedded: Option<EmbeddedNode>,
 }
 
@@ -128,7 +139,7 @@ impl NodeSession {
     pub(super) async fn daemon(place: &NodePaths) -> Result<Self, CliError> {
         let mut client = ApiClient::new(&place.socket);
         client.connect().await.map_err(|error| CliError::from(error).with_start(&place.start()))?;
-        Ok(Self { client, embedded: None })
+        Ok(Self { client, data_dir: place.data_dir.clone(), embedded: None })
     }
 
     /// Connects to the running node, or starts one in this process.
@@ -155,7 +166,7 @@ impl NodeSession {
             match EmbeddedNode::start(place, settings).await? {
                 Ok(embedded) => {
                     HAS_NODE.store(true, Ordering::Relaxed);
-                    return Ok(Self { client, embedded: Some(embedded) });
+                    return Ok(Self { client, data_dir: place.data_dir.clone(), embedded: Some(embedded) });
                 }
                 // Another process holds the directory: soon its socket will answer or the directory will be free.
                 Err(NodeLaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
@@ -164,7 +175,7 @@ impl NodeSession {
                 Err(error) => return Err(error.explain(&place.data_dir)),
             }
         }
-        Ok(Self { client, embedded: None })
+        Ok(Self { client, data_dir: place.data_dir.clone(), embedded: None })
     }
 
     /// The node runs in this process and ends with it.

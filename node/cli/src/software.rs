@@ -6,7 +6,7 @@ mod progress;
 pub(super) use missing::{error_words, hint};
 pub(super) use progress::{SoftwareProgress, preparing, resolving, unavailable};
 
-use crate::args::{CommandFlags, ExecArgs};
+use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::files::{input_name, is_below};
@@ -34,15 +34,25 @@ fn entries(listed: ListedSoftware) -> Vec<String> {
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
-    let invalid = |error| invalid("--with", &error);
+    let all = with_files(values, |file| Ok(in_home(file)))?;
+    Ok(SoftwareRequest::parse(all).map_err(|error| invalid("--with", &error))?.entries())
+}
+
+/// The values with the entries of each `@FILE` in its place. `find` gives the path of a file.
+pub(super) fn with_files(
+    values: &[String],
+    find: impl Fn(&str) -> Result<PathBuf, CliError>,
+) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match value.strip_prefix('@') {
-            Some(file) => all.extend(entries(ListedSoftware::of_file(&in_home(file)).map_err(invalid)?)),
+            Some(file) => {
+                all.extend(entries(ListedSoftware::of_file(&find(file)?).map_err(|error| invalid("--with", &error))?))
+            }
             None => all.push(value.clone()),
         }
     }
-    Ok(SoftwareRequest::parse(all).map_err(invalid)?.entries())
+    Ok(all)
 }
 
 /// Expands `~/`, which shells leave as it is after `@`.
@@ -51,8 +61,8 @@ fn in_home(file: &str) -> PathBuf {
 }
 
 /// Replaces `--script` with the command, the file and the software that it stands for.
-pub(super) fn expand_script(args: &mut ExecArgs) -> Result<(), CliError> {
-    let Some(path) = args.script.take() else { return Ok(()) };
+pub(super) fn expand_script(flags: &mut CommandFlags, argv: &mut Vec<String>) -> Result<(), CliError> {
+    let Some(path) = flags.script.take() else { return Ok(()) };
     if path.as_os_str() == "-" || path.metadata().is_ok_and(|about| !about.is_file()) {
         return Err(CliError::usage(
             format!("--script {}: this is not a file", path.display()),
@@ -60,7 +70,7 @@ pub(super) fn expand_script(args: &mut ExecArgs) -> Result<(), CliError> {
         ));
     }
     let listed = ListedSoftware::of_script(&path).map_err(|error| invalid("--script", &error))?;
-    let CommandFlags { with, ins, .. } = &mut args.files;
+    let CommandFlags { with, ins, .. } = flags;
     with.extend(entries(listed));
     // In its place, it finds the modules beside it that `--in` sends.
     let below: PathBuf = path.components().filter(|part| *part != Component::CurDir).collect();
@@ -74,7 +84,7 @@ pub(super) fn expand_script(args: &mut ExecArgs) -> Result<(), CliError> {
         ins.push(flag);
     }
     let word = if name.starts_with('-') { format!("./{name}") } else { name };
-    args.argv.splice(..0, ["python3".to_owned(), word]);
+    argv.splice(..0, ["python3".to_owned(), word]);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ pub use rc_node_base::windows_names::path_bytes;
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The numbers of a file system and of a file in it.
 pub type FileId = (u64, u64);
@@ -55,4 +55,17 @@ pub fn hash_of(path: &Path) -> io::Result<String> {
         hasher.update(&part[..length]);
     }
     Ok(hasher.finalize().to_hex().to_string())
+}
+
+/// The write-ahead log of an SQLite database, if this is one and the log has changes that the database lacks.
+pub fn database_log(path: &Path) -> Option<PathBuf> {
+    let log = with_suffix(path, "-wal");
+    (log.symlink_metadata().is_ok_and(|log| log.is_file() && log.len() > 0) && path.is_file()).then_some(log)
+}
+
+/// A path whose name has a further ending.
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut longer = path.as_os_str().to_owned();
+    longer.push(suffix);
+    longer.into()
 }

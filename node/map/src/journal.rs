@@ -1,19 +1,22 @@
 //! Remembers what a command has done to which files, so that a later run can skip them and leaves their results alone.
 //! Each run of the same command in the same directory continues one journal below the data directory, with a line of
-//! JSON for each file. What it wrote survives a crash of this program.
+//! JSON for each file. An entry is written at once, so that it survives a crash of this program, and confirmed when its
+//! results would survive a power cut, too.
 
 mod entry;
 mod watched;
 
-pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, journal_path};
+pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, SyncMark, journal_path};
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
+use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -101,6 +104,10 @@ pub struct MapJournal {
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
     writer: Option<File>,
+    /// The mark of the last entry with results.
+    mark: SyncMark,
+    /// For each run, the number of its confirmed entries.
+    confirmed: HashMap<u32, u64>,
     /// The first entry ends the earlier runs.
     is_anew: bool,
 }
@@ -113,8 +120,23 @@ impl MapJournal {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
         let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
-        let (files, results, groups, removed, inputs, old) = Default::default();
-        Ok(Self { path, here, settings, files, results, groups, removed, inputs, old, writer: None, is_anew: false })
+        let (files, results, groups, removed, inputs, old, confirmed) = Default::default();
+        let mark = SyncMark(u32::try_from(RandomState::new().hash_one(()) >> 32).unwrap_or(0), 0);
+        Ok(Self {
+            path,
+            here,
+            settings,
+            files,
+            results,
+            groups,
+            removed,
+            inputs,
+            old,
+            mark,
+            confirmed,
+            writer: None,
+            is_anew: false,
+        })
     }
 
     /// Opens the journal of `map` with a command that `words` describe.
@@ -158,6 +180,9 @@ impl MapJournal {
         Self::read(&path, |line| match JournalEntry::of_line(line) {
             Some(entry) => self.note_results(&entry, 0),
             None if line == OLD_ANEW => self.old.clear(),
+            None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
+                self.confirmed.extend([(run, count)])
+            }
             None => self.old.extend(ShortHash::of_hex(line)),
         })?;
         // Only now is it known which files are results.
@@ -176,6 +201,7 @@ impl MapJournal {
         let Ok(version) = serde_json::from_slice::<InputVersion>(line) else { return };
         let mut walk = WalkOptions::default();
         (walk.is_confirmed, walk.home) = (true, std::env::home_dir());
+        walk.follows_links = true;
         // A journal is in a subdirectory of the data directory.
         walk.data_dir = self.path.ancestors().nth(2).map(Path::to_owned);
         let is_ours = |path: &Path| self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some();
@@ -214,7 +240,10 @@ impl MapJournal {
             .or_else(|| entry.read.iter().find(&mut has_changed).map(|file| format!("{} has changed", file.path)))
             .or_else(|| entry.inputs.iter().find_map(|input| self.inputs.get(input)?.clone()))
             .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
-            .or_else(|| results.find(|path| !self.full(path).exists()).map(|path| format!("{path} is gone")));
+            .or_else(|| {
+                results.find(|path| self.full(path).symlink_metadata().is_err()).map(|path| format!("{path} is gone"))
+            })
+            .or_else(|| self.lost_result(entry).map(|path| format!("{path} has not reached the disk")));
         if let Some(why) = why {
             return JournalVerdict::Outdated {
                 why,
@@ -234,6 +263,19 @@ impl MapJournal {
             }
             _ => JournalVerdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
         }
+    }
+
+    /// A result that a power cut has taken back. Versions up to 0.2.0 synced nothing, and so left empty files.
+    fn lost_result<'a>(&self, entry: &'a JournalEntry) -> Option<&'a BytePath> {
+        if entry.mark.is_some_and(|SyncMark(run, count)| self.confirmed.get(&run) >= Some(&count)) {
+            return None;
+        }
+        let is_lost = |path: &&BytePath| {
+            let path = self.full(path);
+            let may_be_lost = entry.mark.is_some() || path.metadata().is_ok_and(|metadata| metadata.len() == 0);
+            may_be_lost && self.owner(ShortHash::of_path(&path)).map(|last| last.stamp) != ShortHash::stamp_at(&path)
+        };
+        entry.wrote.iter().map(|file| &file.path).find(is_lost)
     }
 
     fn note_results(&mut self, entry: &JournalEntry, number: u64) {
@@ -335,10 +377,32 @@ impl MapJournal {
     }
 
     /// Notes an entry of the file with this number.
-    pub fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), MapError> {
+    pub fn add(&mut self, mut entry: JournalEntry, number: u64) -> Result<(), MapError> {
+        if !entry.wrote.is_empty() {
+            self.mark.1 += 1;
+            entry.mark = Some(self.mark);
+        }
         self.append(&entry.line())?;
         self.remember(entry, number);
         Ok(())
+    }
+
+    /// Its file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Stands for all entries so far.
+    pub const fn mark(&self) -> SyncMark {
+        self.mark
+    }
+
+    /// Notes that the results of the entries up to a mark are on the disk.
+    pub fn confirm(&mut self, SyncMark(run, count): SyncMark) -> Result<(), MapError> {
+        if self.confirmed.insert(run, count).unwrap_or(0) == count {
+            return Ok(());
+        }
+        self.append(format!("[{run},{count}]\n").as_bytes())
     }
 
     /// Describes a directory or data that entries name, unless it has done so.
@@ -368,8 +432,7 @@ impl MapJournal {
                     .line(),
                 );
             }
-            // Windows does not shorten a file that is open for appending.
-            fs::write(&self.path, std::mem::take(&mut lines)).map_err(&unwritten)?;
+            durable::replace(&self.path, &lines, |_| Ok(())).map_err(&unwritten)?;
         }
         // One call for each line, so that runs at the same time do not mix theirs.
         self.writer()?.write_all(line).map_err(unwritten)

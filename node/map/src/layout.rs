@@ -13,8 +13,8 @@ use std::fs::DirEntry;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// The directory in the command's work directory that has all of this. What programs leave in their home directory, the
-/// work directory itself, does not come back.
+/// The directory in the command's work directory that has all of this. Devices up to 0.2.0 make the work directory
+/// itself the home directory.
 pub const ROOT: &str = "files";
 /// Most patterns for results in a payload, and the longest one in bytes.
 const PATTERNS_MAX: usize = 32;
@@ -90,6 +90,8 @@ pub struct JobLayout {
     command: String,
     /// The same as a program with arguments, if it needs no shell.
     pub argv: Option<Vec<String>>,
+    /// The variables that differ for each command.
+    pub env: Vec<(String, String)>,
     /// The patterns of `--out` from `base`, each with the index of its flag.
     pub outs: Vec<(usize, Vec<u8>)>,
 }
@@ -107,6 +109,8 @@ pub struct FileFlags {
     pub common_data: Vec<PlacedInput>,
     /// `--data` with replacement strings.
     pub own_data: Vec<String>,
+    /// `--env` with replacement strings.
+    pub own_env: Vec<String>,
     /// `--data` with a URL.
     pub urls: Vec<String>,
     /// The patterns of `--out`.
@@ -139,7 +143,10 @@ fn is_below(path: &Path) -> bool {
 /// have.
 fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
     if !is_below(path) {
-        return here.join(path).canonicalize();
+        // The command may create the last directories.
+        let whole = here.join(path);
+        let existing = whole.ancestors().find(|above| above.exists() || above.ends_with("..")).unwrap_or(&whole);
+        return Ok(existing.canonicalize()?.iter().chain(whole.iter().skip(existing.iter().count())).collect());
     }
     Ok(here.components().chain(path.components().filter(|part| *part != Component::CurDir)).collect())
 }
@@ -187,6 +194,10 @@ impl JobLayout {
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, indexes, listed, misleading, outs) = Default::default();
         let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));
+        let variable = |text: &OsString| {
+            text.to_string_lossy().split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
+        };
+        let env = filled(&flags.own_env).iter().filter_map(variable).collect();
         let mut layout = Self {
             base,
             here: here.to_owned(),
@@ -202,6 +213,7 @@ impl JobLayout {
             words,
             command,
             argv,
+            env,
             outs,
         };
         for file in &files {
@@ -224,6 +236,11 @@ impl JobLayout {
             let own = mention.file.map_or(&files[..], |at| &files[at..=at]);
             layout.mention(mention, own);
         }
+        let logs = layout.named.iter().filter_map(|named| {
+            let source = Some(file_system::database_log(named.source.as_ref().unwrap_or(&named.path))?);
+            Some(NamedFile { path: file_system::with_suffix(&named.path, "-wal"), source, ..named.clone() })
+        });
+        logs.collect::<Vec<_>>().into_iter().for_each(|log| layout.name(log));
         layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
         if layout.is_data(here) {
             return Err(io::Error::other(
@@ -245,7 +262,7 @@ impl JobLayout {
     }
 
     fn name(&mut self, file: NamedFile) {
-        let new_dir = file.path.parent().filter(|dir| !self.dirs.contains(*dir) && dir.is_dir());
+        let new_dir = file.path.ancestors().skip(1).find(|dir| self.dirs.contains(*dir) || dir.is_dir());
         self.dirs.extend(new_dir.map(Path::to_owned));
         match self.index_of(&file.path) {
             Some(at) => {
@@ -337,6 +354,11 @@ impl JobLayout {
         self.index_of(path).filter(|at| *at < self.own_count)
     }
 
+    /// The directory that has all files of the command.
+    pub fn base(&self) -> &Path {
+        &self.base
+    }
+
     /// A path for people.
     pub fn shown(&self, path: &Path) -> PathBuf {
         if path == self.here { ".".into() } else { way(&self.here, path).components().collect() }
@@ -415,7 +437,7 @@ impl JobLayout {
     }
 
     /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
-    /// files, and those outside of the directories that it was given.
+    /// files right in the directories that it was given, and all outside of those.
     pub fn is_wanted(&self, path: &Path) -> bool {
         if !self.outs.is_empty() {
             return self.matches(path).any(|matches| matches);
@@ -426,7 +448,7 @@ impl JobLayout {
         };
         let is_hidden = |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !is_own(part.as_encoded_bytes());
         let given = path.ancestors().filter(|above| self.dirs.contains(*above) || self.index_of(above).is_some());
-        given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().any(is_hidden))
+        given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().take(1).any(is_hidden))
     }
 }
 

@@ -74,6 +74,9 @@ pub struct ResultFiles {
     /// Modes, dates, directories and removals; `None` from an older version.
     #[serde(rename = "files_details", skip_serializing_if = "Option::is_none")]
     pub details: Option<OutputDetails>,
+    /// See [`KEPT_FIELD`], which is set after the result is complete.
+    #[serde(rename = "workdir_kept", skip_serializing)]
+    pub is_kept: bool,
 }
 
 /// A tar archive of files that a command left.

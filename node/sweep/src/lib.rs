@@ -14,7 +14,7 @@ mod results;
 mod tests;
 
 pub use parameters::{ParameterTable, SweepCommand, SweepRow};
-pub use results::{ResultFormat, ResultTable, TaskResult};
+pub use results::{ResultFormat, ResultTable, TaskResult, TaskResults};
 
 /// Why a table cannot become commands.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub fn fuzz_tables(bytes: &[u8]) {
             results.push(TaskResult::of_task(&extra, ""));
         }
     }
-    let (table, mut json) = (ResultTable::new(results), Vec::new());
+    let (table, mut json) = (ResultTable::new(&results), Vec::new());
     drop((table.write(ResultFormat::Csv, &mut std::io::sink()), table.write(ResultFormat::Json, &mut json)));
     assert!(serde_json::from_slice::<serde::de::IgnoredAny>(&json).is_ok(), "{}", String::from_utf8_lossy(&json));
 }

@@ -20,7 +20,7 @@ const FIXED: [(ColumnKind, &str); 5] = [
 ];
 
 /// A task and its result; empty strings stand for what is not known.
-#[derive(Default)]
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TaskResult {
@@ -103,10 +103,21 @@ impl ResultCell {
     }
 }
 
+/// Results that can be read several times, because the columns depend on all of them.
+pub trait TaskResults {
+    /// Reads them from the beginning.
+    fn all(&self) -> Box<dyn Iterator<Item = TaskResult> + '_>;
+}
+
+impl TaskResults for Vec<TaskResult> {
+    fn all(&self) -> Box<dyn Iterator<Item = TaskResult> + '_> {
+        Box::new(self.iter().cloned())
+    }
+}
+
 /// A row for each task.
-#[derive(Default)]
-pub struct ResultTable {
-    tasks: Vec<TaskResult>,
+pub struct ResultTable<'a> {
+    tasks: &'a dyn TaskResults,
     /// The places in `argv` that are the same for all commands, and so say nothing about one.
     is_common: Vec<bool>,
     /// The place of each column.
@@ -118,15 +129,22 @@ pub struct ResultTable {
     pub has_too_many_fields: bool,
 }
 
-impl ResultTable {
+impl<'a> ResultTable<'a> {
     /// Finds the columns.
-    pub fn new(tasks: Vec<TaskResult>) -> Self {
-        let first = tasks.iter().find_map(TaskResult::argv).unwrap_or_default();
+    pub fn new(tasks: &'a dyn TaskResults) -> Self {
+        let first = tasks.all().find_map(|task| task.argv()).unwrap_or_default();
         let mut is_common = vec![true; first.len()];
-        for argv in tasks.iter().filter_map(TaskResult::argv) {
+        for argv in tasks.all().filter_map(|task| task.argv()) {
             is_common.iter_mut().enumerate().for_each(|(at, is_common)| *is_common &= argv.get(at) == first.get(at));
         }
-        let mut table = Self { tasks, is_common, ..Self::default() };
+        let mut table = Self {
+            tasks,
+            is_common,
+            places: BTreeMap::new(),
+            is_numeric: Vec::new(),
+            headings: Vec::new(),
+            has_too_many_fields: false,
+        };
         let columns = table.columns().unwrap_or_else(|| {
             table.has_too_many_fields = true;
             table.columns().unwrap_or_default()
@@ -149,7 +167,7 @@ impl ResultTable {
     fn columns(&self) -> Option<Vec<(ColumnKey, bool)>> {
         let fixed = FIXED.iter().enumerate().map(|(seen, (kind, name))| ((*kind, (*name).to_owned()), (seen, true)));
         let (mut found, mut fields): (BTreeMap<_, _>, _) = (fixed.collect(), 0);
-        for (key, cell) in self.tasks.iter().flat_map(|task| self.cells(task)) {
+        for (key, cell) in self.tasks.all().flat_map(|task| self.cells(&task)) {
             let (seen, is_field) = (found.len(), key.0 == ColumnKind::Field);
             let (_, is_numeric) = found.entry(key).or_insert((seen, true));
             *is_numeric &= !matches!(&cell, ResultCell::Text(text) if !text.is_empty() && !is_json_number(text));
@@ -186,9 +204,9 @@ impl ResultTable {
     }
 
     fn rows(&self) -> impl Iterator<Item = Vec<ResultCell>> {
-        self.tasks.iter().map(|task| {
+        self.tasks.all().map(|task| {
             let mut row = vec![ResultCell::Missing; self.headings.len()];
-            for (key, cell) in self.cells(task) {
+            for (key, cell) in self.cells(&task) {
                 row[self.places[&key]] = cell;
             }
             row

@@ -32,7 +32,7 @@ fn python(args: &[&str], input: &[u8]) -> Value {
 
 fn written(tasks: Vec<TaskResult>, format: ResultFormat) -> String {
     let mut bytes = Vec::new();
-    ResultTable::new(tasks).write(format, &mut bytes).unwrap();
+    ResultTable::new(&tasks).write(format, &mut bytes).unwrap();
     String::from_utf8(bytes).unwrap()
 }
 

@@ -101,3 +101,14 @@ async fn a_command_that_writes_to_its_data_spoils_neither_the_next_task_nor_the_
         }
     }
 }
+
+#[tokio::test]
+async fn data_is_no_link_for_programs_that_would_notice() {
+    for rig in DataRig::all().await {
+        // The second one gets the sandbox of the first.
+        for path in ["a", "d/a"] {
+            let seen = rig.run(path, "find . -type f; tar cf - . | tar xOf -").await.unwrap();
+            assert_eq!(seen, format!("./{path}\n{PROGRAM}"), "{:?}", rig.cell.tier);
+        }
+    }
+}

@@ -23,7 +23,8 @@ impl Drop for PartialFile {
 /// # Errors
 /// The archive is incomplete or leads outside, or a file exists already or cannot be written. Complete files stay.
 pub async fn unpack(mut archive: impl AsyncRead + Unpin, dir: &Path) -> io::Result<u64> {
-    let (mut count, mut chunk) = (0, vec![0; 64 * 1024]);
+    let mut written = Vec::new();
+    let mut chunk = vec![0; 64 * 1024];
     while let Some(entry) = ArchiveEntry::read(&mut archive).await? {
         #[cfg(unix)]
         let name = PathBuf::from(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(&entry.path));
@@ -46,9 +47,9 @@ pub async fn unpack(mut archive: impl AsyncRead + Unpin, dir: &Path) -> io::Resu
         // Some file systems refuse dates; the content matters more.
         drop(file.set_modified(from_nanoseconds(entry.modified_ns)));
         skip_padding(&mut archive, entry.bytes).await?;
-        count += 1;
+        written.push(path);
     }
-    Ok(count)
+    rc_node_base::durable::sync_names(&written).map(|()| written.len() as u64)
 }
 
 fn create(dir: &Path, name: &Path, mode: u32) -> io::Result<fs::File> {

@@ -372,6 +372,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 "HTTP/1.0 404 No\r\n\r\nuntil the end",
             ])
         },
+        "database_log" => || vec![vec![0; 32 + 2 * (24 + 512)]],
         "sweep_table" => || {
             texts(&[
                 "sep=;\r\nT\r\na;;a b\r\n-1.000,5;\"x\"\"\n\";=1\n",

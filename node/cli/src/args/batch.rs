@@ -199,6 +199,7 @@ impl SubmissionFlags {
 }
 
 #[derive(Args, Debug)]
+#[command(group = clap::ArgGroup::new("program").args(["argv", "script"]).multiple(true))]
 pub(crate) struct BatchSubmitArgs {
     /// A JSON list of tasks, one JSON task after the other, or a request body of the HTTP API; with --each-line, any
     /// text; - is standard input
@@ -206,16 +207,16 @@ pub(crate) struct BatchSubmitArgs {
     pub(crate) file: Option<String>,
     /// Run the command once for each row of this CSV or TSV table, with {COLUMN} replaced by the row's cell; - is
     /// standard input
-    #[arg(long, visible_alias = "tsv", value_name = "TABLE", requires = "argv", conflicts_with_all = ["file", "array", "each_line"])]
+    #[arg(long, visible_alias = "tsv", value_name = "TABLE", requires = "program", conflicts_with_all = ["file", "array", "each_line"])]
     pub(crate) csv: Option<String>,
     /// Pass numbers of the table such as 1.234,5 as 1234.5
     #[arg(long, requires = "csv")]
     pub(crate) decimal_comma: bool,
     /// Run the command once for each line of FILE [default FILE: standard input]
-    #[arg(long, requires = "argv")]
+    #[arg(long, requires = "program")]
     pub(crate) each_line: bool,
     /// Run the command once for each number, e.g. 1-1000, or 0-90:10 in steps of 10
-    #[arg(long, value_name = "FROM-TO[:STEP]", requires = "argv", conflicts_with = "each_line")]
+    #[arg(long, value_name = "FROM-TO[:STEP]", requires = "program", conflicts_with = "each_line")]
     pub(crate) array: Option<String>,
     /// A description of the batch; by default its command, unless it has a name or an idempotency key
     #[arg(long, value_name = "TEXT")]

@@ -43,6 +43,9 @@ pub(crate) enum FlowVerb {
         /// Send a directory that the flow names without asking, even if it is huge or your home directory
         #[arg(long)]
         yes: bool,
+        /// Only show the tasks, the files that would go along, and those that are left out
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Check a flow without submitting it; needs no node
     #[command(after_help = "Example:\n  rc-node flow validate count.toml --set dir=/etc")]

@@ -52,7 +52,7 @@ pub(crate) struct MapArgs {
     pub(crate) null: bool,
     #[command(flatten)]
     pub(crate) each: EachFileFlags,
-    /// The shell command, in which {} stands for the file
+    /// The shell command, in which {} stands for the file; with --script, its arguments
     #[arg(value_name = "CMD")]
     pub(crate) command: String,
     /// The files, or directories that --in '{}' sends [default: the lines of standard input]
@@ -96,6 +96,6 @@ pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) each: EachFileFlags,
     /// The command and its arguments, in which {} stands for the file
-    #[arg(value_name = "CMD", required = true, last = true)]
+    #[arg(value_name = "CMD", required_unless_present = "script", last = true)]
     pub(crate) argv: Vec<String>,
 }

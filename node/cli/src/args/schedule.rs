@@ -103,9 +103,6 @@ pub(crate) struct ScheduleAddArgs {
     /// A run is late if it has not ended this long after its due time, e.g. 2h [default: if it waits for 1h]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Schedule")]
     pub(crate) late: Option<Duration>,
-    /// Only print the next five runs
-    #[arg(long, help_heading = "Schedule")]
-    pub(crate) dry_run: bool,
 
     /// Run a task of this type instead of a command
     #[arg(long = "type", value_name = "TYPE", conflicts_with_all = ["argv", "flow", "template"], help_heading = "Work")]

@@ -6,6 +6,7 @@ use rc_node_base::units;
 use rc_node_model::request::requirements::RequirementsRequest;
 use rc_node_model::trace::TraceContext;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 fn duration(text: &str) -> Result<Duration, units::UnitError> {
@@ -26,7 +27,10 @@ pub(crate) struct CommandFlags {
     /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a requirements file; may be repeated
     #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
-    /// Copy this file or directory into the command's directory before it starts, optionally as NAME; . is the current directory's content. Leaves out what .gitignore and .rcignore name; may be repeated
+    /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
+    #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
+    pub(crate) script: Option<PathBuf>,
+    /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
     /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content; may be repeated
@@ -38,6 +42,9 @@ pub(crate) struct CommandFlags {
     /// Use this file as the command's standard input; - is rc-node's own standard input
     #[arg(long, value_name = "FILE|-", help_heading = "Files of a command")]
     pub(crate) stdin: Option<OsString>,
+    /// The command's working directory, relative to the one that has its files
+    #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
+    pub(crate) cwd: Option<String>,
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
     #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
     pub(crate) env: Vec<String>,
@@ -53,6 +60,9 @@ pub(crate) struct CommandFlags {
     /// Send a directory without asking, even if it is huge or your home directory
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) yes: bool,
+    /// Only show the command, the files that would go along, and those that are left out
+    #[arg(long, help_heading = "Files of a command")]
+    pub(crate) dry_run: bool,
 }
 
 /// The flag of all verbs that write the files of commands.
@@ -64,16 +74,16 @@ pub(crate) struct BackupFlag {
 }
 
 impl CommandFlags {
-    /// The directory of `--checkpoint`, with its interval in seconds.
-    pub(crate) fn checkpoint(&self) -> Option<(String, Option<f64>)> {
-        Some((self.checkpoint.clone()?, self.checkpoint_every.map(|every| every.as_secs_f64())))
-    }
-
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
         let has_files =
             !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty() && self.checkpoint.is_none());
-        has_files || self.stdin.is_some() || !self.env.is_empty() || !self.with.is_empty() || !self.secrets.is_empty()
+        has_files
+            || self.cwd.is_some()
+            || self.stdin.is_some()
+            || !self.env.is_empty()
+            || !self.with.is_empty()
+            || !self.secrets.is_empty()
     }
 }
 

@@ -216,9 +216,6 @@ With --all, exits with 0 if the command failed on no device, 1 if it failed on a
 pub(crate) struct ExecArgs {
     #[command(flatten)]
     pub(crate) task: TaskFlags,
-    /// The command's working directory, relative to the empty one that it begins in
-    #[arg(long, value_name = "DIR")]
-    pub(crate) cwd: Option<String>,
     /// Print the task's id and leave the command running; `rc-node attach ID` shows it
     #[arg(short, long)]
     pub(crate) detach: bool,
@@ -239,9 +236,6 @@ pub(crate) struct ExecArgs {
     pub(crate) terminal: bool,
     #[arg(skip)]
     pub(crate) terminal_key: Option<String>,
-    /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
-    #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
-    pub(crate) script: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) files: CommandFlags,
     #[command(flatten)]

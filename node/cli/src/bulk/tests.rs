@@ -18,7 +18,7 @@ fn args(words: &[&str]) -> BatchSubmitArgs {
 /// The request for a file with this text, or the reason of its refusal.
 fn request(words: &[&str], text: &str) -> Result<Value, String> {
     let args = args(words);
-    let body = BatchInput::new(&args, text).and_then(|input| input.json(&mut LocalInputs::default()));
+    let body = BatchInput::new(&args, text).and_then(|input| input.json(&mut InputStager::default()));
     let body = body.map_err(|error| format!("{}{}", error.what, error.why))?;
     Ok(body.map_or(Value::Null, |body| serde_json::from_slice(&body).unwrap()))
 }
@@ -84,7 +84,7 @@ fn both_forms_of_a_request_have_the_same_tasks() {
     let task = "{\"task_type\": \"echo\", \"payload\": {\n\"a\": \"b\\n\"}}";
     let text = format!(r#" {{"name": "n", "description": "d", "tasks": [{}]}} "#, [task; 3_000].join(","));
     let (args, mut whole) = (args(&["f"]), request(&["f"], &text).unwrap());
-    let pieces: Result<Vec<_>, _> = BatchInput::new(&args, &text).unwrap().lines(&mut LocalInputs::default()).collect();
+    let pieces: Result<Vec<_>, _> = BatchInput::new(&args, &text).unwrap().lines(&mut InputStager::default()).collect();
     let lines = String::from_utf8(pieces.unwrap().concat()).unwrap();
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines[0], json!({"name": "n", "description": "d"}));

@@ -48,7 +48,8 @@ impl CommandValues<'_> {
 pub(super) fn read_table(file: &str, args: &BatchSubmitArgs) -> Result<ParameterTable, CliError> {
     let flags = &args.files;
     let paths = flags.ins.iter().chain(&flags.data).chain(&flags.stdin).map(|path| path.to_string_lossy().into_owned());
-    let options = paths.chain(flags.outs.iter().chain(&flags.env).chain(&flags.checkpoint).cloned()).collect();
+    let options =
+        paths.chain(flags.outs.iter().chain(&flags.env).chain(&flags.checkpoint).chain(&flags.cwd).cloned()).collect();
     let mut input = InputText::open(Path::new(file), false)?;
     let command = SweepCommand { argv: &args.argv, options, has_decimal_commas: args.decimal_comma };
     let bytes = input.bytes(BATCH_BYTES_MAX as u64)?;

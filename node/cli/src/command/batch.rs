@@ -2,6 +2,7 @@
 
 mod files;
 mod results;
+mod spool;
 mod stall;
 
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
@@ -9,7 +10,7 @@ use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, Submissi
 use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
-use crate::files::{LocalInputs, inline_room};
+use crate::files::{InlineShare, InputStager, inline_room};
 use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
@@ -100,8 +101,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
         }
         BatchVerb::Files { id, dir, backup } => {
             let mut session = NodeSession::daemon(place).await?;
-            fetched(fetch(place, &mut session, &id, &dir, backup)).await?;
-            Ok(ExitKind::Ok.code())
+            fetched(fetch(place, &mut session, &id, &dir, backup)).await
         }
         BatchVerb::Cancel { id, output } => {
             let mut session = NodeSession::daemon(place).await?;
@@ -142,14 +142,20 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         let line = Vec::from_iter(args.argv.iter().map(|word| rc_scheduler::shell_word(word))).join(" ");
         args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());
     }
-    let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some() };
-    let (text, mut files) = (bulk::read(&args)?, LocalInputs::new(options));
+    let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some(), keeps_links: false };
+    let (text, mut files) = (bulk::read(&args)?, InputStager::new(options));
     let input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
+    files.list(place)?;
+    input.warn(&files)?;
+    if args.files.dry_run {
+        return input.print(&files);
+    }
+
     let mut session = NodeSession::daemon(place).await?;
     if !files.is_empty() {
         if key.is_none() {
-            files.read_small(inline_room(&mut session.client).await, input.own_inputs())?;
+            files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
         }
         files.upload(place).await?;
         body = input.json(&mut files)?;
@@ -335,7 +341,7 @@ pub(super) enum BatchWaitOutcome {
 
 /// The exit code for a batch whose tasks have all ended.
 pub(super) const fn over_code(view: &BatchView) -> u8 {
-    match (view.completed, view.failed + view.cancelled) {
+    match (view.completed, view.failed + view.cancelled + view.forgotten) {
         (_, 0) => ExitKind::Ok.code(),
         (0, _) => ExitKind::Failed.code(),
         _ => ExitKind::SomeFailed.code(),

@@ -4,12 +4,12 @@ use super::stores;
 use crate::args::{BlobArgs, BlobVerb};
 use crate::client::{download, upload};
 use crate::error::{CliError, ExitKind};
-use crate::files::{FileAttributes, TempDownload, WriteMethod, is_stream};
+use crate::files::{TempDownload, is_stream};
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use crate::stored::{SendOptions, fetch_directory, store, store_path};
+use crate::stored::{LocalSource, SendOptions, fetch_directory, store};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{BlobView, BlobsView};
 use rc_node_model::routes::{BLOBS, BLOBS_LISTED_MAX};
@@ -20,8 +20,10 @@ use tokio::fs::File;
 pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
     match args.verb {
         BlobVerb::Put { file, yes, output } if file.is_dir() && file.as_os_str() != "-" => {
-            let options = SendOptions { is_confirmed: yes, is_keyed: false };
-            let entry = store_path(place, &file, ".".to_owned(), options).await?;
+            let options = SendOptions { is_confirmed: yes, is_keyed: false, keeps_links: true };
+            let entry = LocalSource::open(place, &file, options, rc_node_tree::TreeSelection::default())?
+                .store(place, ".".to_owned())
+                .await?;
             let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
                 OutputFormat::Json | OutputFormat::Jsonl => out.json(&entry)?,
@@ -110,7 +112,7 @@ async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(),
     let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
     fetched(async {
         if path.as_os_str().as_encoded_bytes().last().is_some_and(|last| std::path::is_separator(char::from(*last))) {
-            return fetch_directory(place, hash, &path).await;
+            return Ok(fetch_directory(place, hash, &path).await?);
         }
         if is_stream(&path) {
             // Without a temporary copy, which may not fit anywhere.
@@ -128,7 +130,7 @@ async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(),
             return Err(unwritten(&io::ErrorKind::NotFound.into()));
         }
         let draft = TempDownload::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
-        draft.place(&path, WriteMethod::Overwrite, FileAttributes::default()).map_err(|error| unwritten(&error))
+        draft.place_durably(&path).map_err(|error| unwritten(&error))
     })
     .await
 }

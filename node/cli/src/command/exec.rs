@@ -2,7 +2,7 @@
 
 mod choice;
 mod each;
-pub(super) mod hints;
+pub(crate) mod hints;
 #[cfg(unix)]
 mod terminal;
 
@@ -11,8 +11,9 @@ use super::result::{command_output, failure, print_streams};
 use super::submit::{send, warn_no_fit};
 use crate::args::ExecArgs;
 use crate::client::ApiClient;
+use crate::command_files::{CommandFiles, print_preview, unsent_notice, warn_ahead};
 use crate::error::{CliError, ExitKind};
-use crate::files::{CommandFiles, FileSaver, OutputFiles, patterns};
+use crate::files::{CommandSpec, FileSaver, OutputFiles, STDIN};
 use crate::interrupt::InterruptListener;
 use crate::logs::{self, PrintedLog};
 use crate::output::{FormatPrinter, OutputFormat};
@@ -30,7 +31,7 @@ use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::CANCEL;
 use rc_scheduler::{ErrorClass, Status};
 use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 /// A request for a command that somebody waits for. Unless flags say otherwise, timeouts are not retried: the user wants
@@ -53,10 +54,23 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         (args.terminal_key, args.input) = (Some(key), false);
     }
     let began = SystemTime::now();
-    let mut files = CommandFiles::open(&args.files, args.input)?.keyed(args.task.idempotency_key.is_some());
+    if args.input {
+        args.files.stdin = Some(STDIN.into());
+    }
+    let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
+    naming.may_climb |= !args.detach && !args.all;
+    let mut files = CommandFiles::open(&args.files, naming)?;
+
     // Check the request before starting or uploading anything.
     request::of_object(&task(&args, &files)?)?;
     files.list(place)?;
+    if args.files.dry_run {
+        return print_preview(&files.preview(&command(&args)));
+    }
+    if args.detach {
+        warn_ahead(&files.spec, &files.stager, &command(&args));
+    }
+
     let session = match args.detach {
         // The task goes on without this process, so the node has to, too.
         true => NodeSession::daemon(place).await,
@@ -66,27 +80,31 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
     session.client.set_trace(request::trace_of(args.task.traceparent));
     session.client.set_follows(!args.detach);
     let done = async {
-        files.allow_inline(&mut session.client, is_attended(&args)).await;
-        transfers::storing(&ProgressReporter::stderr().with_bars(true), files.bytes(), files.upload(place)).await?;
+        files.allow_inline(&mut session.client, is_attended(&args)).await?;
+        transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place))
+            .await?;
         let mut task = task(&args, &files)?;
+        let own = OwnCommand { args: &args, spec: &files.spec, began };
         if args.all {
             // It covers the command on all devices.
             task.unset("idempotency_key");
-            return each::run(place, &mut session, &task, &args, began).await;
+            return each::run(place, &mut session, &task, own).await;
         }
-        let unsent = files.unsent(&command(&args));
-        let mut code = run(place, &mut session, request::of_object(&task)?, &args, began).await;
+        // A command without any files is hardly meant to work on those here.
+        let may_miss_files = !(args.detach || files.spec.ins.is_empty() && files.spec.outs.is_empty());
+        let unsent =
+            if may_miss_files { files.spec.unsent(&files.stager, &command(&args)) } else { Default::default() };
+        let mut code = run(place, &mut session, request::of_object(&task)?, own).await;
         // A running node of the first release refuses the field.
         if code.as_ref().is_err_and(|error| error.why.starts_with("`keep_files`")) {
             task.unset("keep_files");
-            code = run(place, &mut session, request::of_object(&task)?, &args, began).await;
+            code = run(place, &mut session, request::of_object(&task)?, own).await;
         }
         let code = code?;
         // A command that fails says what it lacks, and a file that has changed was a result.
         let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
         for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {
-            let notice = format!("rc-node: the command names {}, which does not go along without --in", path.display());
-            ProgressReporter::stderr().notice(&notice);
+            ProgressReporter::stderr().notice(&unsent_notice(path));
         }
         Ok(code)
     };
@@ -105,7 +123,7 @@ pub(super) fn ours(error: CliError) -> CliError {
 
 /// The command without its files.
 fn command(args: &ExecArgs) -> CommandPayload<'static> {
-    CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
+    CommandPayload { cwd: args.files.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
 }
 
 /// Whether this process has the inputs and fetches the results, so that they need no second disk. With a key or
@@ -116,11 +134,11 @@ const fn is_attended(args: &ExecArgs) -> bool {
 
 fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut payload = command(args);
-    files.apply(&mut payload, args.task.idempotency_key.is_some())?;
+    files.fill(&mut payload, args.task.idempotency_key.is_some());
     payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
     let mut task = awaited_command(&payload);
     task.retry.max_retries = args.terminal.then_some(0);
-    task.keep_files = (is_attended(args) && !files.is_empty()).then_some(false);
+    task.keep_files = (is_attended(args) && !files.spec.is_empty()).then_some(false);
     if is_attended(args) && std::io::stderr().is_terminal() {
         task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
     }
@@ -139,9 +157,9 @@ async fn run(
     place: &NodePaths,
     session: &mut NodeSession,
     body: RequestBody,
-    args: &ExecArgs,
-    began: SystemTime,
+    own: OwnCommand<'_>,
 ) -> Result<u8, CliError> {
+    let args = own.args;
     let interrupt = InterruptListener::arm()?;
     let accepted = send(session, body, None, &ProgressReporter::stderr().with_bars(true)).await?;
     let Some(accepted) = accepted.first() else {
@@ -150,10 +168,10 @@ async fn run(
     if args.detach {
         return detached(accepted);
     }
-    let reads_terminal = args.input || args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
+    let reads_terminal = args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     let watched = WatchedCommand {
         id: &accepted.task_id,
-        own: Some((args, began)),
+        own: Some(own),
         // A node in this process ends with it.
         asks: !reads_terminal && !session.is_embedded(),
     };
@@ -180,11 +198,26 @@ fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
     Ok(ExitKind::NoFit.code())
 }
 
+/// A command that this process has started.
+#[derive(Clone, Copy)]
+pub(super) struct OwnCommand<'a> {
+    args: &'a ExecArgs,
+    spec: &'a CommandSpec,
+    /// Before its files were read.
+    began: SystemTime,
+}
+
+impl<'a> OwnCommand<'a> {
+    fn saver(self, place: &'a NodePaths) -> FileSaver<'a> {
+        FileSaver::new(place, !self.args.backup.no_backup).of_own(self.spec, self.began)
+    }
+}
+
 /// A command that is watched.
 pub(super) struct WatchedCommand<'a> {
     pub(super) id: &'a str,
     /// How and when it was started, if this process did that. Then it also ends with this process.
-    pub(super) own: Option<(&'a ExecArgs, SystemTime)>,
+    pub(super) own: Option<OwnCommand<'a>>,
     /// Ctrl-C on a terminal asks what to do.
     pub(super) asks: bool,
 }
@@ -205,7 +238,7 @@ pub(super) async fn see_through(
     watched: &WatchedCommand<'_>,
     mut interrupt: InterruptListener,
 ) -> Result<u8, CliError> {
-    let (id, args) = (watched.id, watched.own.map(|(args, _)| args));
+    let (id, args) = (watched.id, watched.own.map(|own| own.args));
     let mut progress = ProgressReporter::terminal_only().with_bars(true);
     let mut client = session.client.another();
     let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
@@ -244,14 +277,14 @@ pub(super) async fn see_through(
                 }
             }
             let code = finished?;
-            if let Some((args, began)) = watched.own {
-                let outs = patterns(&args.files.outs);
-                let saver =
-                    FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began).made_from(&args.files.ins);
+            if let Some(own) = watched.own {
+                let saver = own.saver(place);
+                let top = own.spec.top();
                 // An error of ours must not look like the command's own exit code.
                 let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
-                let ours = |error: CliError| {
-                    if view.are_files_removed() {
+                let ours = |error: rc_node_client::FilesError| {
+                    let error = CliError::from(error);
+                    if view.are_files_removed() || OutputFiles::of(view.result.as_deref()).blobs().next().is_none() {
                         return error.with_exit(ExitKind::ExecOurs);
                     }
                     let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
@@ -261,9 +294,9 @@ pub(super) async fn see_through(
                     ProgressReporter::stderr().with_bars(true).after_output(seen.within_line && device.is_none());
                 let (files, client) = (OutputFiles::of(view.result.as_deref()), || session.client.another());
                 tokio::select! {
-                    saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, Path::new("."))) => saved.map_err(ours)?,
+                    saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, &top)) => saved.map_err(ours)?,
                     () = interrupt.hit() => {
-                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out ."));
+                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out {}", top.display()));
                         return Ok(interrupt.code());
                     }
                 }
@@ -341,7 +374,7 @@ async fn attend(
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
     let mut seen = PrintedLog::for_command();
     #[cfg(unix)]
-    if let Some(key) = watched.own.and_then(|(args, _)| args.terminal_key.as_deref()) {
+    if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
     }
     let left = {

@@ -6,7 +6,7 @@ use super::batch::{BatchWaitOutcome, accepted_code, over_code, report_accepted, 
 use super::register;
 use crate::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::error::{CliError, ExitKind};
-use crate::files::LocalInputs;
+use crate::files::InputStager;
 use crate::input::{FLOW_BYTES_MAX, InputText};
 use crate::key_values::texts;
 use crate::output::{FormatPrinter, OutputFormat};
@@ -48,10 +48,14 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
             Ok(ExitKind::Ok.code())
         }
-        FlowVerb::Run { file, set, run: flags, yes } => {
-            let (root, _, files) = read(&file, &set)?;
+        FlowVerb::Run { file, set, run: flags, yes, dry_run } => {
+            let (root, plan, files) = read(&file, &set)?;
+            if dry_run {
+                return crate::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
+            }
             let mut session = NodeSession::daemon(&place()?).await?;
-            let options = SendOptions { is_confirmed: yes, is_keyed: flags.idempotency_key.is_some() };
+            let options =
+                SendOptions { is_confirmed: yes, is_keyed: flags.idempotency_key.is_some(), keeps_links: false };
             let root = files.send(&place()?, root, options).await?;
             run(&mut session, root, &set, &flags).await
         }
@@ -96,10 +100,11 @@ fn shown(file: &str) -> &str {
 pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
-    let root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    files::expand_software(&mut root, file)?;
     let plan = plan(&root, set)?.map_err(refused)?;
     let files = FlowFiles::find(file, &plan).map_err(refused)?;
-    let table = files.table(&mut LocalInputs::default())?.map(|table| DocumentNode::at(root.place, table));
+    let table = files.table(&mut InputStager::default())?.map(|table| DocumentNode::at(root.place, table));
     let plan = plan.with_files(table.as_ref()).map_err(refused)?;
     flow_tasks(&plan).map_err(refused)?;
     Ok((root, plan, files))
@@ -134,7 +139,8 @@ fn plan(root: &DocumentNode, set: &SetFlags) -> Result<Result<FlowPlan, FlowFile
 pub(super) async fn read_template(place: &NodePaths, file: &str) -> Result<DocumentNode, CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |refused: FlowFileError| not_valid(&format!("{}:{refused}", shown(file)));
-    let root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    files::expand_software(&mut root, file)?;
     let tasks =
         FlowDefinition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
     check_types(Some(place.clone()), file, &tasks).await?;

@@ -5,9 +5,11 @@ mod commit;
 mod inputs;
 mod job;
 mod names;
+mod preview;
 mod report;
 mod resume;
 mod submitter;
+mod sync;
 mod trees;
 mod uploads;
 mod watch;
@@ -56,8 +58,13 @@ fn ours(error: CliError) -> CliError {
 }
 
 pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
+    let is_dry_run = args.each.files.dry_run;
     let mut command = FileCommand::new(&args.command, args.max_replace_args.map_or(1, usize::from), args.each, false)?;
     let names = NameSource::open(args.names, args.null)?;
+    if is_dry_run {
+        return preview::print(place, &command, names).await;
+    }
+
     let mut session = NodeSession::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
         let inputs = command.upload(place).await?;
@@ -79,7 +86,7 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
                 .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
         }
         let (work, jobs) = (MapContext::new(place, command, inputs, journal), args.jobs.map(usize::from));
-        MapRun { work, names, report, jobs, resumes: args.resume }.all(&mut session).await
+        work.syncing(MapRun { work: &work, names, report, jobs, resumes: args.resume }.all(&mut session)).await
     };
     let done = done.await.map_err(ours);
     session.close();
@@ -87,8 +94,8 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
 }
 
 /// One run over all files.
-struct MapRun {
-    work: MapContext,
+struct MapRun<'a> {
+    work: &'a MapContext,
     names: NameSource,
     report: MapReport,
     /// Most commands under way, if the user has set it.
@@ -102,7 +109,7 @@ struct MapStallDetector {
     said: bool,
 }
 
-impl MapRun {
+impl MapRun<'_> {
     async fn all(&mut self, session: &mut NodeSession) -> Result<u8, CliError> {
         let mut interrupt = InterruptListener::arm()?;
         let ended = self.run(session, &mut interrupt).await;
@@ -142,7 +149,7 @@ impl MapRun {
     async fn run(&mut self, session: &mut NodeSession, interrupt: &mut InterruptListener) -> Result<bool, CliError> {
         // The jobs share this, while the rest changes.
         let Self { work, names, report, jobs, resumes } = self;
-        let work = &*work;
+        let work = *work;
         let mut room = InFlightLimits::new(*jobs, room_for_files(session).await?);
         session.client.set_takes_inline(true);
         work.inline_room.set(inline_room(&mut session.client).await);

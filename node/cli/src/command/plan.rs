@@ -3,7 +3,6 @@
 use super::{explain, wait};
 use crate::args::SubmitArgs;
 use crate::error::{CliError, ExitKind};
-use crate::files::CommandFiles;
 use crate::input::SubmitInput;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::request;
@@ -13,8 +12,8 @@ use rc_node_model::api::ExplainView;
 use rc_node_model::routes::PLAN;
 
 pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
-    let files = CommandFiles::open(&args.files, false)?;
     let input = SubmitInput::read(place, &args).await?;
+    let files = request::files_of(&args, &input)?;
     let body = request::of_submit(&args, &input, &files)?;
     let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     let done = async {

@@ -2,8 +2,8 @@
 
 use super::{flow, submit, template};
 use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
+use crate::command_files::CommandFiles;
 use crate::error::{CliError, ExitKind};
-use crate::files::CommandFiles;
 use crate::input::SubmitInput;
 use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
@@ -96,7 +96,8 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
         let hint = "choose a date that is still to come";
         return Err(CliError::usage(format!("{:?} has no due time in the future", args.when), hint));
     }
-    if args.dry_run {
+    if args.files.dry_run {
+        preview(place, &args).await?.lines().for_each(|line| ProgressReporter::stderr().notice(line));
         return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
     }
     let mut session = NodeSession::daemon(place).await?;
@@ -153,12 +154,14 @@ async fn work(
         flags.apply(&args.task)?;
         flags.unset("submitter");
         let has_input = args.payload.is_some() || !args.param.is_empty();
-        if has_input || !flags.is_empty() || !CommandFiles::open(&args.files, false)?.is_empty() {
+        if has_input || !flags.is_empty() || args.files.is_given() {
             let hint = "write them into the flow; only --submitter applies to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
         }
         if let Some(files) = files {
-            flow = files.send(place, flow, SendOptions { is_confirmed: args.files.yes, is_keyed: false }).await?;
+            flow = files
+                .send(place, flow, SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false })
+                .await?;
         }
         return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
     }
@@ -174,11 +177,10 @@ async fn work(
         let hint = "give a command after --, or --type, --file, --flow or --template";
         return Err(CliError::usage("the schedule has nothing to run", hint));
     }
-    let mut files = CommandFiles::open(&args.files, false)?;
     let submit = as_submit(args);
     let input = SubmitInput::read(place, &submit).await?;
-    request::of_submit(&submit, &input, &files)?;
-    crate::software::resolve(&session.client, &files.with).await?;
+    let (mut files, _) = listed(place, &submit, &input)?;
+    crate::software::resolve(&session.client, &files.spec.with).await?;
     files.upload(place).await?;
     let body = request::of_submit(&submit, &input, &files)?;
     if body.many {
@@ -191,6 +193,28 @@ async fn work(
     }
     let task = serde_json::to_vec(&task).map_err(|error| CliError::usage(error.to_string(), ""))?;
     Ok((Some(raw(task)?), None))
+}
+
+/// Checks a task and lists its files. Returns them with the text of `--dry-run`.
+fn listed(place: &NodePaths, submit: &SubmitArgs, input: &SubmitInput) -> Result<(CommandFiles, String), CliError> {
+    let mut files = request::files_of(submit, input)?;
+    let body = request::of_submit(submit, input, &files)?;
+    files.list(place)?;
+    let text = body.preview(&files);
+    Ok((files, text))
+}
+
+/// The command or the flow with its files, if the schedule has one.
+async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
+    if let Some(file) = &args.flow {
+        let (_, plan, files) = flow::read(file, &args.set)?;
+        return files.preview(place, &plan, args.files.yes);
+    }
+    if args.argv.is_empty() {
+        return Ok(String::new());
+    }
+    let submit = as_submit(args);
+    listed(place, &submit, &SubmitInput::read(place, &submit).await?).map(|(_, text)| text)
 }
 
 fn raw(json: Vec<u8>) -> Result<Box<RawValue>, CliError> {

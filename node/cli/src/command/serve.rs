@@ -4,8 +4,8 @@ mod output;
 pub(super) mod rollout;
 
 use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
+use crate::command_files::{CommandFiles, print_preview};
 use crate::error::{CliError, ExitKind};
-use crate::files::CommandFiles;
 use crate::output::FormatPrinter;
 use crate::progress::{ProgressReporter, transfers};
 use crate::request;
@@ -132,9 +132,6 @@ pub(super) struct ServeAddArgs {
     /// The program has failed if it is not ready after this long [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "port", help_heading = "Service")]
     start_timeout: Option<Duration>,
-    /// The program's working directory, relative to the one that has its files
-    #[arg(long, value_name = "DIR", help_heading = "Service")]
-    cwd: Option<String>,
     #[command(flatten)]
     wait: DetachFlag,
     #[command(flatten)]
@@ -142,8 +139,8 @@ pub(super) struct ServeAddArgs {
     #[command(flatten)]
     pub(super) files: CommandFlags,
     /// The command and its arguments; options of rc-node stand before it
-    #[arg(value_name = "CMD", last = true, required = true)]
-    argv: Vec<String>,
+    #[arg(value_name = "CMD", last = true, required_unless_present = "script")]
+    pub(super) argv: Vec<String>,
 }
 
 impl ServeArgs {
@@ -154,6 +151,12 @@ impl ServeArgs {
 }
 
 pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliError> {
+    if let ServeVerb::Add(args) = &args.verb
+        && args.files.dry_run
+    {
+        return print_preview(&listed(place, args)?.1);
+    }
+
     let mut session = NodeSession::daemon(place).await?;
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => (ADD_SERVICE.call().body(request_of(place, &session, &args).await?), args.wait),
@@ -185,20 +188,28 @@ pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliE
     Ok(ExitKind::Ok.code())
 }
 
+fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<request::RequestBody, CliError> {
+    let mut payload = CommandPayload::of_argv(args.argv.clone());
+    files.fill(&mut payload, false);
+    request::of_object(&request::with_flags(&TaskRequest::command(&payload), &args.task)?)
+}
+
+/// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
+fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
+    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
+    let body = task(args, &files)?;
+    files.list(place)?;
+    let text = body.preview(&files);
+    Ok((files, text))
+}
+
 /// Stores the files of a service, and returns the request for it.
 async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
-    let mut files = CommandFiles::open(&args.files, false)?;
-    let task = |files: &CommandFiles| {
-        let mut payload = CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) };
-        files.apply(&mut payload, false)?;
-        request::of_object(&request::with_flags(&TaskRequest::command(&payload), &args.task)?)
-    };
-    task(&files)?;
-    files.list(place)?;
-    crate::software::resolve(&session.client, &files.with).await?;
-    transfers::storing(&ProgressReporter::stderr().with_bars(true), files.bytes(), files.upload(place)).await?;
+    let (mut files, _) = listed(place, args)?;
+    crate::software::resolve(&session.client, &files.spec.with).await?;
+    transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place)).await?;
     let (mut request, invalid) = (ServiceRequest::default(), |error| CliError::usage(format!("{error}"), ""));
-    request.task = serde_json::from_slice(&task(&files)?.bytes).map_err(invalid)?;
+    request.task = serde_json::from_slice(&task(args, &files)?.bytes).map_err(invalid)?;
     (request.name, request.ready) = (args.service.clone(), args.ready.clone());
     (request.port, request.replicas) = (args.port, args.replicas);
     [request.idle, request.start_timeout] = [args.idle, args.start_timeout].map(|time| Some(time?.as_secs_f64()));

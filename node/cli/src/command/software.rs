@@ -1,7 +1,7 @@
 //! `software`: lists, updates and removes the software that commands have named.
 
 use super::CliVerb;
-use crate::args::{BatchVerb, OutputArgs, ScheduleVerb};
+use crate::args::{BatchVerb, CommandFlags, OutputArgs, ScheduleVerb};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
@@ -14,6 +14,7 @@ use rc_node_model::routes::{REMOVE_SOFTWARE, SOFTWARE, UPDATE_SOFTWARE};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Stdout;
+use std::path::Path;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -57,23 +58,35 @@ struct EntryArgs {
 pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
     let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
     let flags = match verb {
-        CliVerb::Submit(args) | CliVerb::Plan(args) => &mut args.files,
-        CliVerb::Exec(args) => {
-            expand_script(args)?;
-            &mut args.files
+        CliVerb::Submit(args) | CliVerb::Plan(args) if args.files.script.is_some() => {
+            return Err(CliError::usage(
+                "--script makes a command, and no task of any type",
+                "rc-node exec --detach --script FILE",
+            ));
         }
-        CliVerb::Map(args) => &mut args.each.files,
-        CliVerb::Watch(args) => &mut args.each.files,
+        CliVerb::Submit(args) | CliVerb::Plan(args) => &mut args.files,
+        CliVerb::Exec(args) => with_script(&mut args.files, &mut args.argv)?,
+        CliVerb::Map(args) => {
+            // As in `map --script resize.py *.jpg`, which has no command.
+            if args.each.files.script.is_some() && Path::new(&args.command).exists() {
+                args.names.insert(0, std::mem::take(&mut args.command).into());
+            }
+            with_script_in_line(&mut args.each.files, &mut args.command)?
+        }
+        CliVerb::Watch(args) => match &mut args.argv[..] {
+            [line] => with_script_in_line(&mut args.each.files, line)?,
+            _ => with_script(&mut args.each.files, &mut args.argv)?,
+        },
         CliVerb::Batch(args) => match &mut args.verb {
-            BatchVerb::Submit(args) => &mut args.files,
+            BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv)?,
             _ => return Ok(true),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
-            ScheduleVerb::Add(args) => &mut args.files,
+            ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv)?,
             _ => return Ok(true),
         },
         CliVerb::Serve(args) => match args.added() {
-            Some(args) => &mut args.files,
+            Some(args) => with_script(&mut args.files, &mut args.argv)?,
             None => return Ok(true),
         },
         _ => return Ok(true),
@@ -81,6 +94,17 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
     super::secret::warn_of_variables(&flags.env);
     flags.with = expanded(&flags.with)?;
     Ok(!(has_only_flags && flags.with.is_empty()))
+}
+
+fn with_script<'a>(flags: &'a mut CommandFlags, argv: &mut Vec<String>) -> Result<&'a mut CommandFlags, CliError> {
+    expand_script(flags, argv).map(|()| flags)
+}
+
+fn with_script_in_line<'a>(flags: &'a mut CommandFlags, line: &mut String) -> Result<&'a mut CommandFlags, CliError> {
+    let mut words = Vec::new();
+    expand_script(flags, &mut words)?;
+    line.insert_str(0, &words.iter().map(|word| format!("{} ", rc_scheduler::shell_word(word))).collect::<String>());
+    Ok(flags)
 }
 
 pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8, CliError> {

@@ -28,6 +28,9 @@ pub(crate) struct StoreInputArgs {
     /// It is data, so .gitignore does not apply
     #[arg(long)]
     as_data: bool,
+    /// Print the packages that this file lists, as --with @FILE reads them
+    #[arg(long)]
+    as_software: bool,
     /// The file or directory
     path: PathBuf,
 }
@@ -44,9 +47,14 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
-    let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false }.walk(&place.data_dir);
+    if args.as_software {
+        let with = crate::software::expanded(&[format!("@{}", args.path.display())])?;
+        return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
+    }
+
+    let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false, keeps_links: false }.walk(&place.data_dir);
     options.selection = if args.as_data { TreeSelection::Data } else { TreeSelection::Sources(args.without) };
-    let (source, listed) = match args.path.is_dir().then(|| walk(&args.path, &options)) {
+    let (source, listed) = match args.path.is_dir().then(|| walk(place, &args.path, &options)) {
         None => (LocalSource::open_file(&args.path)?, Vec::new()),
         Some(Err(TreeError::Unconfirmed(doubt))) => {
             let question = format!("nothing was sent: {} {doubt}", args.path.display());

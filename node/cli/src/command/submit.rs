@@ -2,8 +2,8 @@
 
 use super::{result, wait};
 use crate::args::SubmitArgs;
+use crate::command_files::{print_preview, warn_ahead};
 use crate::error::{CliError, ExitKind};
-use crate::files::CommandFiles;
 use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
@@ -19,21 +19,26 @@ use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
 pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
-    let mut files = CommandFiles::open(&args.files, false)?.keyed(args.task.idempotency_key.is_some());
     let input = SubmitInput::read(place, &args).await?;
+    let mut files = request::files_of(&args, &input)?;
     let body = request::of_submit(&args, &input, &files)?;
     files.list(place)?;
+    if args.files.dry_run {
+        return print_preview(&body.preview(&files));
+    }
+    body.command().inspect(|payload| warn_ahead(&files.spec, &files.stager, payload));
+
     let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
-        let body = if files.is_empty() {
+        let body = if files.spec.is_empty() {
             body
         } else {
-            // Many tasks share a blob, and a file of tasks may have a key.
-            if !body.many && !mentions(&body.bytes, b"\"idempotency_key\":") {
-                files.allow_inline(&mut session.client, false).await;
+            // Many tasks share a blob.
+            if !body.many {
+                files.allow_inline(&mut session.client, false).await?;
             }
-            transfers::storing(&reporter(&args), files.bytes(), files.upload(place)).await?;
+            transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(place)).await?;
             request::of_submit(&args, &input, &files)?
         };
         let after = wait::ids(&mut session, &args.after).await?;

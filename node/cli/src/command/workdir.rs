@@ -1,4 +1,4 @@
-//! `workdir`: lists and fetches the files that a failed command has left on its device.
+//! `workdir`: lists and fetches the files that a command has left on its device.
 
 use crate::args::OutputArgs;
 use crate::client::{ApiClient, get_stream};
@@ -111,7 +111,8 @@ pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, 
         format!("{} has deleted the largest {} to stay within its limit", view.device, files(view.dropped_files));
     notices.extend((view.dropped_files > 0).then_some(dropped));
     notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
-    Ok(ExitKind::Ok.code())
+    let is_incomplete = matches!(args.verb, WorkDirVerb::Get { .. }) && part.path.is_none() && view.dropped_files > 0;
+    Ok(if is_incomplete { ExitKind::Failed } else { ExitKind::Ok }.code())
 }
 
 fn files(count: u64) -> String {

@@ -1,7 +1,7 @@
 //! Reads and writes private files: only the owner may read them, and a write replaces the whole file or nothing.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::Path;
 
 /// Creates a directory that only its owner may open, if it does not exist.

@@ -144,6 +144,11 @@ pub struct GroupMember {
     pub content: Option<ShortHash>,
 }
 
+/// A run, and the number of its entries with results so far. On a line of its own, it confirms that all of these are on
+/// the disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SyncMark(pub(super) u32, pub(super) u64);
+
 /// The work of a command on one file, or on a group. A later entry of a file replaces it for that file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct JournalEntry {
@@ -174,7 +179,7 @@ pub struct JournalEntry {
     /// Files that the command names, and that did not exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<BytePath>,
-    /// Directories among the results.
+    /// Directories and symbolic links among the results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<BytePath>,
     /// The files that were removed here because the command has removed them.
@@ -189,6 +194,9 @@ pub struct JournalEntry {
     /// The task, if it has output that has to be printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unprinted: Option<String>,
+    /// The names of its results may not be on the disk, unless a later line confirms this mark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<SyncMark>,
 }
 
 impl JournalEntry {

@@ -2,7 +2,7 @@
 
 use super::CommandTemplate;
 use crate::replacement::{FileNamePart, ReplacementString};
-use rc_node_base::shell::values::{assignment, reference};
+use rc_node_base::shell::values::{assignment, edited, quoted, reference};
 use rc_node_base::shell::{ShellQuoting, WordPiece};
 use std::collections::BTreeSet;
 
@@ -72,6 +72,22 @@ impl CommandTemplate {
         }
         let assign = |variable: NameVariable| assignment(&variable.name(), &variable.value(names, number));
         used.into_iter().map(assign).chain([line]).collect()
+    }
+
+    /// The same for people, with the names in their places.
+    pub fn shown(&self, names: &[Vec<u8>], number: u64) -> String {
+        let edits = self.line.placeholders.iter().map(|found| {
+            let value = found.value.value(0, names, number).unwrap_or_default();
+            let text = String::from_utf8_lossy(&value);
+            let word = match found.quoting {
+                _ if text.chars().all(|c| c.is_alphanumeric() || "_-+./:".contains(c)) => text.into_owned(),
+                ShellQuoting::Single => format!("'{}'", quoted(&value)),
+                ShellQuoting::Double => format!("\"{}\"", quoted(&value)),
+                _ => quoted(&value),
+            };
+            (found.range.clone(), word)
+        });
+        edited(&self.command, edits.collect())
     }
 
     /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a

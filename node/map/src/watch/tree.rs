@@ -302,6 +302,11 @@ impl WatchedTree {
         if let Some(filter) = self.filter.without_patterns() {
             return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
         }
+        self.files()
+    }
+
+    /// The files that the filter takes, with their stamps.
+    pub fn files(&self) -> Vec<(PathBuf, ShortHash)> {
         let dirs = self.dirs.iter();
         dirs.flat_map(|(path, dir)| dir.files.iter().map(|(name, (stamp, _))| (path.join(name), *stamp))).collect()
     }

@@ -323,8 +323,10 @@ impl TaskHandler for CommandHandler {
         let mut payload = absent::read_command(&ctx, &json)?;
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
+        let has_files = !payload.output_globs.is_empty()
+            || payload.input_files.iter().any(|file| file.details.modified_ns.is_some());
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
-        let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;
+        let is_private = !has_files || ctx.limits().sandbox.writes;
         let umask = payload.umask.map_or(if is_private { PRIVATE_UMASK } else { USUAL_UMASK }, |umask| umask & 0o077);
         let user = self.shelter.other_user();
         // Until the program runs, only this device can be at fault.

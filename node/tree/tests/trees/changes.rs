@@ -138,3 +138,16 @@ async fn touch_does_not_change_a_tree_without_dates() {
     sh(&place.top, "touch . d0 d0/f1 large");
     assert_eq!(store().await, first);
 }
+
+#[tokio::test]
+async fn files_that_vanish_after_the_walk_are_left_out() {
+    for (files, removal) in [(3, "rm large d0/f1"), (3_000, "find . -type f -delete")] {
+        let place = project(files);
+        let tree = place.walk();
+        sh(&place.top, removal);
+
+        let stored = tree.store(&place, &place.path("hashes")).await.unwrap();
+        let copy = place.unpack(stored.root, "copy", UnpackOptions::default()).await.unwrap();
+        assert!(described(&copy).keys().eq(described(&place.top).keys()), "{removal}");
+    }
+}

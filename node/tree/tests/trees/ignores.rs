@@ -155,3 +155,45 @@ fn a_home_directory_or_a_huge_one_needs_a_confirmation() {
     options.is_confirmed = true;
     assert_eq!(doubt("home", &options), "");
 }
+
+fn regular_files(tree: &LocalTree) -> String {
+    let files = tree.entries().iter().filter(|entry| matches!(entry.kind, rc_node_tree::EntryKind::File(_)));
+    files.map(|entry| format!("{}\n", String::from_utf8_lossy(&entry.path))).collect()
+}
+
+#[test]
+fn tracked_files_go_along_although_a_pattern_names_them() {
+    rc_rig::needs!(Program("git"));
+    let place = TestPlace::new();
+    sh(
+        &place.top,
+        "git init -q; mkdir -p src/build/d; printf '*.log\nbuild\n' > .gitignore; cd src
+         touch a.log b.log build/a build/d/a build/d/b; git add -f a.log build/d/a",
+    );
+
+    for dir in [place.top.clone(), place.top.join("src")] {
+        let listed = sh(&dir, "git ls-files --cached --others --exclude-standard | LC_ALL=C sort");
+        assert_eq!(regular_files(&LocalTree::walk(&dir, &WalkOptions::default()).unwrap()).as_bytes(), listed);
+    }
+}
+
+#[test]
+fn links_that_lead_out_are_followed_except_to_loops_keys_and_the_system() {
+    let place = TestPlace::new();
+    sh(
+        &place.top,
+        "mkdir -p project shared home/.ssh node; touch shared/a other home/.ssh/key node/key
+         ln -s ../other ../project ../shared shared/; ln -s ../shared ../home ../home/.ssh ../node /bin/sh project/",
+    );
+    let mut options = WalkOptions::default();
+    options.home = Some(place.top.join("home"));
+    options.data_dir = Some(place.top.join("node"));
+    let walk = |options: &WalkOptions| LocalTree::walk(&place.top.join("project"), options).unwrap();
+
+    assert_eq!((regular_files(&walk(&options)).as_str(), walk(&options).notices.len()), ("", 4));
+    options.follows_links = true;
+    assert_eq!(
+        (regular_files(&walk(&options)).as_str(), walk(&options).notices.len()),
+        ("shared/a\nshared/other\n", 5)
+    );
+}

@@ -1,8 +1,8 @@
 //! `batch files`: writes the files that the commands of a batch have left.
 
-use super::look;
+use super::{look, over_code};
 use crate::args::{BackupFlag, TaskSelection};
-use crate::error::CliError;
+use crate::error::{CliError, ExitKind};
 use crate::files::FileSaver;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -23,7 +23,7 @@ pub(super) async fn fetch(
     id: &str,
     dir: &Path,
     backup: BackupFlag,
-) -> Result<(), CliError> {
+) -> Result<u8, CliError> {
     let view = look(session, id, TaskSelection::All, u32::MAX).await?;
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
@@ -35,7 +35,8 @@ pub(super) async fn fetch(
         saver.save(client, &view, numbered.as_deref().map_or(dir, Path::new)).await
     };
     stream::iter(over.map(&fetch)).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-    let files = saver.end().map_err(|error| match error.why.contains("result of another task") {
+    let has_clash = saver.has_clash();
+    let files = saver.end().map_err(CliError::from).map_err(|error| match has_clash {
         true => CliError { hint: format!("a directory for each task: rc-node batch files {id} 'run-{{#}}'"), ..error },
         false => error,
     })?;
@@ -51,5 +52,9 @@ pub(super) async fn fetch(
         ProgressReporter::stderr()
             .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
     }
-    Ok(())
+    if view.forgotten > 0 {
+        ProgressReporter::stderr()
+            .notice(&format!("tasks whose files were deleted after the retention: {}", view.forgotten));
+    }
+    Ok(if open > 0 { ExitKind::WaitTimedOut.code() } else { over_code(&view) })
 }

@@ -1,6 +1,6 @@
 //! `batch results`: a row for each task of a batch, with its parameters, its status and its output.
 
-use super::look;
+use super::spool::ResultSpool;
 use crate::args::{ResultsFormat, TaskSelection};
 use crate::client::ApiClient;
 use crate::command::result::command_output;
@@ -12,15 +12,16 @@ use crate::session::NodeSession;
 use crate::width::clip;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, FORGOTTEN, WAITING};
-use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
+use rc_node_model::routes::{BATCH, BATCH_TASKS_SHOWN_MAX, BatchQuery, NOT_LIVE, RESULT, TASK};
 use rc_node_model::states::BatchCount;
 use rc_node_sweep::{ResultFormat, ResultTable, TaskResult};
 use rc_scheduler::Status;
 use serde_json::value::RawValue;
 use std::io::{self, BufWriter};
 
-/// Number of connections, and of the tasks that are read over each.
-const AT_ONCE: usize = 16;
+/// The outputs of the tasks of all connections are in memory at once.
+const CONNECTIONS: usize = 8;
+const TASKS_PER_CONNECTION: usize = 4;
 /// In a table for people: the most lines of an output, and the most columns of a cell.
 const LINES_SHOWN: usize = 10;
 const CELL_COLUMNS_MAX: usize = 200;
@@ -44,44 +45,87 @@ async fn read_and_print(
     format: ResultsFormat,
     limit: u32,
 ) -> Result<(), CliError> {
-    let view = look(session, id, TaskSelection::All, limit).await?;
-    let mut client = session.client.another();
-    // Otherwise the node would store the small files of every result as blobs.
-    client.set_takes_inline(true);
-    let read = stream::iter(view.tasks.chunks(AT_ONCE)).map(|tasks| read_all(client.another(), tasks));
-    let mut read = read.buffered(AT_ONCE).flat_map(stream::iter);
-    let (mut rows, mut incomplete, mut progress) = (Vec::new(), 0, ProgressReporter::terminal_only());
-    while let Some((index, row, is_whole)) = read.next().await {
-        rows.resize_with(index, || unlisted(&view, false));
-        rows.push(row);
-        incomplete += usize::from(!is_whole);
-        if rows.len().is_multiple_of(1_000) {
-            progress.tell(&format!("read {} of {} results", rows.len(), view.total), "");
-        }
-    }
-    drop(progress);
-    rows.resize_with(view.total.min(limit as usize), || unlisted(&view, true));
-    let (table, mut progress) = (ResultTable::new(rows), ProgressReporter::stderr());
+    let mut rows = ResultSpool::new(&session.data_dir);
+    let (view, incomplete) = read_rows(session, id, limit as usize, &mut rows).await?;
+    let table = ResultTable::new(&rows);
     write(&table, format, &view.batch_id)?;
+    rows.error.take().map_or(Ok(()), |error| Err(CliError::file("read", "the collected results", &error)))?;
+
+    let mut progress = ProgressReporter::stderr();
     if table.has_too_many_fields {
         progress.notice("the outputs have more than 1,000 different fields, so they stay in the column `output`");
     }
     if view.total > limit as usize {
         progress.notice(&format!("these are the first {limit} tasks; all: rc-node batch results {}", view.batch_id));
     }
-    if !view.silent.is_empty() && view.tasks.len() < view.total && !view.more {
-        progress.notice(&format!("some tasks may be on devices that did not answer: {}", view.silent.join(", ")));
-    } else if !view.is_over() {
-        progress.notice("some tasks have not ended; --wait waits for them");
-    }
+
+    let missing = |exit, what: String, why: &str| Err(CliError::new(exit, what, why, ""));
     if view.forgotten > 0 {
-        progress.notice(&format!("tasks whose records were deleted after the retention: {}", view.forgotten));
+        missing(
+            ExitKind::Failed,
+            format!("tasks whose records were deleted after the retention: {}", view.forgotten),
+            "",
+        )
+    } else if incomplete > 0 {
+        missing(
+            ExitKind::Failed,
+            format!("tasks whose results could not be read in full: {incomplete}"),
+            "their rows name the cause",
+        )
+    } else if view.is_over() {
+        Ok(())
+    } else if view.silent.is_empty() {
+        missing(ExitKind::WaitTimedOut, "some tasks have not ended; --wait waits for them".to_owned(), "")
+    } else {
+        missing(
+            ExitKind::WaitTimedOut,
+            format!("some tasks have not ended, or may be on devices that did not answer: {}", view.silent.join(", ")),
+            "",
+        )
     }
-    if incomplete > 0 {
-        let what = format!("tasks whose results could not be read in full: {incomplete}");
-        return Err(CliError::new(ExitKind::Failed, what, "their rows name the cause", ""));
+}
+
+/// Reads the rows a page at a time. Returns the batch as it was at first, and the number of incomplete rows.
+async fn read_rows(
+    session: &NodeSession,
+    id: &str,
+    limit: usize,
+    rows: &mut ResultSpool,
+) -> Result<(BatchView, usize), CliError> {
+    let unwritten = |error| CliError::file("write to", session.data_dir.display(), &error);
+    let page_from = |id: &str, from: usize| {
+        let tasks = Some(TaskSelection::All.word().to_owned());
+        BATCH.of(id).query(&BatchQuery {
+            tasks,
+            limit: Some(BATCH_TASKS_SHOWN_MAX.min(limit - from)),
+            from: from.try_into().ok().filter(|from| *from > 0),
+        })
+    };
+    let mut client = session.client.another();
+    // Otherwise the node would store the small files of every result as blobs.
+    client.set_takes_inline(true);
+
+    let mut view = client.call(page_from(id, 0)).await?;
+    let mut incomplete = 0;
+    let mut progress = ProgressReporter::terminal_only();
+    while !view.tasks.is_empty() {
+        let tasks = std::mem::take(&mut view.tasks);
+        let read = stream::iter(tasks.chunks(TASKS_PER_CONNECTION)).map(|tasks| read_all(client.another(), tasks));
+        let mut read = read.buffered(CONNECTIONS).flat_map(stream::iter);
+        while let Some((index, row, is_whole)) = read.next().await {
+            rows.fill(index, &unlisted(&view, false)).and_then(|()| rows.push(&row)).map_err(unwritten)?;
+            incomplete += usize::from(!is_whole);
+            if rows.count.is_multiple_of(1_000) {
+                progress.tell(&format!("read {} of {} results", rows.count, view.total), "");
+            }
+        }
+        if view.more && rows.count < limit {
+            BatchView { tasks: view.tasks, more: view.more, .. } =
+                client.another().call(page_from(&view.batch_id, rows.count)).await?;
+        }
     }
-    Ok(())
+    rows.fill(view.total.min(limit), &unlisted(&view, true)).map_err(unwritten)?;
+    Ok((view, incomplete))
 }
 
 /// The row of a task that no device has. Those at the end may belong to parts that were not submitted.
@@ -151,7 +195,7 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
     missing.map_or(Ok(()), Err)
 }
 
-fn write(table: &ResultTable, format: ResultsFormat, id: &str) -> Result<(), CliError> {
+fn write(table: &ResultTable<'_>, format: ResultsFormat, id: &str) -> Result<(), CliError> {
     let format = match format {
         ResultsFormat::Table | ResultsFormat::Wide => return show(table, format == ResultsFormat::Wide, id),
         ResultsFormat::Csv => ResultFormat::Csv,
@@ -165,7 +209,7 @@ fn write(table: &ResultTable, format: ResultsFormat, id: &str) -> Result<(), Cli
 }
 
 /// Prints the table for people. The lines of the output and of the error stand below each other in the last column.
-fn show(table: &ResultTable, is_wide: bool, id: &str) -> Result<(), CliError> {
+fn show(table: &ResultTable<'_>, is_wide: bool, id: &str) -> Result<(), CliError> {
     let others = table.headings.len() - ["output", "error", "task_id"].len();
     let mut head: Vec<_> = table.headings[..others].iter().map(|name| clip(name, CELL_COLUMNS_MAX)).collect();
     head.extend(is_wide.then_some("task_id").into_iter().chain(["output"]).map(str::to_owned));

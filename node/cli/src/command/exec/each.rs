@@ -5,7 +5,6 @@ use crate::client::ApiClient;
 use crate::command::batch::send_batch;
 use crate::command::result::command_output;
 use crate::error::{CliError, ExitKind};
-use crate::files::{FileSaver, patterns};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
@@ -145,9 +144,9 @@ pub(super) async fn run(
     place: &NodePaths,
     session: &mut NodeSession,
     task: &RawObject,
-    args: &ExecArgs,
-    began: std::time::SystemTime,
+    own: super::OwnCommand<'_>,
 ) -> Result<u8, CliError> {
+    let args = own.args;
     #[derive(Serialize)]
     struct BatchTaskList<'a> {
         tasks: [&'a RawObject; 1],
@@ -187,8 +186,7 @@ pub(super) async fn run(
         return if error.exit == ExitKind::Ok { Ok(ExitKind::BrokenPipe.code()) } else { Err(error) };
     }
     let mut summary = EachDeviceSummary::default();
-    let outs = patterns(&args.files.outs);
-    let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began).made_from(&args.files.ins);
+    let saver = own.saver(place);
     for (share, end) in ends {
         match end? {
             DeviceOutcome::Gone => {
@@ -204,7 +202,7 @@ pub(super) async fn run(
                 if !is_whole {
                     summary.cut.push(share.device.clone());
                 }
-                if !outs.is_empty() {
+                if !own.spec.outs.is_empty() {
                     saver.save(session.client.another(), &view, &directory(&share.device)).await?;
                 }
                 summary.add(&share.device, &view);

@@ -9,16 +9,16 @@ use std::path::{Component, Path};
 pub(super) const NOT_FOUND: u8 = 127;
 
 /// Suggests a shell for a command that was typed as one word, which no program is called.
-pub(super) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
+pub(crate) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
     let [whole] = argv else { return None };
     let is_line = whole.trim().contains(char::is_whitespace) && code.is_none_or(|code| code == NOT_FOUND);
     let line = shell_word(whole);
-    is_line.then(|| format!("rc-node: no program has this name; for a shell command: exec -- sh -c {line}"))
+    is_line.then(|| format!("rc-node: no program has this name; for a shell command: -- sh -c {line}"))
 }
 
 /// Suggests `--in` for a file that the command names and that only this device has.
 pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> {
-    if args.cwd.is_some() {
+    if args.files.cwd.is_some() {
         return None;
     }
     let is_in_environment = |word: &String| {
@@ -42,10 +42,9 @@ pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> 
     let (_, word) = args.argv.iter().enumerate().find(is_missing)?;
     let path = word.strip_prefix("./").unwrap_or(word);
     let is_below = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
-    let flag = match (is_below, path.contains('/')) {
-        (true, false) => format!("add --in {}", shell_word(path)),
-        (true, true) => format!("add --in {}", shell_word(&format!("{path}:{path}"))),
-        (false, _) => format!("add --in {} and write {}", shell_word(path), shell_word(&format!("./{}", name(path)))),
+    let flag = match is_below || path.starts_with("../") {
+        true => format!("add --in {}", shell_word(path)),
+        false => format!("add --in {} and write {}", shell_word(path), shell_word(&format!("./{}", name(path)))),
     };
     Some(format!("rc-node: the command runs in a directory of its own; to copy {word} into it, {flag}"))
 }
@@ -68,11 +67,9 @@ mod tests {
             let task = crate::args::TaskFlags::default();
             let args = ExecArgs {
                 task,
-                cwd: None,
                 input: false,
                 terminal: false,
                 terminal_key: None,
-                script: None,
                 all: false,
                 later: None,
                 rolling: None,
@@ -91,7 +88,7 @@ mod tests {
         let said = hint(&["sh", "./Cargo.toml"], &[], Some(2)).unwrap();
         assert!(said.ends_with("to copy ./Cargo.toml into it, add --in Cargo.toml"), "{said}");
         let said = hint(&["src/lib.rs"], &[], Some(NOT_FOUND)).unwrap();
-        assert!(said.ends_with("add --in src/lib.rs:src/lib.rs"), "{said}");
+        assert!(said.ends_with("add --in src/lib.rs"), "{said}");
         assert_eq!(hint(&["sh", "./Cargo.toml"], &["Cargo.toml"], Some(2)), None);
         assert_eq!(hint(&["make", "test"], &[], Some(2)), None);
     }

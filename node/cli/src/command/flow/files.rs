@@ -1,9 +1,11 @@
 //! The local files and directories that the tasks of a flow name.
 
+use crate::command_files::command_line;
 use crate::error::CliError;
-use crate::files::{LocalInputs, path_and_name, without_data};
+use crate::files::{InputStager, database_log, path_and_name, without_data};
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};
@@ -43,11 +45,35 @@ fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliErr
     Ok((path, name))
 }
 
+fn directory_of(file: &str) -> &Path {
+    // An empty one would let `-` mean standard input.
+    Path::new(file).parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Replaces `@FILE` in the `with` of each command by the packages that the file lists.
+pub(super) fn expand_software(node: &mut DocumentNode, file: &str) -> Result<(), CliError> {
+    let is_command = node.get("argv").or(node.get("command")).is_some();
+    match &mut node.kind {
+        DocumentValue::List(items) => items.iter_mut().try_for_each(|item| expand_software(item, file)),
+        DocumentValue::Map(fields) => fields.iter_mut().try_for_each(|DocumentField { name, value, .. }| {
+            if !is_command || name != "with" {
+                return expand_software(value, file);
+            }
+            let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
+            if entries.iter().any(|entry| entry.starts_with('@')) {
+                let all = crate::software::with_files(&entries, |name| Ok(directory_of(file).join(name)))?;
+                *value = DocumentNode::at(value.place, json!(all));
+            }
+            Ok(())
+        }),
+        _ => Ok(()),
+    }
+}
+
 impl FlowFiles {
     /// Finds the files of the flow in `file`; nothing is read or sent yet.
     pub(super) fn find(file: &str, plan: &FlowPlan) -> Result<Self, FlowFileError> {
-        // An empty one would let `-` mean standard input.
-        let base = Path::new(file).parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let base = directory_of(file);
         let mut all: BTreeMap<String, FlowFile> = BTreeMap::new();
         let mut data: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for name in plan.local_files() {
@@ -64,11 +90,21 @@ impl FlowFiles {
                 file.data.get_or_insert_with(|| own.to_vec()).retain(|path| own.contains(path));
             }
         }
+        for name in plan.local_files() {
+            if let Some(log) =
+                database_log(&all[&name.text].path).filter(|log| all.values().all(|file| file.path != *log))
+            {
+                return Err(name.refused(&format!(
+                    "the newest rows of this database are in {}; name that file, too",
+                    log.display()
+                )));
+            }
+        }
         Ok(Self(all))
     }
 
     /// The table of their entries; `None` without files. Hashes are placeholders until `inputs` is uploaded.
-    pub(super) fn table(&self, inputs: &mut LocalInputs) -> Result<Option<Value>, CliError> {
+    pub(super) fn table(&self, inputs: &mut InputStager) -> Result<Option<Value>, CliError> {
         let mut table = Map::new();
         for (text, FlowFile { path, name, data }) in &self.0 {
             let selection = data.as_ref().map_or(TreeSelection::Data, |data| without_data(name, data.iter()));
@@ -86,6 +122,29 @@ impl FlowFiles {
         Ok((!table.is_empty()).then_some(table.into()))
     }
 
+    /// The text of `--dry-run`: the tasks, and the files of all of them.
+    pub(in crate::command) fn preview(
+        &self,
+        place: &NodePaths,
+        plan: &FlowPlan,
+        is_confirmed: bool,
+    ) -> Result<String, CliError> {
+        let mut inputs = InputStager::new(SendOptions { is_confirmed, ..SendOptions::default() });
+        self.table(&mut inputs)?;
+        inputs.list(place)?;
+
+        let tasks = plan.tasks.iter().filter(|task| !task.is_barrier()).map(|task| {
+            let payload = task.request()["payload"].to_string();
+            let line = command_line(&CommandPayload::decode(payload.as_bytes()));
+            format!(
+                "{}: {}\n",
+                task.name,
+                if task.task_type() == CommandPayload::TASK_TYPE { &line } else { task.task_type() }
+            )
+        });
+        Ok(tasks.chain([inputs.describe()]).collect())
+    }
+
     /// Stores the files, and adds their entries to the flow.
     pub(in crate::command) async fn send(
         &self,
@@ -93,7 +152,7 @@ impl FlowFiles {
         mut flow: DocumentNode,
         options: SendOptions,
     ) -> Result<DocumentNode, CliError> {
-        let mut inputs = LocalInputs::new(options);
+        let mut inputs = InputStager::new(options);
         self.table(&mut inputs)?;
         inputs.upload(place).await?;
         if let (Some(table), DocumentValue::Map(fields)) = (self.table(&mut inputs)?, &mut flow.kind) {

@@ -2,10 +2,12 @@
 //! if the file that it replaces is still the one that the command got.
 
 mod fetch;
+mod links;
 mod removal;
 
 use super::journal::{FileState, FileVersion, GroupMember, JournalEntry, ResultOwner, ShortHash, journal_path};
 use super::layout::{JobLayout, NamedFile};
+use super::sync::not_synced;
 use super::template::FileAccess;
 use super::trees::JobInputs;
 use super::uploads::FileSnapshot;
@@ -15,6 +17,8 @@ use crate::files::{
     ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, SentFile, backup_notice, not_requested,
 };
 use crate::notices::{NoticeKind, PendingNotice};
+use rc_node_base::durable;
+use rc_node_base::file_details::BytePath;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -40,8 +44,8 @@ impl GivenFile {
 pub(super) enum CommitOutcome {
     /// Nothing is written: the command for another file has changed this one meanwhile.
     Stale(PathBuf),
-    /// `problem` makes the file count as failed.
-    Ended { notices: Vec<PendingNotice>, problem: Option<String> },
+    /// `problem` makes the file count as failed. With `has_unfetched`, the cluster has the only copy of a result.
+    Ended { notices: Vec<PendingNotice>, problem: Option<String>, has_unfetched: bool },
 }
 
 /// The decision about one result.
@@ -74,6 +78,7 @@ pub(super) struct ResultCommit<'a> {
     matched: Vec<bool>,
     /// All that the command has written is here. Otherwise a file that it has removed may have been moved elsewhere.
     is_complete: bool,
+    has_unfetched: bool,
     /// A result exists here already, and the command has not seen it. Here it might have stopped at that, and left other
     /// files alone.
     unseen: Option<PathBuf>,
@@ -137,6 +142,7 @@ impl<'a> ResultCommit<'a> {
             has_succeeded,
             matched,
             is_complete: true,
+            has_unfetched: false,
             unseen: None,
             notices,
             problem: None,
@@ -161,6 +167,21 @@ impl<'a> ResultCommit<'a> {
     fn is_foreign(&self, owner: ResultOwner) -> bool {
         let journal = self.work.journal.borrow();
         owner.file != self.entry.file && !self.members.iter().any(|member| journal.is_result_of(owner, member.file))
+    }
+
+    /// Whether `watch` has written this result for an earlier file, as when a scanner uses a name again.
+    fn is_earlier_result(&self, path: &Path) -> bool {
+        let is_shared = self.given_at(path).is_some_and(|given| given.named.is_common);
+        self.work.command.watches && !is_shared && self.layout.own_index(path).is_none() && self.owner(path).is_some()
+    }
+
+    fn local(&self, path: &BytePath) -> PathBuf {
+        self.work.command.here.join(crate::system::file_name(path.0.clone()))
+    }
+
+    /// The files, links and directories that were written so far.
+    fn written(&self) -> impl Iterator<Item = PathBuf> {
+        self.entry.wrote.iter().map(|file| &file.path).chain(&self.entry.made).map(|path| self.local(path))
     }
 
     fn named_at(&self, path: &Path) -> Option<&'a GivenFile> {
@@ -204,6 +225,13 @@ impl<'a> ResultCommit<'a> {
             return true;
         }
         self.is_complete = false;
+        self.has_unfetched |= self.has_succeeded && !is_chosen;
+        if self.has_succeeded && !is_chosen && !path.ancestors().any(|above| self.has_directory(above)) {
+            self.lacks(&format!(
+                "{} lies outside of the directories that the command names",
+                self.layout.shown(path).display()
+            ));
+        }
         let why = if is_chosen { "no --out matches it" } else { "--out fetches it when the command runs again" };
         self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
         false
@@ -290,18 +318,24 @@ impl<'a> ResultCommit<'a> {
             self.announce(&mut own)?;
             own.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))
         });
-        let written = written.and_then(|()| directories.iter().try_for_each(ArrivedDirectory::make));
+        let written = written.and_then(|()| self.write_links(left, has_conflict));
+        let written = written.and_then(|()| Ok(directories.iter().try_for_each(ArrivedDirectory::make)?));
         let written = written.and_then(|()| self.remove(left));
         self.problem = written.as_ref().err().map(CliError::in_one_line).or(self.problem);
         let Self { work, number, .. } = self;
         let entry = self.final_entry();
+        work.unsynced.add(self.written().chain(entry.removed.iter().map(|path| self.local(path))), []);
         if written.is_err() && entry.wrote.is_empty() {
             // Such as a full disk: the command is not to blame, so the next start of `watch` tries again.
             work.journal.borrow_mut().remember(entry, number);
         } else {
             work.journal.borrow_mut().add(entry, number)?;
         }
-        Ok(CommitOutcome::Ended { notices: self.notices, problem: self.problem })
+        Ok(CommitOutcome::Ended {
+            notices: self.notices,
+            problem: self.problem,
+            has_unfetched: self.has_unfetched || written.is_err(),
+        })
     }
 
     /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not
@@ -316,7 +350,9 @@ impl<'a> ResultCommit<'a> {
             }
         }
         if has_any {
+            durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
             self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
+            durable::sync(self.work.journal.borrow().path()).map_err(|error| not_synced(&error))?;
         }
         Ok(())
     }
@@ -368,6 +404,7 @@ impl<'a> ResultCommit<'a> {
                     && self.named_at(&path).is_some_and(|given| given.is_packed);
                 // Here a script might have moved the file away before `>` empties it.
                 let is_at_risk = self.unseen.is_some()
+                    || self.is_earlier_result(&path)
                     || is_packed_link
                     || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
                 if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {

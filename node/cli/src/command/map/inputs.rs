@@ -44,7 +44,7 @@ pub(super) struct InputCache {
 }
 
 fn open(input: &PlacedInput, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
-    LocalSource::open(place, &input.source, options, input.selection.clone())
+    Ok(LocalSource::open(place, &input.source, options, input.selection.clone())?)
 }
 
 impl InputCache {

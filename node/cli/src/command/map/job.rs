@@ -265,6 +265,11 @@ impl MapJob<'_> {
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
+        if view.attempt > Some(1) {
+            let text = "a command was started again. If its first device was only cut off, it has run twice, and `rc-node result` \
+                        may show the other result; the files here stay";
+            self.notices.push((NoticeKind::Differs, text.to_owned()));
+        }
         let mut commit = ResultCommit::new(
             work,
             (self.number, &self.name),
@@ -283,15 +288,10 @@ impl MapJob<'_> {
         // Files that come back as they were sent are released already, or had no blob.
         let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
         let streams = command_output(view).into_iter().flat_map(CommandOutput::blobs);
-        for blob in left
-            .stored_blobs()
-            .filter(|blob| !sent.contains(blob))
-            .map(str::to_owned)
-            .chain(streams)
-            .collect::<HashSet<_>>()
-        {
+        for blob in streams {
             work.uploads.release(self.client, &blob).await;
         }
+        let blobs: HashSet<_> = left.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect();
         let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
         let arrivals = match fetched {
             Ok(arrivals) => arrivals,
@@ -317,6 +317,7 @@ impl MapJob<'_> {
         let in_trees = self.inputs.given(work, arrivals.iter().map(|arrival| arrival.path.clone()).chain(removed));
         let notices = match commit.seeing(&in_trees).write(arrivals, &left, has_output.then(|| task.clone()))? {
             CommitOutcome::Stale(path) => {
+                work.unsynced.add([], blobs);
                 let is_named = self.layout.index_of(&path).is_some();
                 work.turns.contend(self.inputs.tree_of(&path).filter(|_| !is_named).unwrap_or(&path));
                 let path = self.layout.shown(&path);
@@ -324,8 +325,16 @@ impl MapJob<'_> {
                 self.notices.push((NoticeKind::Differs, text));
                 return Ok(RunEnd::Again(format!("other commands kept changing {}", path.display())));
             }
-            CommitOutcome::Ended { notices, problem } => {
-                failure = failure.or(problem.map(JobFailure::new));
+            CommitOutcome::Ended { mut notices, problem, has_unfetched } => {
+                if has_unfetched {
+                    notices.push((
+                        NoticeKind::NotFetched,
+                        format!("{}: to get all results: rc-node result {task} --out DIR", self.name),
+                    ));
+                } else {
+                    work.unsynced.add([], blobs);
+                }
+                failure = failure.or(problem.map(|why| JobFailure::new(why + &left.rescue(&task))));
                 notices
             }
         };

@@ -106,7 +106,7 @@ impl MapReport {
 
     /// Prints a notice, unless there were too many of its kind.
     pub(super) fn notice(&mut self, notice: PendingNotice) {
-        self.notices.tell(&mut self.progress, notice);
+        self.notices.tell(&self.progress, notice);
     }
 
     /// Reserves the next place in the order of the output.
@@ -216,7 +216,7 @@ impl MapReport {
 
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
-        self.notices.end(&mut self.progress);
+        self.notices.end(&self.progress);
         let seconds = self.began.elapsed();
         let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
         let mut text = format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds));

@@ -3,6 +3,7 @@
 
 use super::job::JobOutcome;
 use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
+use super::names::NameSource;
 use super::template::quoted;
 use super::work::{FileCommand, MapContext, delete_setting};
 use super::{ours, shown, slots};
@@ -37,13 +38,12 @@ fn command(words: &[String]) -> String {
 }
 
 pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
+    let is_dry_run = args.each.files.dry_run;
     let mut command = FileCommand::new(&command(&args.argv), 1, args.each, true)?;
     if command.template.strings().any(|string| string.part == FileNamePart::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
     let filter = NameFilter::new(args.recursive, &args.include, &args.exclude)?;
-    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
-    let inputs = command.upload(place).await.map_err(ours)?;
     let unread = |error| CliError::file("read", args.dir.display(), &error);
     let real = args.dir.canonicalize().map_err(unread)?;
     fs::read_dir(&real).map_err(unread)?;
@@ -51,6 +51,18 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
     let own = own.iter().filter_map(|path| file_id(&path.metadata().ok()?)).collect();
     let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, ChangeNotifier::new());
+    if is_dry_run {
+        let mut files: Vec<_> = tree.files().into_iter().map(|(file, _)| file).collect();
+        files.sort_unstable();
+        // An empty directory gets an example.
+        files.resize(files.len().max(1), "FILE".into());
+        let names = NameSource::open(files.iter().map(|file| args.dir.join(file).into()).collect(), false)?;
+        return super::preview::print(place, &command, names).await;
+    }
+
+    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
+    let inputs = command.upload(place).await.map_err(ours)?;
+
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
     let dir = (&*args.dir, &*real);
@@ -61,7 +73,7 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
     let work = MapContext::new(place, command, inputs, journal);
-    work.preparing(run(&work, &mut session, inbox, args.jobs.map(usize::from))).await.map_err(ours)
+    work.preparing(work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from)))).await.map_err(ours)
 }
 
 /// Runs the command for each new file until a signal arrives.
@@ -77,7 +89,7 @@ async fn run(
     let (mut clients, mut notices, mut number) = (Vec::<ApiClient>::new(), NoticeLog::default(), 0);
     let mut tick = tokio::time::interval(LOOK_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    work.command.differences.iter().for_each(|notice| notices.tell(&mut progress, notice.clone()));
+    work.command.differences.iter().for_each(|notice| notices.tell(&progress, notice.clone()));
     inbox.begin(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
     progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", inbox.typed.display()));
     loop {
@@ -118,7 +130,7 @@ async fn run(
                 for notice in told {
                     // A run has no end at which the others could be counted.
                     match notice.0 {
-                        NoticeKind::Differs => notices.tell(&mut progress, notice),
+                        NoticeKind::Differs => notices.tell(&progress, notice),
                         _ => progress.notice(&format!("rc-node: {}", notice.1)),
                     }
                 }

@@ -4,14 +4,16 @@ use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
 use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
 use super::submitter::TaskSubmitter;
+use super::sync::UnsyncedResults;
 use super::template::CommandTemplate;
 use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
 use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
 use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
+use crate::command_files::CommandFiles;
 use crate::error::CliError;
-use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns, stand_in};
+use crate::files::{InputNaming, NO_HASH, SentFile, StdinSpec, input_name, list_files, patterns, stand_in};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::replacement::{ReplacementString, is_in, left_for_group};
 use crate::request;
@@ -44,7 +46,7 @@ pub(super) struct FileCommand {
     pub(super) input: CommandFiles,
     /// The id of the versions of its software; empty without any, and before [`Self::upload`].
     versions: String,
-    options: SendOptions,
+    pub(super) options: SendOptions,
     pub(super) deletes: bool,
     pub(super) backs_up: bool,
     /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
@@ -82,6 +84,7 @@ pub(super) struct MapContext {
     pub(super) journal: RefCell<MapJournal>,
     pub(super) turns: CommitOrder,
     pub(super) uploads: UploadTracker,
+    pub(super) unsynced: UnsyncedResults,
     pub(super) inputs: InputCache,
     pub(super) submitter: TaskSubmitter,
     /// The room for files inside a task. `watch` uses none, because a key needs the same task in every version.
@@ -98,8 +101,8 @@ impl MapContext {
         client.set_trace(request::trace_of(command.task_flags.traceparent));
         client.set_takes_inline(true);
         let (place, journal, submitter) = (place.clone(), RefCell::new(journal), TaskSubmitter::start(client));
-        let (turns, uploads, inline_room, tasks, waits) = Default::default();
-        Self { place, command, journal, turns, uploads, inputs, submitter, inline_room, tasks, waits }
+        let (turns, uploads, unsynced, inline_room, tasks, waits) = Default::default();
+        Self { place, command, journal, turns, uploads, unsynced, inputs, submitter, inline_room, tasks, waits }
     }
 
     /// A client for one command at a time.
@@ -139,6 +142,12 @@ impl FileCommand {
             let hint = "`map --resume` and `watch` skip the files that they have done";
             return Err(CliError::usage("--idempotency-key is for a single task", hint));
         }
+        if files.cwd.is_some() {
+            return Err(CliError::usage(
+                "--cwd has no meaning here: the command starts in the current directory",
+                "begin the command with: cd DIR &&",
+            ));
+        }
         if let Some(left) =
             files.outs.iter().find_map(|out| left_for_group(out, group_size).filter(|left| left.is_certain))
         {
@@ -156,12 +165,17 @@ impl FileCommand {
         let label = format!("{} #{}", &line[..line.floor_char_boundary(NAME_CHARS_MAX)], &hash[..6]);
 
         let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
-        let unfilled = files.env.iter().filter(|text| is_in(text));
-        let unfilled = unfilled.map(|text| format!("--env {text}: replacement strings are not filled in there"));
+        // JSON has braces of its own.
+        let (unfilled, own_env): (Vec<_>, _) =
+            files.env.iter().filter(|text| is_in(text)).cloned().partition(|text| text.contains('"'));
+        let unfilled =
+            unfilled.iter().map(|text| format!("--env {text}: replacement strings are not filled in beside a \""));
         let differences = template.differences(&sent).into_iter().chain(unfilled);
+        let naming = InputNaming { may_climb: false, ..files.naming(&[line.to_owned()], false) };
         let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
         let (mut file_flags, mut ins) = (FileFlags { outs: patterns(&files.outs), ..FileFlags::default() }, Vec::new());
+        file_flags.own_env = own_env;
         let is_own =
             |text: &&str| ReplacementString::all_in(text, group_size).next().is_some() && !Path::new(text).exists();
         let own = |text: &OsString| text.to_str().filter(is_own).map(str::to_owned);
@@ -197,9 +211,12 @@ impl FileCommand {
             checkpoint_every: files.checkpoint_every,
             ..CommandFlags::default()
         };
-        let mut input = CommandFiles::open(&rest, false)?;
-        file_flags.common_ins = input.take_ins();
-        let options = SendOptions { is_confirmed: files.yes, is_keyed: false };
+        let mut input = CommandFiles::open(&rest, naming)?;
+        // The layout sends them, as they are when each command starts.
+        file_flags.common_ins =
+            input.spec.ins.drain(..).filter_map(|file| Some((file.source.path()?.to_owned(), file.name))).collect();
+        input.stager.retain(&input.spec);
+        let options = SendOptions { is_confirmed: files.yes, is_keyed: false, keeps_links: false };
         let (deletes, backs_up) = (delete, !backup.no_backup);
         let command = Self {
             here,
@@ -221,7 +238,7 @@ impl FileCommand {
 
     /// Stores what all commands get. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<InputCache, CliError> {
-        let software = crate::software::resolve(&ApiClient::new(&place.socket), &self.input.with).await?;
+        let software = crate::software::resolve(&ApiClient::new(&place.socket), &self.input.spec.with).await?;
         self.versions = software.map(|software| software.id).unwrap_or_default();
         let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
         inputs.prepare(place, &flags.common_trees.iter().chain(&flags.common_data).collect::<Vec<_>>()).await?;
@@ -246,13 +263,23 @@ impl FileCommand {
     /// The variables, the input and the software, for the journal. Call it once the input is uploaded.
     pub(super) fn settings(&self) -> BTreeMap<String, ShortHash> {
         let software = ("the software".to_owned(), self.versions.as_str());
-        self.input.settings().chain([software]).map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
+        let variables =
+            self.input.spec.env.iter().map(|(name, value)| (format!("the value of {name}"), value.as_str()));
+        let stdin = self.input.spec.stdin.iter().map(|stdin| match stdin {
+            StdinSpec::Text(text) => text.as_str(),
+            StdinSpec::File(source) => self.input.stager.blob_of(source),
+        });
+        variables
+            .chain(stdin.map(|value| ("the input of --stdin".to_owned(), value)))
+            .chain([software])
+            .map(|(name, value)| (name, ShortHash::of(value.as_bytes())))
+            .collect()
     }
 
     /// Whether the command or its flags use the number of a group, or the position of a file in it.
     pub(super) fn counts_places(&self) -> bool {
         let (flags, size) = (&self.file_flags, self.template.group_size());
-        let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs].into_iter().flatten();
+        let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs, &flags.own_env].into_iter().flatten();
         let in_flags = texts.flat_map(|text| ReplacementString::all_in(text, size)).map(|(string, _)| string);
         self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
     }
@@ -278,7 +305,10 @@ impl FileCommand {
             }
             None => (CommandPayload::of_line(script()), ROOT.to_owned()),
         };
-        self.input.apply(&mut payload, false)?;
+        self.input.fill(&mut payload, false);
+        if !layout.env.is_empty() {
+            payload.set_env(self.input.spec.env.clone().into_iter().chain(layout.env.clone()).collect());
+        }
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
         if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
             // Below the directory in which the command starts.

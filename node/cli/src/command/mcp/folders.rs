@@ -28,7 +28,7 @@ impl AllowedFolders {
         if !whole.is_file() && !whole.is_dir() {
             return Err(CliError::usage(format!("{path} is neither a regular file nor a directory"), ""));
         }
-        let name = whole.file_name().and_then(|name| name.to_str()).unwrap_or("file");
+        let name = Path::new(path).file_name().or(whole.file_name()).and_then(|name| name.to_str()).unwrap_or("file");
         let name = if Path::new(path) == Path::new(".") { "." } else { name }.to_owned();
         Ok((whole, name))
     }

@@ -4,29 +4,28 @@ use super::cluster::ToolContext;
 use super::part::{BYTES_MAX, bounded};
 use super::read_tools::TaskToolArgs;
 use super::{ToolReply, read_tools};
-use crate::client::{ApiClient, upload};
+use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
+use crate::command_files::CommandFiles;
 use crate::error::{CliError, ExitKind};
-use crate::files::{as_data, inline_room, without_data};
-use crate::stored::{LocalSource, SendOptions, walk};
+use crate::files::{CommandSpec, DataSpec, InputNaming, InputSource, InputStager, NamedInput, StdinSpec, patterns};
+use crate::stored::SendOptions;
 use crate::watch::{NO_FIT_AFTER, is_end};
+use rc_node_client::{LocalNode, UserDialog};
 use rc_node_model::api::{CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
 use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
 use rc_node_model::data_entry::DataEntry;
-use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
 use rc_node_model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
-use rc_node_tree::TreeSelection;
 use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -52,6 +51,10 @@ pub(super) struct CommandArgs {
     checkpoint: Option<String>,
     #[serde(default)]
     stdin: Option<String>,
+    #[serde(default)]
+    env: BTreeMap<String, String>,
+    #[serde(default)]
+    cwd: Option<String>,
     /// Text files for the command's directory, by name.
     #[serde(default)]
     files: BTreeMap<String, String>,
@@ -106,30 +109,20 @@ pub(super) async fn command(
 pub(super) async fn command_task(cluster: &ToolContext, args: CommandArgs) -> Result<(Duration, Value), CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
-    let mut payload = CommandPayload::of_line(args.command);
+    let mut payload = CommandPayload::of_line(args.command.clone());
     let mut names = args.secrets.iter().filter_map(|entry| entry.split(':').next());
     if let Some(name) = names.find(|name| !cluster.secrets.iter().any(|allowed| allowed == name)) {
         let hint = format!("the user can allow it: rc-node mcp --secret {name}");
         return Err(CliError::usage(format!("the assistant may not use the secret {name}"), hint));
     }
-    payload.checkpoint = args.checkpoint.into();
-    payload.secrets = Some(args.secrets).filter(|secrets| !secrets.is_empty()).into();
-    let mut data = Vec::new();
-    for word in &args.data {
-        data.push(if DataEntry::is_url(word) {
-            DataEntry::of_url(word)
-        } else {
-            as_data(local(cluster, &mut InlineInputs::default(), word, None).await?)
-        });
-    }
-    let mut inline = InlineInputs::new(inline_room(&mut client).await);
-    let files = files(cluster, &mut inline, args.files, &args.local_files, &data).await?;
-    payload.files = Some(files).filter(|files| !files.is_empty()).into();
-    payload.data = Some(data).filter(|data| !data.is_empty()).into();
-    payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
-    payload.with = Some(args.with).filter(|with| !with.is_empty()).into();
-    payload.stdin = args.stdin.into();
-    inline.apply(&mut payload, false);
+
+    // Standard input has the protocol, so nobody can be asked.
+    let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.place) };
+    let mut files = files(cluster, &args)?;
+    files.allow_inline(&mut client, false).await?;
+    cluster.ended().run_until_cancelled(files.stager.upload(&node)).await.ok_or_else(given_up)??;
+    files.fill(&mut payload, false);
+
     let mut task = awaited_command(&payload);
     task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
     task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
@@ -193,50 +186,42 @@ fn with_requirements(task: &TaskRequest, mut given: RequirementsJson, timeout_se
     task
 }
 
-/// Stores the files for a command, and returns them as its payload names them.
-async fn files(
-    cluster: &ToolContext,
-    inline: &mut InlineInputs,
-    texts: BTreeMap<String, String>,
-    paths: &[String],
-    data: &[DataEntry],
-) -> Result<Vec<CommandFile>, CliError> {
-    let socket = &cluster.place.socket;
-    let mut files = Vec::new();
-    for (name, text) in texts {
-        let bytes = text.len() as u64;
-        let blob = if let Some(hash) = inline.add(text.as_bytes()) {
-            hash
-        } else {
-            let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
-            stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?.blob
-        };
-        files.push(CommandFile { blob, bytes: None, directory: None, executable: None, path: name });
+/// The user of an assistant, who sees only the server's log.
+#[derive(Debug)]
+struct SilentUser;
+
+impl UserDialog for SilentUser {
+    fn notice(&self, text: &str) {
+        crate::dialog::StderrDialog.notice(text);
     }
-    for path in paths {
-        files.push(local(cluster, inline, path, Some(data)).await?);
-    }
-    Ok(files)
 }
 
-/// Stores a file or a directory of this device. Links in a directory stay links, so they bring nothing from outside.
-/// `data` is that of the command; `None` if this is data itself.
-async fn local(
-    cluster: &ToolContext,
-    inline: &mut InlineInputs,
-    path: &str,
-    data: Option<&[DataEntry]>,
-) -> Result<CommandFile, CliError> {
-    let (whole, name) = cluster.folders.find(path)?;
-    let mut options = SendOptions::default().walk(&cluster.place.data_dir);
-    options.selection =
-        data.map_or(TreeSelection::Data, |data| without_data(&name, data.iter().map(|entry| &entry.path)));
-    let source = match whole.is_dir() {
-        // Standard input has the protocol, so nobody can be asked.
-        true => LocalSource::Directory(walk(&whole, &options)?),
-        false => LocalSource::open_file(&whole)?,
+/// Checks the files of a command. Links in a directory stay links, so they bring nothing from outside.
+fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliError> {
+    let local = |path: &String| cluster.folders.find(path).map(|found| NamedInput::new(path.as_ref(), found));
+    let data = |word: &String| {
+        if DataEntry::is_url(word) { Ok(DataSpec::of_url(word)?) } else { local(word).map(DataSpec::Local) }
     };
-    cluster.ended().run_until_cancelled(source.send(&cluster.place, inline, name)).await.ok_or_else(given_up)?
+    let text = |(name, text): (&String, &String)| {
+        Ok(NamedInput { source: InputSource::Bytes(text.as_bytes().into()), name: name.clone(), typed: None })
+    };
+
+    let spec = CommandSpec {
+        ins: args.files.iter().map(text).chain(args.local_files.iter().map(local)).collect::<Result<_, _>>()?,
+        data: args.data.iter().map(data).collect::<Result<_, _>>()?,
+        outs: patterns(&args.out),
+        stdin: args.stdin.clone().map(StdinSpec::Text),
+        env: args.env.clone(),
+        secrets: args.secrets.clone(),
+        checkpoint: args.checkpoint.clone().map(|dir| (dir, None)),
+        // Not `@FILE`, whose `-r` could read a file outside of the allowed directories.
+        with: args.with.clone(),
+        cwd: args.cwd.clone(),
+        ..CommandSpec::default()
+    };
+    let command = format!("{} {}", args.command, args.cwd.as_deref().unwrap_or_default());
+    let naming = InputNaming { command, outs: spec.outs.clone(), ..InputNaming::default() };
+    CommandFiles::new(spec, InputStager::new(SendOptions { keeps_links: true, ..SendOptions::default() }), naming)
 }
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.
@@ -373,6 +358,13 @@ fn left_files(view: &ResultView) -> String {
         let bytes = bytes.unwrap_or(0);
         text.push_str(&format!("file {path}: {bytes} bytes, read_file with blob={blob}\n"));
     }
+    text.extend(
+        left.links().iter().filter(|link| !link.hard).map(|link| format!("link {} to {}\n", link.path, link.target)),
+    );
+    text.extend(left.stayed().map(|why| format!("not kept: {why}\n")));
+    text.extend(
+        left.details.iter().flat_map(|details| &details.left).map(|name| format!("not named in `out`: {name}\n")),
+    );
     if let Some(ResultArchive { blob, bytes, .. }) = left.archive {
         text.push_str(&format!("all other files: a tar archive of {bytes} bytes, blob={blob}\n"));
     }

@@ -145,6 +145,8 @@ fn running() -> [Tool; 3] {
                 "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),
                 "checkpoint": text("A directory in which a long command saves its state; it is there again after a restart"),
                 "stdin": text("The command's standard input"),
+                "env": { "type": "object", "additionalProperties": { "type": "string" }, "description": "Environment variables" },
+                "cwd": text("The directory to start in, below the command's own"),
                 "files": {
                     "type": "object",
                     "additionalProperties": { "type": "string" },

@@ -101,10 +101,11 @@ impl TaskDirs {
         has_moved
     }
 
-    /// The first entries that the command has left outside of its work directory, except hidden ones.
+    /// The first entries that the command has left outside of its work directory, hidden ones last.
     pub(super) fn left_outside(&self) -> Vec<BytePath> {
         let left = self.others().flat_map(|(dir, shown)| {
-            let names = names_in(dir).filter(|name| !is_hidden(name)).take(NAMED_MAX);
+            let (hidden, others): (Vec<_>, Vec<_>) = names_in(dir).partition(is_hidden);
+            let names = others.into_iter().chain(hidden).take(NAMED_MAX);
             names.map(|name| BytePath([shown.as_bytes(), name.as_encoded_bytes()].concat()))
         });
         left.collect()

@@ -67,9 +67,7 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
         found = search_work(&root, inputs, globs)?;
     }
 
-    let is_used = dirs.has_files_outside();
-    found.details.left_count += usize::from(is_used);
-    found.details.left_outside = dirs.is_nested().then(|| if is_used { dirs.left_outside() } else { Vec::new() });
+    found.details.left_outside = dirs.is_nested().then(|| dirs.left_outside());
     let links = found.details.links.iter().filter(|link| !link.hard).take(NAMED_MAX - found.skipped.len());
     found.skipped.extend(links.map(|link| format!("{} {SKIPPED_LINK}", link.path)));
     Ok((root, found))

@@ -110,8 +110,7 @@ impl Drop for WorkDir {
 /// Whether a result names files that it does not bring along.
 fn has_left_files(result: &Value) -> bool {
     let files = ResultFiles::deserialize(result).unwrap_or_default();
-    let mut left =
-        files.details.iter().flat_map(|details| details.left.iter().chain(details.left_outside.iter().flatten()));
+    let mut left = files.details.iter().flat_map(|details| details.left.iter().chain(details.visible_outside()));
     left.next().is_some() || files.stayed().next().is_some() || files.limit.is_some()
 }
 

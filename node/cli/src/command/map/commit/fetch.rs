@@ -21,7 +21,9 @@ impl ResultCommit<'_> {
         away: &[&Path],
     ) -> Result<Vec<FetchedFile>, CliError> {
         let work = self.work;
-        for name in left.details.iter().flat_map(|details| &details.unchanged) {
+        for name in
+            left.details.iter().flat_map(|details| &details.unchanged).chain(left.links().iter().map(|link| &link.path))
+        {
             // The device may leave it out of the results.
             self.layout.back(&device_path(name)?).inspect(|path| self.note_matches(path));
         }
@@ -38,7 +40,11 @@ impl ResultCommit<'_> {
             Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
                 _ if is_unchanged || !self.wants(&path) => FileDestination::Nowhere,
                 _ if is_below_any(&path, away) => {
-                    return Err(CliError::file("write", path.display(), &std::io::ErrorKind::NotFound.into()));
+                    return Err(rc_node_client::FilesError::file(
+                        "write",
+                        path.display(),
+                        &std::io::ErrorKind::NotFound.into(),
+                    ));
                 }
                 true => FileDestination::Known(path),
                 false => FileDestination::At(path),
@@ -68,23 +74,44 @@ impl ResultCommit<'_> {
         others.chain(arrivals.iter().map(|arrival| arrival.path.clone())).any(|path| is_below_any(&path, dirs))
     }
 
+    /// Makes the file count as failed, because a result is missing.
+    pub(super) fn lacks(&mut self, why: &str) {
+        self.problem.get_or_insert_with(|| format!("not all results were fetched: {why}"));
+    }
+
     /// Notes the results that the device has not returned.
     pub(super) fn note_missing(&mut self, left: &OutputFiles) {
         let here = String::from_utf8_lossy(&self.layout.there(&self.work.command.here)).into_owned();
         let root = format!("{}/", here.trim_end_matches('/'));
-        for why in &left.skipped {
+        left.gaps().for_each(|why| self.lacks(why.strip_prefix(&root).unwrap_or(why)));
+        for why in left.stayed() {
             self.tell(NoticeKind::NotFetched, &format!("not fetched: {}", why.strip_prefix(&root).unwrap_or(why)));
+        }
+
+        let outside = left.details.as_ref().and_then(|details| details.left_outside.as_ref());
+        for name in left.details.iter().flat_map(|details| details.visible_outside()) {
+            if self.work.command.template.means_local(&name.to_string()) {
+                self.lacks(&format!("{name} was written on the device; name it by a relative path"));
+            }
+            self.tell(NoticeKind::NotFetched, &format!("not fetched: {name} (it was written to ~ or /tmp)"));
         }
         for name in left.details.iter().flat_map(|details| &details.left) {
             let text = match device_path(name).ok().and_then(|name| self.layout.back(&name)) {
                 Some(path) => format!("not fetched: {} (no --out matches it)", self.layout.shown(&path).display()),
+                None if outside.is_some() => {
+                    let path = self.layout.shown(self.layout.base()).join("..").join(name.to_string());
+                    let path = path.strip_prefix(".").unwrap_or(&path).display();
+                    self.lacks(&format!("{path} lies outside of the directories that the command line names"));
+                    continue;
+                }
                 None => format!("not fetched: {name} (it was written to ~, /tmp or above the current directory)"),
             };
             self.tell(NoticeKind::NotFetched, &text);
         }
-        self.is_complete &=
-            left.skipped.is_empty() && left.details.as_ref().is_some_and(|details| details.left_count == 0);
-        self.problem = left.limit().map(|limit| format!("not all results were fetched: {limit}"));
+        self.is_complete &= left.stayed().next().is_none()
+            && outside.is_none_or(Vec::is_empty)
+            && left.details.as_ref().is_some_and(|details| details.left_count == 0);
+
         let work = self.work;
         for (flag, out) in work.command.file_flags.outs.iter().enumerate().filter(|_| left.are_listed()) {
             let own = self.layout.outs.iter().zip(&self.matched).filter(|((of, _), _)| *of == flag);
@@ -94,6 +121,10 @@ impl ResultCommit<'_> {
                 _ => String::new(),
             };
             self.tell(NoticeKind::Unmatched, &format!("no result matches --out '{out}'{some}"));
+        }
+        let has_others = left.details.as_ref().is_some_and(|details| !details.left.is_empty());
+        if has_others && !self.matched.is_empty() && !self.matched.contains(&true) {
+            self.lacks("no --out matches any of them");
         }
     }
 }

@@ -1,12 +1,15 @@
 //! Removes here what the command has removed on its device.
 
 use super::super::journal::journal_path;
+use super::super::sync::not_synced;
 use super::super::work::delete_setting;
 use super::ResultCommit;
 use crate::error::CliError;
 use crate::files::{OutputFiles, device_path, move_to_backup};
 use crate::notices::NoticeKind;
+use rc_node_base::durable;
 use std::fs;
+use std::path::Path;
 
 impl ResultCommit<'_> {
     /// Removes what the command has removed, or says that it stays.
@@ -14,9 +17,25 @@ impl ResultCommit<'_> {
         let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
         let is_blind = self.unseen.is_some() || self.may_use_unnamed_files();
         let is_certain = !self.work.command.backs_up || (self.is_complete && !is_blind);
+        let mut removed = Vec::new();
         for name in left.details.iter().flat_map(|details| &details.removed) {
-            let Some(path) = self.layout.back(&device_path(name)?) else { continue };
-            if self.inputs.hidden.contains(&path) {
+            removed.extend(self.layout.back(&device_path(name)?));
+        }
+        if deletes && !removed.is_empty() {
+            durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
+        }
+
+        // The command has seen a directory in place of a link. Here `rm -r` would have left its files alone.
+        let links: Vec<_> = removed.iter().filter(|path| path.is_symlink() && path.is_dir()).cloned().collect();
+        for path in removed {
+            let is_behind_link = links.iter().any(|link| path.starts_with(link) && path != *link);
+            // SQLite removes the log of its copy, but the database here may not have those rows.
+            let database =
+                path.to_str().and_then(|path| path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")));
+            if self.inputs.hidden.contains(&path)
+                || is_behind_link
+                || database.is_some_and(|database| Path::new(database).is_file())
+            {
                 continue;
             }
             let shown = self.layout.shown(&path);
@@ -48,7 +67,11 @@ impl ResultCommit<'_> {
                     self.entry.removed.push(journal_path(&self.work.command.here, &path));
                     continue;
                 }
-                None if self.has_directory(&path) && fs::remove_dir(&path).is_ok() => continue,
+                None if self.has_directory(&path)
+                    && (fs::remove_dir(&path).is_ok() || links.contains(&path) && fs::remove_file(&path).is_ok()) =>
+                {
+                    continue;
+                }
                 None => "the command has not seen all of it",
             };
             if path.exists() {

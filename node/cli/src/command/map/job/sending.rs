@@ -44,7 +44,7 @@ impl MapJob<'_> {
         };
         files.inline = InlineInputs::new(self.work.inline_room.get());
         files.is_for_new_devices = self.work.inline_room.get().bytes > 0;
-        files.inline.reserve(self.work.command.input.text_bytes());
+        files.inline.reserve(self.work.command.input.spec.text_bytes());
         let (named, room) = (self.layout.named.clone(), SINGLE_FILES_MAX.saturating_sub(files.sent.len()));
         let goes = |named: &&NamedFile| named.access == FileAccess::Any && source_of(named).is_file();
         files.are_packed = (self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices)

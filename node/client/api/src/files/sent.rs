@@ -12,25 +12,28 @@ use std::fs::Metadata;
 use std::path::{Component, Path, PathBuf};
 
 /// Placeholder for a blob's hash until the blob is uploaded.
-pub(crate) const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+pub const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 
 /// A file or a directory that goes with a command.
 #[derive(Clone, Debug)]
-pub(crate) struct SentFile {
+pub struct SentFile {
     /// Its path on the device.
-    pub(crate) name: BytePath,
-    pub(crate) blob: String,
-    pub(crate) executable: bool,
-    pub(crate) details: FileDetails,
+    pub name: BytePath,
+    /// The hash of its content.
+    pub blob: String,
+    /// Whether it is a program.
+    pub executable: bool,
+    /// Its mode and date.
+    pub details: FileDetails,
     /// For a directory, the length of its blobs.
-    pub(crate) tree_bytes: Option<u64>,
+    pub tree_bytes: Option<u64>,
 }
 
 impl SentFile {
     /// The file at `path`, which is `about`, before it is uploaded.
-    pub(crate) fn new(name: Vec<u8>, path: &Path, about: &Metadata) -> Self {
+    pub fn new(name: Vec<u8>, path: &Path, about: &Metadata) -> Self {
         let details = FileDetails {
             path: None,
             mode: system::mode(about).map(|mode| mode & MODE_BITS),
@@ -42,25 +45,25 @@ impl SentFile {
     }
 
     /// A directory before it is uploaded.
-    pub(crate) fn directory(name: Vec<u8>) -> Self {
+    pub fn directory(name: Vec<u8>) -> Self {
         let (blob, details) = (NO_HASH.to_owned(), FileDetails::default());
         Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0) }
     }
 
     /// Its path, if `in` can hold it.
-    pub(crate) fn listed_name(&self) -> Option<&str> {
+    pub fn listed_name(&self) -> Option<&str> {
         std::str::from_utf8(&self.name.0).ok().filter(|name| name.len() <= PATH_BYTES_MAX)
     }
 }
 
 /// The name in `in` of the file at this place of the list, if `in` cannot hold its path. Older devices leave it under
 /// this name, in the first directory of its path.
-pub(crate) fn stand_in(at: usize) -> String {
+pub fn stand_in(at: usize) -> String {
     format!("rc-input-{at}")
 }
 
 /// The files that a payload lists.
-pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
+pub(super) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
     let payload = CommandPayload::decode(payload.get().as_bytes());
     let (details, files) = (payload.details(), payload.files.read().unwrap_or_default());
     let details = details.files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
@@ -76,12 +79,7 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
 }
 
 /// Lists files and directories in a payload whose `env` is set already.
-pub(crate) fn list_files(
-    payload: &mut CommandPayload<'_>,
-    files: &[SentFile],
-    directories: Vec<FileDetails>,
-    is_keyed: bool,
-) {
+pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], directories: Vec<FileDetails>, is_keyed: bool) {
     let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
     let mut listed = Vec::new();
     for (at, file) in files.iter().enumerate() {
@@ -111,9 +109,10 @@ pub(crate) fn list_files(
     payload.set_details(&details);
 }
 
-/// The words of a payload's command, and of its line for a shell. None if it runs in another directory.
-fn words_of(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
-    if payload.cwd.clone().read().is_some() {
+/// The words of a payload's command, and of its line for a shell. None unless it runs in `here`, which
+/// stands for the current directory.
+fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
+    if payload.cwd.clone().read().is_some_and(|cwd| Path::new(&cwd) != here) {
         return Vec::new();
     }
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
@@ -128,22 +127,30 @@ fn words_of(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
     words
 }
 
-/// A path without `.`.
-fn plain(path: &str) -> PathBuf {
-    Path::new(path).components().filter(|part| *part != Component::CurDir).collect()
+/// The path that `path` leads to from `dir`, without `.`, and with `..` only above the beginning of `dir`.
+pub(super) fn resolved(dir: &Path, path: &str) -> PathBuf {
+    let mut whole = dir.to_owned();
+    for part in Path::new(path).components() {
+        match part {
+            Component::CurDir => {}
+            Component::ParentDir if whole.file_name().is_some() => drop(whole.pop()),
+            part => whole.push(part),
+        }
+    }
+    whole
 }
 
-/// The files below the current directory that a payload's command names, and that do not go with it.
-pub(crate) fn unsent_files(payload: &CommandPayload<'_>, sent: &[&SentFile]) -> BTreeSet<PathBuf> {
-    let words = words_of(payload);
-    let named = words.iter().filter(|word| word.role != WordRole::Program).filter_map(ShellWord::text).map(plain);
-    let is_sent = |path: &Path| sent.iter().any(|file| file.name.0 == system::path_bytes(path));
-    named.filter(|path| is_below(path) && path.is_file() && !is_sent(path)).collect()
+/// The files below the current directory that a payload's command names.
+pub(super) fn named_files(payload: &CommandPayload<'_>, here: &Path) -> BTreeSet<PathBuf> {
+    let words = words_of(payload, here);
+    let named =
+        words.iter().filter_map(|word| word.text().filter(|text| word.role != WordRole::Program || text.contains('/')));
+    named.map(|text| resolved(Path::new(""), text)).filter(|path| is_below(path) && path.is_file()).collect()
 }
 
 /// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`.
-pub(crate) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile]) -> Vec<FileDetails> {
-    let words = words_of(payload);
+pub(super) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile], here: &Path) -> Vec<FileDetails> {
+    let words = words_of(payload, here);
     let commands = |programs: &[&str]| {
         let is_one = |word: &&ShellWord<()>| {
             word.role == WordRole::Program && word.text().is_some_and(|text| programs.contains(&text))
@@ -153,17 +160,18 @@ pub(crate) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile]
     let (copiers, makers) = (commands(&COPIERS), commands(&["mkdir"]));
     // `mkdir` would fail at the second run.
     let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
-    let mut taken: Vec<_> = made.map(plain).collect();
+    let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
     let single = files.iter().filter(|file| file.tree_bytes.is_none());
     taken.extend(single.map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
-    let mut found = BTreeSet::new();
+    let mut found = BTreeSet::from_iter(is_below(here).then(|| system::path_bytes(here)));
     for word in &words {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
         let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
         let whole = Some(text).filter(|_| word.text().is_some() && copiers.contains(&word.command));
         for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
-            let dir = plain(dir);
-            if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && dir.is_dir() {
+            let exists = Path::new(dir).is_dir();
+            let dir = resolved(here, dir);
+            if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && exists {
                 found.insert(system::path_bytes(&dir));
             }
         }

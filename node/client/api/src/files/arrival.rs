@@ -2,50 +2,52 @@
 //! thrown away with `>`. Callers keep other content as a backup.
 
 use super::SentFile;
-use super::hash_of;
-use super::writer::{FileAttributes, TempDownload, WriteMethod};
-use crate::error::CliError;
+use super::database::{has_same_rows, open_database};
+use super::writer::{FileAttributes, TempDownload, WriteMethod, is_stream, resolved};
+use super::{database_log, hash_of, move_to_backup};
+use crate::error::FilesError;
 use crate::system;
-use rc_node_base::file_details::{BytePath, MODE_BITS};
-use std::path::PathBuf;
+use rc_node_base::file_details::{BytePath, MODE_BITS, is_system_path};
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// The content of a fetched file.
 #[derive(Debug)]
-pub(crate) struct FetchedContent {
+pub struct FetchedContent {
     /// Its hash.
-    pub(crate) blob: String,
+    pub blob: String,
     /// `None` if the file here has it already.
     pub(super) draft: Option<TempDownload>,
 }
 
 impl FetchedContent {
     /// Its length, if it was fetched.
-    pub(crate) fn bytes(&self) -> Option<u64> {
+    pub fn bytes(&self) -> Option<u64> {
         self.draft.as_ref()?.bytes()
     }
 }
 
 /// A fetched file that has not taken its place yet.
 #[derive(Debug)]
-pub(crate) struct FetchedFile {
+pub struct FetchedFile {
     /// Its path on the device.
-    pub(crate) name: BytePath,
+    pub name: BytePath,
     /// Its path here.
-    pub(crate) path: PathBuf,
-    pub(crate) content: FetchedContent,
+    pub path: PathBuf,
+    /// Its content.
+    pub content: FetchedContent,
     pub(super) device_mode: Option<u32>,
     /// For a new file.
-    pub(crate) attributes: FileAttributes,
+    pub attributes: FileAttributes,
     /// It went with the command, which has not touched it.
-    pub(crate) is_unchanged: bool,
+    pub is_unchanged: bool,
     /// It went with the command, which has put another file in its place.
-    pub(crate) is_replaced: bool,
+    pub is_replaced: bool,
 }
 
 /// The command's knowledge of the file that its result takes the place of.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum OverwriteBasis<'a> {
+pub enum OverwriteBasis<'a> {
     /// The file went along, and has not changed here since.
     Seen(&'a SentFile),
     /// The command line names it only after `>`.
@@ -56,13 +58,28 @@ pub(crate) enum OverwriteBasis<'a> {
     Unseen,
 }
 
+/// Whether a path is a link to a program or library of the system, from outside of these.
+fn leads_into_system(path: &Path) -> bool {
+    let is_inside = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
+    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_inside()
+}
+
 impl FetchedFile {
     /// Whether the command has left the file as it was sent.
-    pub(crate) fn is_as_sent(&self, sent: &SentFile) -> bool {
+    pub fn is_as_sent(&self, sent: &SentFile) -> bool {
         // An older device tells only the content, and whether it is a program.
         let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
         let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
         self.is_unchanged || looks_so
+    }
+
+    /// Whether it belongs to a database that is open here, and has no change of its rows.
+    pub(super) fn is_query_trace(&self) -> bool {
+        open_database(&self.path).is_some_and(|database| match &self.content.draft {
+            Some(draft) if database == self.path => has_same_rows(&database, &draft.0).unwrap_or(false),
+            Some(_) => self.name.0.ends_with(b"-shm") || self.content.bytes() == Some(0),
+            None => true,
+        })
     }
 
     /// The mode for a file that has the mode `old` now.
@@ -81,9 +98,27 @@ impl FetchedFile {
     }
 
     /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
-    pub(crate) fn write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> Result<Option<PathBuf>, CliError> {
+    pub fn write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> Result<Option<PathBuf>, FilesError> {
         let path = self.path.clone();
-        self.try_write(basis, backs_up).map_err(|error| CliError::file("write", path.display(), &error))
+        let is_new = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
+        if let Some(database) = open_database(&path) {
+            if !is_new {
+                return Ok(None);
+            }
+            let kept = format!("the result is in {}", self.set_aside()?.unwrap_or_default().display());
+            return Err(FilesError::failed(
+                format!("a program here has the database {} open", database.display()),
+                kept,
+                "",
+            ));
+        }
+        if is_new && let Some(log) = database_log(&path) {
+            // SQLite would apply the old log to the new database.
+            let moved = hash_of(&log).and_then(|hash| move_to_backup(&log, &hash));
+            moved.map_err(|error| FilesError::file("move", log.display(), &error))?;
+        }
+
+        self.try_write(basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
     }
 
     fn try_write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
@@ -95,6 +130,8 @@ impl FetchedFile {
         let method = match basis {
             OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
             OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            // An earlier result may have made this link.
+            _ if leads_into_system(&self.path) => WriteMethod::Rename,
             OverwriteBasis::Appended => WriteMethod::Append,
             // A link without a target has no content to compare, and writing through it would create the target.
             _ if self.is_replaced && !self.path.exists() => WriteMethod::Rename,
@@ -113,9 +150,9 @@ impl FetchedFile {
     }
 
     /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
-    pub(crate) fn set_aside(self) -> Result<Option<PathBuf>, CliError> {
+    pub fn set_aside(self) -> Result<Option<PathBuf>, FilesError> {
         let FetchedContent { blob, draft } = self.content;
         let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
-        kept.map_err(|error| CliError::file("keep the result for", self.path.display(), &error))
+        kept.map_err(|error| FilesError::file("keep the result for", self.path.display(), &error))
     }
 }

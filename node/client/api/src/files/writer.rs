@@ -3,8 +3,9 @@
 //! the file that is written, and a device or a pipe is written to.
 
 use crate::client::TransferError;
-use crate::error::CliError;
+use crate::error::FilesError;
 use crate::system;
+use rc_node_base::durable;
 use rc_node_tree::BACKUP_DIR;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -22,11 +23,11 @@ const LINKS_MAX: usize = 40;
 const NAME_BYTES_MAX: usize = 200;
 
 /// A file that is being fetched.
-pub(crate) type DownloadWriter = BufWriter<tokio::fs::File>;
+pub(super) type DownloadWriter = BufWriter<tokio::fs::File>;
 
 /// The way in which a file takes the place of an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WriteMethod {
+pub(super) enum WriteMethod {
     /// As `>` does.
     Overwrite,
     /// As `>>` does.
@@ -37,16 +38,16 @@ pub(crate) enum WriteMethod {
 
 /// The mode and the date to give a file.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FileAttributes {
+pub struct FileAttributes {
     /// `None` for that of the existing file, or else the usual one.
-    pub(crate) mode: Option<u32>,
+    pub mode: Option<u32>,
     /// `None` for now.
-    pub(crate) modified: Option<SystemTime>,
+    pub modified: Option<SystemTime>,
 }
 
 impl FileAttributes {
     /// Some file systems, such as FAT, refuse both; the content matters more.
-    pub(crate) fn apply(self, path: &Path) {
+    pub fn apply(self, path: &Path) {
         drop(system::set_modified(path, self.modified.unwrap_or_else(SystemTime::now)));
         if let Some(mode) = self.mode {
             drop(system::set_mode(path, mode));
@@ -56,7 +57,7 @@ impl FileAttributes {
 
 /// A complete file under a temporary name, which only its owner can read. Dropping it removes the file.
 #[derive(Debug)]
-pub(crate) struct TempDownload(PathBuf);
+pub struct TempDownload(pub(super) PathBuf);
 
 impl Drop for TempDownload {
     fn drop(&mut self) {
@@ -66,7 +67,7 @@ impl Drop for TempDownload {
 }
 
 /// The file that writing to a path would reach. It need not exist.
-fn resolved(path: &Path) -> PathBuf {
+pub(super) fn resolved(path: &Path) -> PathBuf {
     let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
@@ -76,7 +77,7 @@ fn directory_of(path: &Path) -> &Path {
 }
 
 /// Whether a path is a device, a pipe or an open file of this process, such as `/dev/stdout`.
-pub(crate) fn is_stream(path: &Path) -> bool {
+pub fn is_stream(path: &Path) -> bool {
     let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|top| path.starts_with(top));
     is_descriptor || fs::metadata(path).is_ok_and(|about| !about.is_file() && !about.is_dir())
 }
@@ -90,7 +91,7 @@ fn backup_path(path: &Path, hash: &str) -> io::Result<PathBuf> {
 }
 
 /// Moves the file at `path`, which has this hash, among the backups. Returns its new path.
-pub(crate) fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
+pub fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
     let backup = backup_path(path, hash)?;
     fs::rename(path, &backup)?;
     Ok(backup)
@@ -146,16 +147,16 @@ impl TempDownload {
     }
 
     /// Writes a short content for `path`, which takes less time than waking another thread.
-    pub(super) fn write(path: &Path, content: &[u8]) -> Result<Self, CliError> {
+    pub(super) fn write(path: &Path, content: &[u8]) -> Result<Self, FilesError> {
         let written = Self::create_for(path).and_then(|(draft, mut file)| file.write_all(content).map(|()| draft));
-        written.map_err(|error| CliError::file("write", path.display(), &error))
+        written.map_err(|error| FilesError::file("write", path.display(), &error))
     }
 
     /// Lets `fill` write the content for `path`.
-    pub(crate) async fn fetch(
+    pub async fn fetch(
         path: &Path,
         fill: impl AsyncFnOnce(&mut DownloadWriter) -> Result<(), TransferError>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, FilesError> {
         let fetched = async {
             let (draft, file) = Self::create_for(path).map_err(TransferError::Local)?;
             let mut sink = BufWriter::new(tokio::fs::File::from_std(file));
@@ -163,21 +164,28 @@ impl TempDownload {
             sink.shutdown().await.map_err(TransferError::Local)?;
             Ok(draft)
         };
-        let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
-        fetched.await.map_err(|error| CliError::transfer(error, unwritten))
+        let unwritten = |error: &io::Error| FilesError::file("write", path.display(), error);
+        fetched.await.map_err(|error| FilesError::transfer(error, unwritten))
     }
 
     pub(super) fn bytes(&self) -> Option<u64> {
         fs::metadata(&self.0).ok().map(|about| about.len())
     }
 
-    /// Makes this the file at `path`.
-    pub(crate) fn place(self, path: &Path, method: WriteMethod, attributes: FileAttributes) -> io::Result<()> {
+    /// Makes this the file at `path` as `>` would, and waits until it is on the disk.
+    pub fn place_durably(self, path: &Path) -> io::Result<()> {
+        durable::sync(&self.0)?;
+        self.place(path, WriteMethod::Overwrite, FileAttributes::default())?;
+        durable::sync_names([path])
+    }
+
+    /// Makes this the file at `path`. The caller syncs the draft before, and the path afterwards.
+    pub(super) fn place(self, path: &Path, method: WriteMethod, attributes: FileAttributes) -> io::Result<()> {
         self.place_keeping(path, method, attributes, None)
     }
 
     /// The same, but keeps the existing file, which has this hash, as a backup. Returns where.
-    pub(crate) fn place_with_backup(
+    pub(super) fn place_with_backup(
         self,
         path: &Path,
         hash: &str,
@@ -220,6 +228,7 @@ impl TempDownload {
         {
             Self::copy(path, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
         }
+        durable::sync_names(backup)?;
         if renames {
             return self
                 .rename(&target, FileAttributes { mode: attributes.mode.or(system::mode(&existing)), ..attributes });
@@ -230,9 +239,10 @@ impl TempDownload {
     }
 
     /// Keeps this as a version of the file at `path` that has not taken its place. Returns where.
-    pub(crate) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
+    pub(super) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
         let backup = backup_path(path, hash)?;
         self.place(&backup, WriteMethod::Rename, attributes)?;
+        durable::sync_names([&backup])?;
         Ok(backup)
     }
 
@@ -249,6 +259,7 @@ impl TempDownload {
     fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
         let (draft, _) = Self::create_in(directory_of(to))?;
         fs::copy(from, &draft.0)?;
+        durable::sync(&draft.0)?;
         attributes.apply(&draft.0);
         fs::rename(&draft.0, to)
     }
@@ -263,7 +274,9 @@ impl TempDownload {
         source.rewind()?;
         file.rewind()?;
         io::copy(&mut (&source).take(existing.len()), &mut file)?;
-        file.set_len(source.metadata()?.len())
+        file.set_len(source.metadata()?.len())?;
+        // The draft is the only other copy.
+        durable::sync(path)
     }
 }
 

@@ -83,7 +83,8 @@ impl ApiClient {
     }
 
     /// Announces with all further requests that this client follows the output of the tasks that it submits.
-    pub(crate) const fn set_follows(&mut self, follows: bool) {
+    #[doc(hidden)]
+    pub const fn set_follows(&mut self, follows: bool) {
         self.follows = follows;
     }
 
@@ -227,7 +228,8 @@ impl ApiClient {
     }
 
     /// Calls a route and parses its answer.
-    pub(crate) async fn call<A: DeserializeOwned, Q>(&mut self, call: ApiCall<A, Q>) -> Result<A, ClientError> {
+    #[doc(hidden)]
+    pub async fn call<A: DeserializeOwned, Q>(&mut self, call: ApiCall<A, Q>) -> Result<A, ClientError> {
         self.request(call.method, &call.uri, call.body).await?.json()
     }
 

@@ -5,7 +5,7 @@ mod blobs;
 mod connection;
 
 #[cfg(unix)]
-pub(crate) use blobs::post_duplex;
+pub use blobs::post_duplex;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
-pub(crate) use blobs::{bytes_moved, get_stream, post_pieces};
+pub use blobs::{bytes_moved, get_stream, post_pieces};
 pub use connection::{ApiClient, ApiResponse, ClientError};

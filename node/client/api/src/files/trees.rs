@@ -1,7 +1,7 @@
 //! Looks up the files that went with a command inside its directories.
 
 use super::{NO_HASH, SentFile, hash_of};
-use crate::session::NodePaths;
+use crate::LocalNode;
 use crate::stored::NodeBlobs;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails};
@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The path of a directory on the device with a slash; nothing for the work directory.
-pub(super) fn prefix_of(directory: &SentFile) -> Vec<u8> {
+fn prefix_of(directory: &SentFile) -> Vec<u8> {
     if directory.name.0 == b"." { Vec::new() } else { [&directory.name.0[..], b"/"].concat() }
 }
 
@@ -19,8 +19,8 @@ pub(super) fn prefix_of(directory: &SentFile) -> Vec<u8> {
 /// none, so the files here count as unseen and are kept aside.
 ///
 /// A symbolic link counts as the file that it leads to here, below `dir`, unless it has another target by now.
-pub(crate) async fn sent_in_trees(
-    place: &NodePaths,
+pub(super) async fn sent_in_trees(
+    node: &LocalNode,
     sent: &[SentFile],
     names: &BTreeSet<BytePath>,
     dir: &Path,
@@ -32,7 +32,7 @@ pub(crate) async fn sent_in_trees(
     for tree in trees {
         let (Ok(root), prefix) = (tree.blob.parse(), prefix_of(tree)) else { continue };
         let name_of = |path: &[u8]| BytePath([&prefix[..], path].concat());
-        let entries = find_entries(&NodeBlobs(place), root, |path| names.contains(&name_of(path))).await;
+        let entries = find_entries(&NodeBlobs(node), root, |path| names.contains(&name_of(path))).await;
         for entry in entries.unwrap_or_default() {
             let name = name_of(&entry.path);
             let (blob, mode) = match entry.kind {

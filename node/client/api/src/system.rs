@@ -1,6 +1,6 @@
 //! Calls to the operating system that differ between Unix and Windows.
 
-pub(super) use rc_node_map::file_system::*;
+pub use rc_node_map::file_system::*;
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -8,21 +8,21 @@ use std::io;
 
 /// Standard input as a file of its own.
 #[cfg(unix)]
-pub(super) fn stdin() -> io::Result<File> {
+pub fn stdin() -> io::Result<File> {
     use std::os::fd::AsFd;
     Ok(File::from(io::stdin().as_fd().try_clone_to_owned()?))
 }
 
 /// Standard input as a file of its own.
 #[cfg(windows)]
-pub(super) fn stdin() -> io::Result<File> {
+pub fn stdin() -> io::Result<File> {
     use std::os::windows::io::AsHandle;
     Ok(File::from(io::stdin().as_handle().try_clone_to_owned()?))
 }
 
 /// The two parts of `FILE:NAME`.
 #[cfg(unix)]
-pub(super) fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
+pub fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
     use std::os::unix::ffi::OsStrExt;
     let bytes = text.as_bytes();
     let colon = bytes.iter().rposition(|byte| *byte == b':').filter(|colon| *colon > 0)?;
@@ -31,32 +31,32 @@ pub(super) fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
 
 /// The two parts of `FILE:NAME`. The colon after the letter of a drive belongs to the file.
 #[cfg(windows)]
-pub(super) fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
+pub fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
     let (file, name) = text.to_str()?.rsplit_once(':').filter(|(file, _)| file.len() > 1)?;
     Some((file.as_ref(), name.as_ref()))
 }
 
 /// The device's name in its network.
 #[cfg(unix)]
-pub(super) fn host_name() -> Option<String> {
+pub fn host_name() -> Option<String> {
     rustix::system::uname().nodename().to_str().ok().map(str::to_owned)
 }
 
 /// The device's name in its network.
 #[cfg(windows)]
-pub(super) fn host_name() -> Option<String> {
+pub fn host_name() -> Option<String> {
     std::env::var("COMPUTERNAME").ok()
 }
 
 /// Whether no process has this id.
 #[cfg(unix)]
-pub(super) fn has_ended(process: i32) -> bool {
+pub fn has_ended(process: i32) -> bool {
     let process = Some(process).filter(|process| *process > 0).and_then(rustix::process::Pid::from_raw);
     process.is_some_and(|process| rustix::process::test_kill_process(process) == Err(rustix::io::Errno::SRCH))
 }
 
 /// The standard library does not tell.
 #[cfg(windows)]
-pub(super) const fn has_ended(_: i32) -> bool {
+pub const fn has_ended(_: i32) -> bool {
     false
 }

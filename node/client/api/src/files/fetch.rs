@@ -3,17 +3,20 @@
 use super::arrival::{FetchedContent, FetchedFile};
 use super::is_below;
 use super::writer::{DownloadWriter, FileAttributes, TempDownload};
+use crate::LocalNode;
 use crate::client::{TransferError, download};
-use crate::error::{CliError, ExitKind};
+use crate::error::FilesError;
 use crate::notices::{NoticeKind, PendingNotice};
-use crate::session::NodePaths;
 use crate::system;
 use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::durable;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
 use rc_node_base::text::strip_os_error_code;
+use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
-use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
 use serde_json::value::RawValue;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -23,7 +26,7 @@ const PIPE_BYTES: usize = 256 * 1024;
 
 /// The files that a command left, as its result lists them.
 #[derive(Debug, Default)]
-pub(crate) struct OutputFiles(ResultFiles);
+pub struct OutputFiles(ResultFiles);
 
 impl std::ops::Deref for OutputFiles {
     type Target = ResultFiles;
@@ -34,7 +37,9 @@ impl std::ops::Deref for OutputFiles {
 }
 
 /// The decision about a file that a device returned.
-pub(crate) enum FileDestination {
+#[derive(Debug)]
+pub enum FileDestination {
+    /// It is not wanted.
     Nowhere,
     /// It goes to this path.
     At(PathBuf),
@@ -43,29 +48,29 @@ pub(crate) enum FileDestination {
 }
 
 /// Decides about a file by its path on the device; its blob is known unless it is in an archive.
-pub(crate) type DestinationChooser<'a> = dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, CliError> + 'a;
+type DestinationChooser<'a> = dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, FilesError> + 'a;
 
 /// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
-pub(crate) fn not_requested(name: &Path) -> CliError {
+pub fn not_requested(name: &Path) -> FilesError {
     let why = format!("the device returned {name:?}, which was not requested");
-    CliError::new(ExitKind::Failed, "refused to save a file", why, "")
+    FilesError::failed("refused to save a file", why, "")
 }
 
 /// A path of the other device, which must be below its work directory.
-pub(crate) fn device_path(path: &BytePath) -> Result<PathBuf, CliError> {
-    let unwritten = |error| CliError::file("write", path, &error).with_exit(ExitKind::Failed);
+pub fn device_path(path: &BytePath) -> Result<PathBuf, FilesError> {
+    let unwritten = |error| FilesError::failed(format!("cannot write {path}"), strip_os_error_code(&error), "");
     rc_node_base::windows_names::check_name(&path.0).map_err(unwritten)?;
     let path = PathBuf::from(system::file_name(path.0.clone()));
     if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
 }
 
-fn damaged(error: io::Error) -> CliError {
-    CliError::new(ExitKind::Failed, "cannot fetch the files", strip_os_error_code(&error), "")
+fn damaged(error: io::Error) -> FilesError {
+    FilesError::failed("cannot fetch the files", strip_os_error_code(&error), "")
 }
 
 impl OutputFiles {
     /// Reads the list from a result.
-    pub(crate) fn of(result: Option<&RawValue>) -> Self {
+    pub fn of(result: Option<&RawValue>) -> Self {
         let mut files = result.map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
         if let Some(details) = &mut files.details {
             // With a directory there may be thousands, and each file is looked up.
@@ -75,37 +80,79 @@ impl OutputFiles {
     }
 
     /// Whether the device has looked for files.
-    pub(crate) const fn are_listed(&self) -> bool {
+    pub const fn are_listed(&self) -> bool {
         self.0.listed.is_some()
     }
 
     /// The limit because of which files are missing.
-    pub(crate) fn limit(&self) -> Option<&str> {
+    fn limit(&self) -> Option<&str> {
         let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
         self.limit.as_deref().or(self.lacks_archive().then_some(old))
     }
 
     /// Says so if the device that ran the command has sent no details.
-    pub(crate) fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
+    pub fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
         let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
         let text =
             format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
         Some((NoticeKind::Differs, text))
     }
 
-    /// Fetches the files that `router` asks for.
-    pub(crate) async fn fetch(
+    /// Names the files that no pattern matches, and says how to get them.
+    pub fn leftovers(&self, view: &ResultView) -> Option<String> {
+        let details = self.details.as_ref()?;
+        // Programs leave temporary files all the time.
+        let outside = details.visible_outside().filter(|name| name.0.starts_with(b"~"));
+        let names: Vec<_> = details.left.iter().chain(outside).map(ToString::to_string).collect();
+        let more = details.left_count.saturating_sub(details.left.len());
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let rescue = self.rescue(&view.task_id);
+        (!names.is_empty())
+            .then(|| format!("not fetched, because no --out matches: {}{more}{rescue}", names.join(", ")))
+    }
+
+    /// The end of a message about files that stayed on the device of this task, if that keeps them.
+    pub fn rescue(&self, task: &str) -> String {
+        if self.is_kept { format!("; to get the files: rc-node workdir get {task}") } else { String::new() }
+    }
+
+    /// The reasons for which results that were asked for are missing.
+    pub fn gaps(&self) -> impl Iterator<Item = &str> {
+        self.stayed().map(String::as_str).filter(|why| !why.ends_with(SKIPPED_SPECIAL)).chain(self.limit())
+    }
+
+    /// Fetches the files that `router` asks for, and waits until their contents are on the disk.
+    pub async fn fetch(
         &self,
-        place: &NodePaths,
+        node: &LocalNode,
         router: &mut DestinationChooser<'_>,
-    ) -> Result<Vec<FetchedFile>, CliError> {
+    ) -> Result<Vec<FetchedFile>, FilesError> {
+        let mut all = self.download(node, router).await?;
+        all.retain(|file| !file.is_query_trace());
+
+        let drafts: BTreeSet<_> = all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.0.clone())).collect();
+        if let Some(first) = all.first() {
+            let synced = tokio::task::spawn_blocking(move || durable::sync_group(&drafts)).await;
+            synced
+                .map_err(io::Error::other)
+                .flatten()
+                .map_err(|error| FilesError::file("write", first.path.display(), &error))?;
+        }
+        Ok(all)
+    }
+
+    async fn download(
+        &self,
+        node: &LocalNode,
+        router: &mut DestinationChooser<'_>,
+    ) -> Result<Vec<FetchedFile>, FilesError> {
         let (mut all, mut taken) = (Vec::new(), std::collections::HashSet::new());
         let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
             FileDestination::At(path) | FileDestination::Known(path)
                 if cfg!(windows) && !taken.insert(path.to_string_lossy().to_uppercase()) =>
             {
                 let why = "the name of another result differs only in case, which Windows takes for the same";
-                Err(CliError::new(ExitKind::Failed, format!("cannot write {}", path.display()), why, ""))
+                Err(FilesError::failed(format!("cannot write {}", path.display()), why, ""))
             }
             destination => Ok(destination),
         };
@@ -118,7 +165,7 @@ impl OutputFiles {
                     let draft = match self.inline.get(blob) {
                         Some(content) => TempDownload::write(&path, &content)?,
                         None => {
-                            TempDownload::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?
+                            TempDownload::fetch(&path, async |sink| download(&node.socket, blob, sink).await).await?
                         }
                     };
                     (path, Some(draft))
@@ -136,7 +183,7 @@ impl OutputFiles {
         let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
         let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
         // Each side drops its end when it is done, so that the other one notices.
-        let fetch = async move { download(&place.socket, blob, &mut sink).await };
+        let fetch = async move { download(&node.socket, blob, &mut sink).await };
         match tokio::join!(fetch, self.unpack(source, router, &mut all)) {
             // The node's error explains why the archive ended early.
             (Err(TransferError::Node(error)), _) => Err(error.into()),
@@ -149,7 +196,7 @@ impl OutputFiles {
         mut source: impl AsyncRead + Unpin,
         router: &mut DestinationChooser<'_>,
         all: &mut Vec<FetchedFile>,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), FilesError> {
         while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
             ArchiveEntry::read(&mut source).await.map_err(damaged)?
         {
@@ -208,7 +255,7 @@ impl OutputFiles {
     }
 
     /// The directories that the command has made or changed, the deepest first, by their paths on the device.
-    pub(crate) fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, CliError> {
+    pub fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, FilesError> {
         let listed = self.details.iter().flat_map(|details| &details.directories);
         let one =
             |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
@@ -217,21 +264,23 @@ impl OutputFiles {
 }
 
 /// A directory that a command has made or changed.
-pub(crate) struct ArrivedDirectory {
-    pub(crate) path: PathBuf,
+#[derive(Debug)]
+pub struct ArrivedDirectory {
+    /// Its path here.
+    pub path: PathBuf,
     /// `None` if it was here before, and the command has not seen it.
     attributes: Option<FileAttributes>,
 }
 
 impl ArrivedDirectory {
     /// Call it before the files are written.
-    pub(crate) fn new(path: PathBuf, attributes: FileAttributes, is_seen: bool) -> Self {
+    pub fn new(path: PathBuf, attributes: FileAttributes, is_seen: bool) -> Self {
         Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
     }
 
     /// Call it after the files are written, because they change its date and its mode may forbid them.
-    pub(crate) fn make(&self) -> Result<(), CliError> {
-        fs::create_dir_all(&self.path).map_err(|error| CliError::file("create", self.path.display(), &error))?;
+    pub fn make(&self) -> Result<(), FilesError> {
+        fs::create_dir_all(&self.path).map_err(|error| FilesError::file("create", self.path.display(), &error))?;
         self.attributes.inspect(|attributes| attributes.apply(&self.path));
         Ok(())
     }

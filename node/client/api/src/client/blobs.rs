@@ -28,7 +28,7 @@ const READ_BYTES: usize = 256 * 1024;
 static BYTES_MOVED: AtomicU64 = AtomicU64::new(0);
 
 /// The bytes of all uploads and downloads of this process so far, for progress bars.
-pub(crate) fn bytes_moved() -> u64 {
+pub fn bytes_moved() -> u64 {
     BYTES_MOVED.load(Ordering::Relaxed)
 }
 
@@ -63,7 +63,7 @@ fn reader_of(answer: Response<Incoming>) -> impl AsyncRead + Send + Unpin + use<
 }
 
 /// Opens the answer to a `GET` request. Reading fails if it breaks off.
-pub(crate) async fn get_stream(socket: &Path, uri: &str) -> Result<impl AsyncRead + Unpin + use<>, ClientError> {
+pub async fn get_stream(socket: &Path, uri: &str) -> Result<impl AsyncRead + Unpin + use<>, ClientError> {
     let request = Request::get(uri).header(header::HOST, "localhost");
     let request = request.body(Empty::new().map_err(io::Error::other).boxed_unsync()).map_err(broken)?;
     send(socket, request).await.map(reader_of)
@@ -71,7 +71,7 @@ pub(crate) async fn get_stream(socket: &Path, uri: &str) -> Result<impl AsyncRea
 
 /// Opens a `POST` request whose body is written while its answer is read.
 #[cfg(unix)]
-pub(crate) async fn post_duplex(socket: &Path, uri: &str) -> Result<impl DuplexIo + use<>, ClientError> {
+pub async fn post_duplex(socket: &Path, uri: &str) -> Result<impl DuplexIo + use<>, ClientError> {
     let (writer, body) = tokio::io::duplex(READ_BYTES);
     let body = StreamBody::new(ReaderStream::new(body).map_ok(Frame::data)).boxed_unsync();
     let request = Request::post(uri).header(header::HOST, "localhost").body(body).map_err(broken)?;
@@ -80,7 +80,7 @@ pub(crate) async fn post_duplex(socket: &Path, uri: &str) -> Result<impl DuplexI
 
 /// Posts a body that is made while it is sent. If making it fails, the node gets no complete body, and the outer result
 /// has that error.
-pub(crate) async fn post_pieces<E>(
+pub async fn post_pieces<E>(
     socket: &Path,
     path: &str,
     media_type: &str,

@@ -1,7 +1,7 @@
 //! Tells the user where a command's effect here differs from what it would have been in the local shell. Of many notices
 //! of one kind it prints the first ones, and counts the others.
 
-use super::progress::ProgressReporter;
+use crate::UserDialog;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most notices of one kind that are printed.
@@ -9,10 +9,14 @@ const PRINTED_MAX: usize = 50;
 
 /// The kinds of notices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum NoticeKind {
+pub enum NoticeKind {
+    /// A result stays on the device.
     NotFetched,
+    /// A file that the command has removed stays here.
     NotRemoved,
+    /// Content is kept aside.
     BackedUp,
+    /// A pattern matches no result.
     Unmatched,
     /// The command sees something else than it would here.
     Differs,
@@ -35,18 +39,18 @@ impl NoticeKind {
 }
 
 /// A notice that is not printed yet.
-pub(super) type PendingNotice = (NoticeKind, String);
+pub type PendingNotice = (NoticeKind, String);
 
 /// The notices so far.
 #[derive(Debug, Default)]
-pub(super) struct NoticeLog {
+pub struct NoticeLog {
     /// For each kind, the printed texts and the number of the others.
     kinds: BTreeMap<NoticeKind, (BTreeSet<String>, usize)>,
 }
 
 impl NoticeLog {
     /// Prints a notice, unless it was printed before or its kind has had its share.
-    pub(super) fn tell(&mut self, progress: &mut ProgressReporter, (kind, text): PendingNotice) {
+    pub fn tell(&mut self, user: &dyn UserDialog, (kind, text): PendingNotice) {
         let (printed, others) = self.kinds.entry(kind).or_default();
         if printed.contains(&text) {
             return;
@@ -55,14 +59,14 @@ impl NoticeLog {
             *others += 1;
             return;
         }
-        progress.notice(&format!("rc-node: {text}"));
+        user.notice(&format!("rc-node: {text}"));
         printed.insert(text);
     }
 
     /// Says how many notices were not printed, and begins anew.
-    pub(super) fn end(&mut self, progress: &mut ProgressReporter) {
+    pub fn end(&mut self, user: &dyn UserDialog) {
         for (kind, (_, others)) in std::mem::take(&mut self.kinds).into_iter().filter(|(_, (_, others))| *others > 0) {
-            progress.notice(&format!("rc-node: {others} more {}", kind.plural()));
+            user.notice(&format!("rc-node: {others} more {}", kind.plural()));
         }
     }
 }

@@ -1,0 +1,55 @@
+//! The files of a command, on their way there and back. Small ones travel inside the task and its result, all others as
+//! blobs.
+//!
+//! There: a client fills a [`CommandSpec`], an [`InputStager`] stores what it names, and [`CommandSpec::fill`] writes the
+//! payload. Back: [`OutputFiles`] fetches the results, and [`FetchedFile::write`] puts each into its place.
+
+mod arrival;
+mod database;
+mod decision;
+mod fetch;
+mod links;
+mod naming;
+mod preview;
+mod save;
+mod sent;
+mod spec;
+mod stager;
+mod trees;
+mod writer;
+
+pub use arrival::{FetchedContent, FetchedFile, OverwriteBasis};
+pub use database::fuzz_database_log;
+pub use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
+pub use links::write_link;
+pub use naming::{InputNaming, NamedInput, input_name, path_and_name};
+pub use preview::describe_input;
+pub use rc_node_map::file_system::{database_log, hash_of};
+pub use rc_node_map::layout::without_data;
+pub use save::{FileSaver, backup_notice, why_none};
+pub use sent::{NO_HASH, SentFile, list_files, stand_in};
+pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data};
+pub use stager::{InlineShare, InputSource, InputStager, STDIN};
+pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup};
+
+use crate::client::ApiClient;
+use rc_node_base::file_details::out_pattern;
+use rc_node_model::inline_files::InlineRoom;
+use rc_node_model::routes::INLINE_ROOM;
+use std::path::{Component, Path};
+
+/// Whether a path stays inside the directory that it is joined to.
+pub fn is_below(path: &Path) -> bool {
+    !path.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)))
+}
+
+/// Asks the node how much of a command's files may travel inside its task. An older node lacks the route, and any
+/// other problem shows at the next request.
+pub async fn inline_room(client: &mut ApiClient) -> InlineRoom {
+    client.call(INLINE_ROOM.call()).await.unwrap_or_default()
+}
+
+/// The patterns of `--out` as devices match them.
+pub fn patterns(outs: &[String]) -> Vec<String> {
+    outs.iter().map(|out| out_pattern(out)).collect()
+}

@@ -1,0 +1,348 @@
+//! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
+
+use super::arrival::{FetchedFile, OverwriteBasis};
+use super::decision::{FileVersions, SaveAction, decide};
+use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
+use super::sent::sent_files;
+use super::trees::sent_in_trees;
+use super::{CommandSpec, SentFile, device_path, hash_of, write_link};
+use crate::LocalNode;
+use crate::client::{ApiClient, ClientError};
+use crate::error::FilesError;
+use crate::notices::{NoticeKind, NoticeLog};
+use crate::stored::SendOptions;
+use crate::system::{self, path_bytes};
+use rc_node_base::durable;
+use rc_node_base::file_details::{BytePath, FileLink, from_nanoseconds, out_matches};
+use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_model::api::ResultView;
+use rc_node_model::problem::ErrorCode;
+use rc_node_model::removal::files_removed;
+use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
+use rc_node_tree::{EntryKind, LocalTree};
+use rc_scheduler::Status;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+/// Most files that an error names.
+const NAMED_MAX: usize = 5;
+
+/// Saves the files of one or more tasks.
+#[derive(Debug)]
+pub struct FileSaver<'a> {
+    node: &'a LocalNode,
+    backup: bool,
+    /// If this process has submitted the tasks: their patterns, and the time before it read their files.
+    own: Option<(&'a [String], SystemTime)>,
+    /// The date of files that the commands have merely written; `None` for now.
+    date: Option<SystemTime>,
+    state: RefCell<SaveReport>,
+}
+
+#[derive(Debug, Default)]
+struct SaveReport {
+    /// The paths here, with the hashes of their contents.
+    files: HashMap<PathBuf, String>,
+    /// Results that have not taken their place, and the reasons.
+    missing: Vec<String>,
+    /// The paths that were written since the last sync.
+    unsynced: Vec<PathBuf>,
+    /// Several tasks have left different files with one name.
+    has_clash: bool,
+    notices: NoticeLog,
+}
+
+impl<'a> FileSaver<'a> {
+    /// With `backup`, no content is lost that a command has not seen.
+    pub fn new(node: &'a LocalNode, backup: bool) -> Self {
+        Self { node, backup, own: None, date: None, state: RefCell::default() }
+    }
+
+    /// For tasks whose files this process has read after `began`. Dates the results back to then if an input was edited
+    /// since, because `make` would take them for newer than the edit.
+    #[must_use]
+    pub fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
+        let mut paths = spec.ins.iter().filter_map(|input| input.source.path());
+        self.date =
+            (!spec.outs.is_empty() && paths.any(|path| is_edited_since(self.node, path, began))).then_some(began);
+        self.own = Some((&spec.outs, began));
+        self
+    }
+
+    fn tell(&self, kind: NoticeKind, text: String) {
+        self.state.borrow_mut().notices.tell(self.node.user, (kind, text));
+    }
+
+    /// The path here of a result, unless nobody has asked for it.
+    fn destination(&self, dir: &Path, name: &Path) -> Result<PathBuf, FilesError> {
+        let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
+        if self.own.is_none_or(|(outs, _)| is_asked(outs)) { Ok(below(dir, name)) } else { Err(not_requested(name)) }
+    }
+
+    /// Writes the files of a task below `dir`. A file that cannot be written does not keep the others from it.
+    pub async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
+        let left = OutputFiles::of(view.result.as_deref());
+        if view.are_files_removed() && left.blobs().next().is_some() {
+            return Err(files_removed(&view.task_id).into());
+        }
+
+        // A task that keeps its files names them.
+        let is_awaited = view.blobs.is_empty();
+        let mut router = |name: &Path, _: Option<&str>| self.destination(dir, name).map(FileDestination::At);
+        let fetched = left.fetch(self.node, &mut router).await;
+        let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
+
+        let directories = left.directories()?;
+        let existing = arrivals
+            .iter()
+            .filter(|arrival| arrival.is_unchanged || arrival.path.exists())
+            .map(|arrival| arrival.name.clone());
+        let existing_dirs = directories
+            .iter()
+            .filter(|(name, _)| below(dir, name).is_dir())
+            .map(|(name, _)| BytePath(path_bytes(name)));
+        let (seen, began) = self.seen(&mut client, view, existing.chain(existing_dirs).collect(), dir).await?;
+        arrivals.retain(|arrival| !is_second_name(arrival, &seen));
+        let arrived = |(name, attributes): (PathBuf, _)| {
+            ArrivedDirectory::new(below(dir, &name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
+        };
+        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
+
+        let has_unseen = arrivals.iter().any(|arrival| !seen.contains_key(&arrival.name) && arrival.path.is_file());
+        let mut missing = Vec::new();
+        for arrival in arrivals {
+            let sent = seen.get(&arrival.name);
+            missing.extend(self.write(arrival, sent, began, has_unseen).err());
+        }
+        missing
+            .extend(left.links().iter().filter_map(|link| self.link(link, dir).err()).map(|error| error.to_string()));
+        directories.iter().try_for_each(ArrivedDirectory::make)?;
+        self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
+
+        let may_release = is_awaited && missing.is_empty();
+        self.state.borrow_mut().missing.append(&mut missing);
+        self.tell_differences(&left, view);
+        if may_release {
+            self.sync()?;
+            for blob in left.stored_blobs().collect::<BTreeSet<_>>() {
+                // If this fails, the blob stays as long as its task.
+                let call = RELEASE_BLOB.of(blob);
+                drop(client.request(call.method, &call.uri, None).await);
+            }
+        }
+        Ok(())
+    }
+
+    /// The files that went with a task, of its directories only those with these names; and the time before that.
+    async fn seen(
+        &self,
+        client: &mut ApiClient,
+        view: &ResultView,
+        mut names: BTreeSet<BytePath>,
+        dir: &Path,
+    ) -> Result<(BTreeMap<BytePath, SentFile>, SystemTime), FilesError> {
+        if names.is_empty() {
+            return Ok((BTreeMap::new(), SystemTime::UNIX_EPOCH));
+        }
+
+        let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
+        let sent = task.payload.map(|payload| sent_files(&payload)).unwrap_or_default();
+        let submitted = Duration::from_millis(task.submitted_at.as_deref().and_then(parse_rfc3339).unwrap_or(0));
+
+        names.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
+        let mut seen = sent_in_trees(self.node, &sent, &names, dir).await;
+        seen.extend(sent.into_iter().map(|file| (file.name.clone(), file)));
+        Ok((seen, self.own.map_or(SystemTime::UNIX_EPOCH + submitted, |(_, began)| began)))
+    }
+
+    /// Writes a file, or says why it is missing. `sent` went with the command under the same name, after `began`.
+    fn write(
+        &self,
+        mut arrival: FetchedFile,
+        sent: Option<&SentFile>,
+        began: SystemTime,
+        has_unseen: bool,
+    ) -> Result<(), String> {
+        let path = arrival.path.clone();
+        let blob = arrival.content.blob.clone();
+        arrival.attributes.modified = arrival.attributes.modified.or(self.date);
+
+        let first = self.state.borrow().files.get(&path).cloned();
+        if let Some(first) = first {
+            self.state.borrow_mut().has_clash |= first != blob;
+            return if first == blob {
+                Ok(())
+            } else {
+                Err(set_aside(arrival, "is already the result of another task"))
+            };
+        }
+
+        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file);
+        // Writing compares the content of a file that the command has not seen.
+        let here = metadata.as_ref().map(|_| sent.and_then(|_| hash_of(&path).ok()).unwrap_or_default());
+        let is_edited = metadata.is_some_and(|metadata| system::changed_at(&metadata) > began);
+        let versions = FileVersions {
+            sent: sent.map(|sent| &*sent.blob),
+            here: here.as_deref(),
+            result: &blob,
+            is_edited,
+            has_unseen,
+        };
+        let basis =
+            sent.filter(|sent| versions.here == Some(&sent.blob)).map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen);
+
+        match decide(&versions) {
+            SaveAction::SetAside => return Err(set_aside(arrival, "was changed here after it was sent")),
+            SaveAction::Leave => {
+                let why = "it differs from what was sent, which the command has not changed";
+                self.tell(NoticeKind::NotFetched, format!("{} stays: {why}", path.display()));
+            }
+            action => {
+                let backup = arrival.write(basis, self.backup && action == SaveAction::BackUp);
+                self.note_written(path, blob, backup.map_err(|error| error.to_string())?, basis);
+            }
+        }
+        Ok(())
+    }
+
+    fn link(&self, link: &FileLink, dir: &Path) -> Result<(), FilesError> {
+        let path = self.destination(dir, &device_path(&link.path)?)?;
+        let written = |name: &Path| Some(below(dir, name)).filter(|path| self.state.borrow().files.contains_key(path));
+        let backup = write_link(link, &path, dir, written)?;
+        if !link.hard {
+            self.note_written(path, link.target.to_string(), backup, OverwriteBasis::Truncated);
+        }
+        Ok(())
+    }
+
+    fn note_written(&self, path: PathBuf, content: String, backup: Option<PathBuf>, basis: OverwriteBasis<'_>) {
+        if let Some(backup) = backup {
+            self.tell(NoticeKind::BackedUp, backup_notice(&path, &backup, basis));
+        }
+        let mut state = self.state.borrow_mut();
+        state.unsynced.push(path.clone());
+        state.files.insert(path, content);
+    }
+
+    fn sync(&self) -> Result<(), FilesError> {
+        durable::sync_names(self.state.borrow_mut().unsynced.drain(..))
+            .map_err(|error| FilesError::file("write", "the results", &error))
+    }
+
+    fn tell_differences(&self, left: &OutputFiles, view: &ResultView) {
+        for skipped in left.stayed() {
+            self.tell(NoticeKind::NotFetched, format!("not fetched: {skipped}"));
+        }
+        if let Some((kind, text)) = left.older_device(view.device.as_deref()) {
+            self.tell(kind, text);
+        }
+        self.state.borrow_mut().missing.extend(left.gaps().map(str::to_owned));
+
+        let outs = self.own.map_or(&[][..], |(outs, _)| outs);
+        let is_empty = left.blobs().next().is_none() && left.links().is_empty();
+        let Some(details) = &left.details else {
+            if !outs.is_empty() && is_empty {
+                self.tell(NoticeKind::Unmatched, format!("{}: {}", outs.join(", "), why_none(left)));
+            }
+            return;
+        };
+        for out in &details.unmatched {
+            self.tell(NoticeKind::Unmatched, format!("no file of the command matches --out '{out}'"));
+        }
+        for name in &details.removed {
+            self.tell(NoticeKind::NotRemoved, format!("the command has removed its copy of {name}; yours stays"));
+        }
+
+        let has_succeeded = view.status() == Some(Status::Completed);
+        if let Some(text) = left.leftovers(view).filter(|_| has_succeeded || left.are_listed()) {
+            // The user has asked for files, and all that the command made is still on the device.
+            let is_asked = !details.unmatched.is_empty();
+            if has_succeeded && is_asked && is_empty && !details.left.is_empty() {
+                self.state.borrow_mut().missing.push(text);
+            } else {
+                self.tell(NoticeKind::NotFetched, text);
+            }
+        }
+    }
+
+    /// Whether several tasks have left different files with one name.
+    pub fn has_clash(&self) -> bool {
+        self.state.borrow().has_clash
+    }
+
+    /// Waits until the files are on the disk. Returns their number, unless some are missing.
+    pub fn end(self) -> Result<usize, FilesError> {
+        self.sync()?;
+        let SaveReport { files, mut missing, mut notices, .. } = self.state.into_inner();
+        notices.end(self.node.user);
+
+        if missing.len() > NAMED_MAX {
+            let more = missing.split_off(NAMED_MAX).len();
+            missing.push(format!("and {more} more"));
+        }
+        let what = format!("some files were not written ({} were)", files.len());
+        if missing.is_empty() { Ok(files.len()) } else { Err(FilesError::failed(what, missing.join("\n"), "")) }
+    }
+}
+
+fn below(dir: &Path, name: &Path) -> PathBuf {
+    if dir == Path::new(".") { name.to_owned() } else { dir.join(name) }
+}
+
+/// Whether a result is only the input `a/b` that went along as `b`, too.
+fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) -> bool {
+    let ending = [b"/", &arrival.name.0[..]].concat();
+    arrival.is_unchanged
+        && sent.values().any(|sent| sent.blob == arrival.content.blob && sent.name.0.ends_with(&ending))
+}
+
+/// Keeps a result aside, and returns the line that says so.
+fn set_aside(arrival: FetchedFile, why: &str) -> String {
+    let path = arrival.path.clone();
+    match arrival.set_aside() {
+        Ok(kept) => format!("{} {why}, so the result is in {}", path.display(), kept.unwrap_or_default().display()),
+        Err(error) => error.to_string(),
+    }
+}
+
+fn with_release_hint(mut error: FilesError) -> FilesError {
+    if let FilesError::Node(ClientError::Problem(problem)) = &mut error
+        && matches!(ErrorCode::from_word(&problem.code), Some(ErrorCode::BlobMissing | ErrorCode::NotFound))
+    {
+        let hint = "exec and map keep files only until they are written; run the command again, or wait for its device \
+                    if that is offline";
+        problem.hint = Some(hint.into());
+    }
+    error
+}
+
+/// Whether a file, or one that goes along with a directory, has a date between `began` and now.
+fn is_edited_since(node: &LocalNode, path: &Path, began: SystemTime) -> bool {
+    let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
+    if !path.is_dir() {
+        return path.metadata().and_then(|about| about.modified()).is_ok_and(is_new);
+    }
+    let options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
+    LocalTree::walk(path, &options).is_ok_and(|tree| {
+        let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
+        files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)
+    })
+}
+
+/// The notice for a backup.
+pub fn backup_notice(path: &Path, backup: &Path, basis: OverwriteBasis<'_>) -> String {
+    let why = if matches!(basis, OverwriteBasis::Unseen) { ", which the command has not seen" } else { "" };
+    format!("replaced {}{why}; the old one is {}", path.display(), backup.display())
+}
+
+/// Explains why a command has left no files.
+pub const fn why_none(left: &OutputFiles) -> &'static str {
+    if left.are_listed() {
+        "no file of the command matches --out"
+    } else {
+        "no files came back: they do so only if --out named them and the command ended by itself"
+    }
+}

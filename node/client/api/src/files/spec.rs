@@ -1,0 +1,239 @@
+//! All that goes with a command as plain values, and the one function that writes it into a payload.
+
+use super::naming::NamedInput;
+use super::sent::{list_files, named_directories, resolved};
+use super::stager::{InputKey, InputSource, InputStager};
+use super::without_data;
+use crate::error::FilesError;
+use crate::system::path_bytes;
+use rc_node_base::file_details::{BytePath, glob_escaped};
+use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use rc_node_model::data_entry::DataEntry;
+use rc_node_tree::TreeSelection;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Read-only input that stays on the devices.
+#[derive(Clone, Debug)]
+pub enum DataSpec {
+    /// A file or directory here.
+    Local(NamedInput),
+    /// A download.
+    Url(DataEntry),
+}
+
+/// A command's standard input.
+#[derive(Clone, Debug)]
+pub enum StdinSpec {
+    /// It stands in the payload.
+    Text(String),
+    /// It travels as a file does.
+    File(InputSource),
+}
+
+/// All that goes with a command.
+#[derive(Clone, Debug, Default)]
+pub struct CommandSpec {
+    /// The files and directories to copy.
+    pub ins: Vec<NamedInput>,
+    /// The read-only input.
+    pub data: Vec<DataSpec>,
+    /// The names of the data that only this command of many has. Leaving it out of the directories of `ins` would make
+    /// a directory for each command.
+    pub own_data: Vec<String>,
+    /// The [patterns](super::patterns) of the results.
+    pub outs: Vec<String>,
+    /// The standard input.
+    pub stdin: Option<StdinSpec>,
+    /// The environment variables.
+    pub env: BTreeMap<String, String>,
+    /// The entries of `--secret`.
+    pub secrets: Vec<String>,
+    /// The directory with the command's state, and the seconds between two copies.
+    pub checkpoint: Option<(String, Option<f64>)>,
+    /// The entries of `--with`.
+    pub with: Vec<String>,
+    /// The directory to start in.
+    pub cwd: Option<String>,
+    /// The path below the work directory that stands for the current directory. [`Self::placed`] sets it.
+    pub here: PathBuf,
+}
+
+/// A stored file or directory as an entry of `data`.
+pub fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
+    DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
+}
+
+impl DataSpec {
+    /// Reads `URL` or `URL:NAME`.
+    pub fn of_url(word: &str) -> Result<Self, FilesError> {
+        let entry = DataEntry::of_url(word);
+        if entry.path.is_empty() {
+            let what = format!("--data {word}: the URL does not end in a file's name");
+            return Err(FilesError::usage(what, "give it a name for the command: --data URL:NAME"));
+        }
+        Ok(Self::Url(entry))
+    }
+
+    /// Its name for the command.
+    pub const fn name(&self) -> &String {
+        let (Self::Local(NamedInput { name, .. }) | Self::Url(DataEntry { path: name, .. })) = self;
+        name
+    }
+
+    pub(super) const fn local(&self) -> Option<&NamedInput> {
+        if let Self::Local(input) = self { Some(input) } else { None }
+    }
+}
+
+impl CommandSpec {
+    /// Gives the inputs their final names, and refuses what cannot work.
+    pub fn placed(mut self, naming: &super::InputNaming) -> Result<Self, FilesError> {
+        if self.data.iter().any(|data| data.name() == ".") {
+            let what = "--data cannot be the command's own directory, which is writable";
+            return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
+        }
+        if let Some(out) =
+            self.outs.iter().find(|out| out.starts_with('/') || out.starts_with("../") && !naming.may_climb)
+        {
+            let hint = "start in a directory above the results, and name them by a relative path";
+            return Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint));
+        }
+
+        self.ins = naming.place(self.ins);
+        let mut placed = naming.place(self.data.iter().filter_map(DataSpec::local).cloned().collect()).into_iter();
+        // The order is part of a request with a key.
+        for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
+            placed.next().into_iter().for_each(|input| *data = DataSpec::Local(input));
+        }
+        self.data.extend(placed.map(DataSpec::Local));
+        self.nest()
+    }
+
+    /// Moves the command down in its work directory, as far as paths that begin with `..` need it.
+    fn nest(mut self) -> Result<Self, FilesError> {
+        let names = self.ins.iter().map(|input| &input.name).chain(self.data.iter().map(DataSpec::name));
+        let climbs = names.chain(&self.outs).map(|path| path.split('/').take_while(|part| *part == "..").count());
+        let Some(depth @ 1..) = climbs.max() else { return Ok(self) };
+
+        let current =
+            std::env::current_dir().map_err(|error| FilesError::file("read", "the current directory", &error))?;
+        let here = current
+            .ancestors()
+            .nth(depth)
+            .and_then(|top| current.strip_prefix(top).ok())
+            .filter(|here| here.to_str().is_some());
+        let here = here.ok_or_else(|| {
+            FilesError::usage("a path with `..` leads above the root, or through a name that is not UTF-8", "")
+        })?;
+        let below = |path: &str| BytePath(path_bytes(&resolved(here, path))).to_string();
+
+        for input in &mut self.ins {
+            input.name = below(&input.name);
+        }
+        for DataSpec::Local(NamedInput { name, .. }) | DataSpec::Url(DataEntry { path: name, .. }) in &mut self.data {
+            *name = below(name);
+        }
+        for out in &mut self.outs {
+            let rest = out.trim_start_matches("../");
+            let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
+            *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
+        }
+        for secret in &mut self.secrets {
+            *secret =
+                secret.split_once(':').map_or_else(|| secret.clone(), |(name, file)| format!("{name}:{}", below(file)));
+        }
+        self.checkpoint = self.checkpoint.map(|(dir, every)| (below(&dir), every));
+        self.cwd = Some(below(self.cwd.as_deref().unwrap_or_default()));
+        self.here = here.to_owned();
+        Ok(self)
+    }
+
+    /// The directory here that the work directory stands for.
+    pub fn top(&self) -> PathBuf {
+        if self.here == Path::new("") { ".".into() } else { self.here.iter().map(|_| "..").collect() }
+    }
+
+    /// Whether it has no files, input, variables or software.
+    pub fn is_empty(&self) -> bool {
+        let has_files = !self.ins.is_empty() || !self.data.is_empty() || !self.outs.is_empty() || self.stdin.is_some();
+        !has_files
+            && self.cwd.is_none()
+            && self.env.is_empty()
+            && self.secrets.is_empty()
+            && self.checkpoint.is_none()
+            && self.with.is_empty()
+    }
+
+    /// The length of the input that goes inside the task as text.
+    pub const fn text_bytes(&self) -> u64 {
+        if let Some(StdinSpec::Text(text)) = &self.stdin { text.len() as u64 } else { 0 }
+    }
+
+    pub(super) fn key_of(&self, input: &NamedInput) -> InputKey {
+        let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
+        (input.source.clone(), without_data(&input.name, common))
+    }
+
+    /// All that has to be stored.
+    pub(super) fn keys(&self) -> impl Iterator<Item = InputKey> {
+        let stdin = if let Some(StdinSpec::File(source)) = &self.stdin { Some(source) } else { None };
+        let whole = self.data.iter().filter_map(DataSpec::local).map(|data| &data.source).chain(stdin);
+        self.ins.iter().map(|input| self.key_of(input)).chain(whole.map(|source| (source.clone(), TreeSelection::Data)))
+    }
+
+    /// Adds all of this to a payload that has its command; `is_keyed` if its task has an idempotency key. The stager has
+    /// [got](InputStager::add) this spec. Until it has stored the files, their hashes are placeholders, so that the
+    /// request can be checked.
+    pub fn fill(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
+        self.fill_settings(payload);
+
+        if !self.data.is_empty() {
+            let entry = |data: &DataSpec| match data {
+                DataSpec::Url(entry) => entry.clone(),
+                DataSpec::Local(input) => as_data(stager.whole(&input.source).entry(input.name.clone())),
+            };
+            let given = payload.data.clone().read().unwrap_or_default();
+            payload.data.set(given.into_iter().chain(self.data.iter().map(entry)).collect());
+        }
+
+        if !self.outs.is_empty() {
+            payload.out.set(self.outs.clone());
+        }
+        let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        if !self.outs.is_empty() || self.here != Path::new("") {
+            list_files(payload, &sent, named_directories(payload, &sent, &self.here), is_keyed);
+        } else if !sent.is_empty() {
+            list_files(payload, &sent, Vec::new(), is_keyed);
+        }
+
+        match &self.stdin {
+            Some(StdinSpec::Text(text)) => payload.stdin.set(text.clone()),
+            Some(StdinSpec::File(source)) => payload.stdin_blob.set(stager.blob_of(source).to_owned()),
+            None => {}
+        }
+        self.keys().for_each(|key| stager.staged(&key).inline.apply(payload, false));
+    }
+
+    fn fill_settings(&self, payload: &mut CommandPayload<'_>) {
+        if !self.env.is_empty() {
+            payload.set_env(self.env.clone());
+        }
+        if let Some(cwd) = &self.cwd {
+            payload.cwd.set(cwd.clone());
+        }
+        if let Some((dir, every)) = self.checkpoint.clone() {
+            payload.checkpoint.set(dir);
+            every.into_iter().for_each(|every| payload.checkpoint_every.set(every));
+        }
+
+        // A field that is no list stays, so that the check names it.
+        for (field, more) in [(&mut payload.with, &self.with), (&mut payload.secrets, &self.secrets)] {
+            if !more.is_empty()
+                && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
+            {
+                field.set([given, more.clone()].concat());
+            }
+        }
+    }
+}
