@@ -8,7 +8,7 @@ import tempfile
 import time
 from base64 import b64decode
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from operator import methodcaller as step
 from pathlib import Path
@@ -16,9 +16,11 @@ from typing import Any, Callable, Union
 
 from . import _calls, _inputs
 from ._errors import Error, NoDevice, RequestRefused
-from ._files import FileSaver, SeenFile, SentFile, list_files
+from ._files import SeenFile, SentFile, database_log, list_files
 from ._inputs import Steps, StoreOptions
+from ._naming import InputNaming
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
+from ._saver import FileSaver
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
 Input = Union[None, str, bytes, "os.PathLike[str]"]
@@ -69,9 +71,14 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
         payload["stdin"] = text
     elif input is not None:
         payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
-    sent, directories, data = [], [], sources(inputs.data)
+    if any(entry.startswith("@") for entry in payload.get("with", [])):
+        payload["with"] = yield step("_work", _inputs.with_files, payload["with"])
+
+    words = [payload.get("command", ""), *payload.get("argv", []), *payload.get("env", {}).values(), payload.get("cwd")]
+    naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
+    sent, directories, data = [], [], _placed(inputs.data, naming)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
-    files = sources(inputs.files)
+    files = _placed(inputs.files, naming)
     # With a key, the task must be the same in every version.
     room = (yield from _inline_room()) if not is_keyed and (files or payload.get("out")) else 0
     if room and payload.get("out") and not keeps_files:
@@ -92,7 +99,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
         room -= len(content or b"")
         blob = (yield step("put_blob", source)) if content is None else ""
         sent.append(SentFile(name, blob, path, about, content))
-    list_files(payload, sent, is_keyed)
+    list_files(payload, sent, is_keyed, naming.command)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
     for name, source in data:
@@ -104,6 +111,17 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
             entry = {"path": name, "blob": (yield step("put_blob", source))}
         payload.setdefault("data", []).append(entry)
     return _seen(trees, sent)
+
+
+def _placed(files: Files, naming: InputNaming) -> list[tuple[str, Source]]:
+    """The inputs under their final names; one may stand twice. A database brings its log along."""
+    placed = sources(files)
+    if not isinstance(files, Mapping):
+        names = naming.place([(source if isinstance(source, Path) else Path(name), name) for name, source in placed])
+        placed = [(name, source) for at, (_, source) in enumerate(placed) for name in names[at]]
+
+    logs = [(f"{name}-wal", database_log(source)) for name, source in placed if isinstance(source, Path)]
+    return [*placed, *((name, log) for name, log in logs if log and name not in dict(placed))]
 
 
 def _seen(trees: list[tuple[str, dict[str, SeenFile]]], sent: list[SentFile]) -> dict[str, SeenFile]:
@@ -196,19 +214,20 @@ def check_device(task_id: str) -> Steps:
 def _fetch(result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> Steps:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
-    saver, names = FileSaver(value, directory, seen, backup), []
-    for name, blob, details in saver.singles():
-        with saver.file(name, details, blob) as file:
-            if blob in inline:
-                file.write(b64decode(inline[blob]))
-            else:
-                yield step("get_blob", blob, file)
-    if value.get("files_archive"):
-        with tempfile.TemporaryFile() as packed:
-            yield step("get_blob", value["files_archive"]["blob"], packed)
-            packed.seek(0)
-            names = yield step("_work", saver.unpack, packed)
-    saver.end(result)
+    names = []
+    with closing(FileSaver(value, directory, seen, backup)) as saver:
+        for name, blob, details in saver.singles():
+            with saver.file(name, details, blob) as file:
+                if blob in inline:
+                    file.write(b64decode(inline[blob]))
+                else:
+                    yield step("get_blob", blob, file)
+        if value.get("files_archive"):
+            with tempfile.TemporaryFile() as packed:
+                yield step("get_blob", value["files_archive"]["blob"], packed)
+                packed.seek(0)
+                names = yield step("_work", saver.unpack, packed)
+        yield step("_work", saver.end, result)
     return names
 
 

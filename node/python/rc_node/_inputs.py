@@ -9,6 +9,7 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Generator
+from contextlib import suppress
 from dataclasses import dataclass
 from operator import methodcaller as step
 from pathlib import Path
@@ -52,7 +53,18 @@ def name_of(source: str | os.PathLike[str]) -> str:
     return "." if path == Path() else Path(os.path.abspath(path)).name
 
 
-def _ask_program(path: Path, options: StoreOptions) -> Json:
+def with_files(software: list[str]) -> list[str]:
+    """The entries of ``software``, with the packages of each ``@FILE`` in its place."""
+    listed = []
+    for entry in software:
+        if entry.startswith("@"):
+            listed += _ask_program(Path(entry[1:]).expanduser(), StoreOptions(None, False), "--as-software")["with"]
+        else:
+            listed.append(entry)
+    return listed
+
+
+def _ask_program(path: Path, options: StoreOptions, *more: str) -> Json:
     """Lists a path, and stores it if the node is on this device."""
     # Raises the exception that Python programs expect for a missing file.
     path.stat()
@@ -62,7 +74,7 @@ def _ask_program(path: Path, options: StoreOptions) -> Json:
     words += ["--as-data"] if options.is_data else []
     words += ["--data-dir", str(options.node)] if options.node else []
     try:
-        done = subprocess.run([*words, "--", path], stdin=subprocess.DEVNULL, capture_output=True)
+        done = subprocess.run([*words, *more, "--", path], stdin=subprocess.DEVNULL, capture_output=True)
     except OSError as error:
         hint = f"install rc-node, or set {_paths.PROGRAM_VARIABLE}"
         raise NoNode(f"cannot start {words[0]}: {error.strerror}", hint=hint) from None
@@ -77,21 +89,28 @@ def _ask_program(path: Path, options: StoreOptions) -> Json:
     return answer
 
 
-def _pack(directory: Path, names: list[str], is_keyed: bool, archive: IO[bytes]) -> None:
+def _pack(directory: Path, listed: dict[str, tuple[int, int]], is_keyed: bool, archive: IO[bytes]) -> None:
     # Rarely needed, and slow to load.
     import tarfile
 
+    def source(name: str) -> Path:
+        """The program lists a link that leads out of the directory as its target."""
+        own = (real / name).lstat()
+        return real / name if listed.get(name) == (own.st_size, own.st_mtime_ns) else (real / name).resolve()
+
     def dated(member: tarfile.TarInfo) -> tarfile.TarInfo:
         # A float would lose the last digits, and `make` compares them.
-        date_ns = 0 if is_keyed else max((real / member.name).lstat().st_mtime_ns, 0)
+        date_ns = 0 if is_keyed else max(source(member.name).lstat().st_mtime_ns, 0)
         member.mtime, fraction = divmod(date_ns, 10**9)
         member.pax_headers = {"mtime": f"{member.mtime}.{fraction:09}"}
         return member
 
     real = directory.resolve()
     with tarfile.open(fileobj=archive, mode="w:", format=tarfile.PAX_FORMAT) as tar:
-        for name in [".", *names]:
-            tar.add(real / name, name, recursive=False, filter=dated)
+        for name in [".", *listed]:
+            # It may have been removed a moment ago.
+            with suppress(FileNotFoundError):
+                tar.add(source(name), name, recursive=False, filter=dated)
     archive.seek(0)
 
 
@@ -107,7 +126,7 @@ def store(path: Path, name: str, options: StoreOptions) -> Steps:
     listed = {decoded_name(below): (size, date) for below, size, date in answer["listed"]}
     if options.node is None:
         with tempfile.TemporaryFile() as archive:
-            yield step("_work", _pack, path, list(listed), options.is_keyed, archive)
+            yield step("_work", _pack, path, listed, options.is_keyed, archive)
             answer["entry"] = yield step("_post", "/v1/directories", archive)
     seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
     return {**answer["entry"], "path": name}, seen

@@ -1,0 +1,82 @@
+"""Decides under which paths a command finds its inputs, by the rules of the command line. ``a/b`` is found at ``a/b``,
+and also as ``b`` wherever the command may use that name. ``tests/cases/names.json`` has examples."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import PurePath, PurePosixPath
+
+_FILES_MAX = 48
+
+
+def _matches(pattern: str, path: str) -> bool:
+    return fnmatchcase(path, pattern.removeprefix("**/")) and ("**" in pattern or pattern.count("/") == path.count("/"))
+
+
+def _collide(one: str, other: str) -> bool:
+    return PurePosixPath(one).is_relative_to(other) or PurePosixPath(other).is_relative_to(one)
+
+
+def _typed(path: PurePath, name: str) -> str | None:
+    """The path, if it leads down from the current directory and is more than the name."""
+    return None if path.anchor or ".." in path.parts or path.as_posix() == name else path.as_posix()
+
+
+@dataclass(frozen=True)
+class InputNaming:
+    """The facts about a command that the paths of its inputs depend on."""
+
+    #: Its words and variables as one text.
+    command: str
+    outs: Sequence[str] = ()
+    #: The request changes only if it could not work in 0.2.0.
+    is_keyed: bool = False
+
+    def _mention(self, path: str) -> int | None:
+        found = re.search(rf"(?<![\w./-])(\./)?{re.escape(path)}(?![\w.-])", self.command)
+        return found.start() if found else None
+
+    def _use(self, path: str) -> int | None:
+        """The first place at which the command has this path, or a pattern that matches it."""
+        words = re.finditer(r"""[^\s'";|&()<>]+""", self.command)
+        patterns = (word.start() for word in words if "*" in word[0] and _matches(word[0].removeprefix("./"), path))
+        at = self._mention(path)
+        return next(patterns, None) if at is None else at
+
+    def _asked_for(self, path: str, name: str) -> str | None:
+        """``path``, ``name`` or ``both``; ``None`` if the command says nothing, as a script does."""
+        top = path.partition("/")[0]
+        by_path = self._use(path)
+        by_name = self._use(name)
+        is_result = not self.is_keyed and any(_matches(out, name) for out in self.outs)
+
+        if self._mention(f"mkdir {top}") is not None:
+            return "name"
+        if by_path is not None and (by_name is None or (by_path < by_name and is_result)):
+            return "path"
+        if self.is_keyed:
+            return "name"
+        if by_name is None:
+            return None
+        return "name" if by_path is None and self._mention(top) is None else "both"
+
+    def place(self, inputs: Sequence[tuple[PurePath, str]]) -> list[list[str]]:
+        """The names of each input, which is given by its path here and its name without that."""
+        typed = [(_typed(path, name), name) for path, name in inputs]
+        asked = [path and self._asked_for(path, name) for path, name in typed]
+        usual = "path" if "path" in asked else "both"
+        names = [name for _, name in typed]
+        has_room = len(typed) + sum(path is not None for path, _ in typed) <= _FILES_MAX
+
+        def placed(path: str | None, name: str, places: str) -> list[str]:
+            if path is None or path in names:
+                return [name]
+            if places == "path" or names.count(name) > 1:
+                return [path]
+            is_free = has_room and not any(_collide(other, path) for other in names)
+            return [name, path] if places == "both" and is_free else [name]
+
+        return [placed(path, name, asked[at] or usual) for at, (path, name) in enumerate(typed)]

@@ -1,0 +1,299 @@
+"""Writes the results of a command by the rules of the command line. Does no input or output with the node."""
+
+from __future__ import annotations
+
+import filecmp
+import hashlib
+import os
+import re
+import shutil
+import stat
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import IO
+
+from ._errors import Error, TaskFailed
+from ._files import SeenFile, database_log, decoded_name, log, open_draft, place, sync, sync_group, sync_names, umask
+from ._results import Json, TaskOutcome
+
+_BACKUP_DIR = ".rc-node-backup"
+_SECOND_NS = 1_000_000_000
+# Windows would take such a name for another place, a hidden stream, a shorter name or a device.
+_NOT_ON_WINDOWS = re.compile(r'(?is).*[<>:"\\|?*\x00-\x1f].*|.*[. ]|(con|prn|aux|nul|com[1-9]|lpt[1-9]) *(\..*)?')
+#: The programs and libraries that every system has for itself.
+_SYSTEM = ("/usr/", "/bin/", "/sbin/", "/lib/", "/lib64/", "/nix/store/")
+
+
+def decide(sent: str | None, here: str | None, result: str, is_edited: bool, has_unseen: bool) -> str:
+    """``write``, ``back_up``, ``set_aside`` or ``leave`` for these versions of a file. The command line has the same
+    function, and ``tests/cases/results.json`` tests both."""
+    if here in (None, result):
+        return "write"
+    if sent == here:
+        return "back_up" if has_unseen else "write"
+    if sent == result:
+        return "leave"
+    return "set_aside" if sent is not None and is_edited else "back_up"
+
+
+@dataclass(frozen=True)
+class FetchedFile:
+    """A result that has not taken its place yet."""
+
+    name: str
+    draft: Path
+    path: Path
+    details: Json
+    blob: str | None
+
+
+def _leads_into_system(path: Path) -> bool:
+    is_link = path.is_symlink() and os.path.realpath(path).startswith(_SYSTEM)
+    return is_link and not os.path.abspath(path).startswith(_SYSTEM)
+
+
+def _is_harmless(path: Path, target: PurePosixPath, top: Path) -> bool:
+    """Later results are written through links, so a device must not plant one that leads to other files."""
+    if target.is_absolute():
+        return str(target).startswith(_SYSTEM) and ".." not in target.parts and not os.path.isdir(target)
+    directory = path.parent.resolve()
+    below = directory.relative_to(top.resolve()).parts if directory.is_relative_to(top.resolve()) else ()
+    climbs = target.parts.count("..")
+    if climbs > len(below) or ".." in target.parts[climbs:]:
+        return False
+    return climbs < len(below) or not "/".join(target.parts[climbs:]).startswith(".")
+
+
+def _backup_path(path: Path, content: Path) -> Path:
+    digest = hashlib.sha256()
+    with open(content, "rb") as file:
+        while part := file.read(1 << 18):
+            digest.update(part)
+    path.with_name(_BACKUP_DIR).mkdir(exist_ok=True)
+    return path.with_name(_BACKUP_DIR) / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
+
+
+class FileSaver:
+    """Writes the files of one result below a directory. A result replaces only content that the command has seen; other
+    content is kept as a backup."""
+
+    def __init__(self, value: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> None:
+        self._value, self._directory, self._backup = value, directory, backup
+        self._details: Json = value.get("files_details") or {}
+        self._seen = seen
+        self._names: dict[str, str] = {}
+        self._umask = umask()
+        self._fetched: list[FetchedFile] = []
+        self._written: set[Path] = set()
+        self._missing: list[str] = [value["files_limit"]] if value.get("files_limit") else []
+        listed = [(self._target(decoded_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
+        self._new_directories = [(path, entry) for path, entry in listed if not path.exists()]
+
+    def _target(self, name: str) -> Path:
+        """Where a file goes; the device must not choose a place outside the directory."""
+        parts = PurePosixPath(name).parts
+        if not parts or name.startswith("/") or ".." in parts:
+            raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
+        is_odd = os.name == "nt" and any(map(_NOT_ON_WINDOWS.fullmatch, parts))
+        if is_odd or self._names.setdefault(os.path.normcase(name), name) != name:
+            why = "Windows does not allow the name, or takes it for that of another result"
+            raise Error(f"cannot write {name!r}: {why}", code="bad_file_name")
+        return self._directory.joinpath(*parts)
+
+    def singles(self) -> Iterator[tuple[str, str, Json]]:
+        """The name, the blob and the details of each file that is not in the archive."""
+        details = self._details.get("files", [])
+        for at, entry in enumerate(self._value.get("files") or []):
+            usual = {"mode": (0o777 if entry.get("executable") else 0o666) & ~self._umask}
+            yield entry["path"], entry["blob"], details[at] if at < len(details) else usual
+
+    @contextmanager
+    def _noting(self, path: Path) -> Iterator[None]:
+        """One file that cannot be written does not keep the others from it."""
+        try:
+            yield
+        except OSError as error:
+            self._missing.append(f"cannot write {path}: {error.strerror}")
+
+    def file(self, name: str, details: Json, blob: str | None = None) -> IO[bytes]:
+        """An open file for the content of a result, which takes its place at the ``end``."""
+        path = self._target(name)
+        with self._noting(path):
+            if path.exists() and not path.is_file():
+                return open(path, "wb")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            file = open_draft(path.parent / "-" if _leads_into_system(path) else path)
+            self._fetched.append(FetchedFile(name, Path(file.name), path, details, blob))
+            return file
+        return open(os.devnull, "wb")
+
+    def close(self) -> None:
+        """Removes the results that have not taken their places."""
+        for file in self._fetched:
+            file.draft.unlink(missing_ok=True)
+
+    def _sent(self, file: FetchedFile) -> SeenFile | None:
+        """The file at the result's path, as it went with the command."""
+        sent = self._seen.get(file.name)
+        return sent if sent and os.path.realpath(sent.source) == os.path.realpath(file.path) else None
+
+    def _action(self, file: FetchedFile, has_unseen: bool) -> str:
+        sent = self._sent(file)
+        is_unchanged = file.name in self._details.get("unchanged", [])
+        is_second_name = is_unchanged and any(name.endswith(f"/{file.name}") for name in self._seen)
+        if is_second_name or not file.path.exists():
+            return "leave" if is_second_name else "write"
+        if sent is None:
+            return decide(None, "new" if filecmp.cmp(file.draft, file.path, False) else "old", "new", False, True)
+
+        is_same = file.blob is not None and file.blob == sent.blob
+        if sent.content is not None and file.draft.stat().st_size == len(sent.content):
+            is_same = file.draft.read_bytes() == sent.content
+        if is_unchanged or (not self._details and is_same):
+            return "leave"
+
+        # A link in a directory may have gone along as a link.
+        stamps = [(now.st_size, now.st_mtime_ns) for now in (file.path.stat(), file.path.lstat())]
+        is_edited = (sent.size, sent.modified_ns) not in stamps
+        result = "old" if is_same else "new"
+        here = result if filecmp.cmp(file.draft, file.path, False) else "edit" if is_edited else "old"
+        return decide("old", here, result, is_edited, has_unseen)
+
+    def _mode(self, file: FetchedFile) -> int:
+        mode: int = file.details["mode"] & 0o777
+        if self._details.get("umask") != self._umask:
+            mode &= ~self._umask
+        if not file.path.exists() or (self._sent(file) and self._details):
+            return mode
+
+        # Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
+        # show the file to more users.
+        old = stat.S_IMODE(file.path.stat().st_mode)
+        if mode == 0o666 & ~self._umask:
+            return old
+        narrowed = old & (mode | (mode & 0o444) >> 2 | 0o700)
+        return narrowed | (narrowed & 0o444) >> 2 if mode & 0o100 else narrowed
+
+    def _back_up(self, path: Path, why: str = "") -> None:
+        if self._backup and path.stat().st_size:
+            kept = _backup_path(path, path)
+            # Private until it gets the mode of the file.
+            kept.unlink(missing_ok=True)
+            kept.touch(0o600)
+            shutil.copy2(path, kept)
+            sync(kept)
+            sync_names([kept])
+            log.warning("replaced %s%s; the old one is %s", path, why, kept)
+
+    def _commit(self, file: FetchedFile, has_unseen: bool, has_log: bool) -> None:
+        path = file.path
+        action = self._action(file, has_unseen)
+        if action == "leave":
+            return
+        if action == "set_aside" or has_log:
+            kept = _backup_path(path, file.draft)
+            place(file.draft, kept, self._mode(file))
+            sync_names([kept])
+            why = "belongs to a database that may be open here" if has_log else "was changed here after it was sent"
+            self._missing.append(f"{path} {why}, so the result is in {kept}")
+            return
+
+        if action == "back_up":
+            self._back_up(path, "" if self._sent(file) else ", which the command has not seen")
+        # Writing through a link without a target would create the target.
+        is_replaced = file.name in self._details.get("replaced", []) and (self._sent(file) or not path.exists())
+        place(file.draft, path, self._mode(file), not is_replaced and not _leads_into_system(path))
+        self._date(path, file.details)
+        self._written.add(path)
+
+    def _link(self, path: Path, target: str, is_hard: bool) -> None:
+        if is_hard:
+            first = self._target(target)
+            if {path, first} <= self._written and not first.is_symlink() and not path.is_symlink():
+                # Where the file system has no hard links, the copy stays.
+                with suppress(OSError):
+                    if path.stat().st_nlink == 1 and filecmp.cmp(first, path, False):
+                        os.link(first, draft := path.with_name(f".rc-node-link-{os.getpid()}.part"))
+                        os.replace(draft, path)
+        elif not (path.is_symlink() and os.readlink(path) == target):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if not _is_harmless(path, PurePosixPath(target), self._directory):
+                self._missing.append(f"refused to make the link {path}: {target} lies outside of the command's files")
+                return
+            if path.is_file() and not path.is_symlink():
+                self._back_up(path)
+            path.unlink(missing_ok=True)
+            path.symlink_to(target)
+            self._written.add(path)
+
+    def _date(self, path: Path, details: Json) -> None:
+        """Gives a file the date that the command has chosen. Any other comes from the device's clock."""
+        date = details.get("modified_ns")
+        if date is not None and self._details and not self._details["ran_ns"][0] <= date <= self._details["ran_ns"][1]:
+            with suppress(OSError):
+                os.utime(path, ns=(date, date))
+
+    def unpack(self, archive: IO[bytes]) -> list[str]:
+        """Writes the regular files of an archive; returns their names."""
+        # Rarely needed, and slow to load.
+        import tarfile
+
+        names = []
+        with tarfile.open(fileobj=archive, mode="r:", errors="surrogateescape") as tar:
+            for member in tar:
+                content = tar.extractfile(member) if member.isreg() else None
+                if content is None:
+                    continue
+                # The end of the header has the fraction of the date.
+                archive.seek(member.offset_data - 12)
+                fraction = int(archive.read(11).strip(b"\0") or b"0", 8)
+                details = {"mode": member.mode, "modified_ns": int(member.mtime) * _SECOND_NS + fraction}
+                with content, self.file(member.name, details) as out:
+                    shutil.copyfileobj(content, out)
+                names.append(member.name)
+        return names
+
+    def end(self, result: TaskOutcome) -> None:
+        """Puts the results into their places, waits until they are on the disk, and tells what is missing."""
+        sync_group([file.draft for file in self._fetched])
+        has_unseen = any(file.path.is_file() and not self._sent(file) for file in self._fetched)
+        logged = {file.name for file in self._fetched if database_log(Path(re.sub("-(wal|shm)$", "", str(file.path))))}
+        for file in self._fetched:
+            with self._noting(file.path):
+                self._commit(file, has_unseen, file.name in logged)
+        for link in self._details.get("links", []):
+            with self._noting(path := self._target(decoded_name(link["path"]))):
+                self._link(path, decoded_name(link["target"]), link.get("hard", False))
+        for path, details in self._new_directories:
+            path.mkdir(parents=True, exist_ok=True)
+            path.chmod(details["mode"] & 0o777 & ~self._umask)
+            self._date(path, details)
+        sync_names([*self._written, *(path for path, _ in self._new_directories)])
+
+        self._tell_differences(result)
+        if self._missing:
+            raise TaskFailed(
+                "some files were not written: " + "; ".join(self._missing), code="files_missing", result=result
+            )
+
+    def _tell_differences(self, result: TaskOutcome) -> None:
+        for skipped in self._value.get("files_skipped", []):
+            if skipped.endswith("is not a regular file"):
+                log.warning("not fetched: %s", skipped)
+            elif not (skipped.endswith("is a symbolic link") and self._details.get("links")):
+                self._missing.append(skipped)
+        for pattern in self._details.get("unmatched", []):
+            log.warning("no file of the command matches %r", pattern)
+        for name in self._details.get("removed", []):
+            log.warning("the command has removed its copy of %s; yours stays", decoded_name(name))
+
+        left = ", ".join(map(decoded_name, self._details.get("left", [])))
+        if left and result.status == "completed":
+            rescue = f"; to get the files: rc-node workdir get {result.task_id}" * ("workdir_kept" in self._value)
+            text = f"not fetched, because nothing in `out` matches: {left}{rescue}"
+            if self._details.get("unmatched") and not self._fetched and not self._written:
+                self._missing.append(text)
+            else:
+                log.warning("%s", text)
