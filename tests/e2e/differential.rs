@@ -5,6 +5,7 @@
 //! `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose more and other cases.
 
 mod case;
+mod clients;
 mod gnu_parallel;
 mod tree;
 

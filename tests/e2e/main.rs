@@ -22,6 +22,7 @@ mod events;
 mod exec;
 mod explain;
 mod faults;
+mod file_rules;
 mod files;
 mod flows;
 mod full;

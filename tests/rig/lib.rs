@@ -17,6 +17,7 @@ pub mod sample;
 pub mod screen;
 #[cfg(unix)]
 pub mod served;
+pub mod shell;
 #[cfg(unix)]
 pub mod signals;
 #[cfg(unix)]

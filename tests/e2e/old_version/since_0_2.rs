@@ -188,3 +188,30 @@ fn a_waiting_task_keeps_its_directory_and_a_failed_one_its_files() {
         assert_eq!(read_log(&trio.nodes[1]), Ok(()));
     }
 }
+
+#[test]
+#[ignore = "needs the program of a release"]
+fn a_request_with_a_key_is_the_same_as_before() {
+    let mut trio = old_cluster(&COMMANDS);
+    upgrade(&mut trio, &NAMES);
+    let place = rc_rig::shell::Workplace::new(&trio.nodes[0]);
+    place.ok(r#"mkdir -p a/d; echo 1 | tee a/b a/d/c; seq 99999 > a/long; chmod 700 a/b; printf 'n\nx y\n' > table
+        echo 'tasks: {a: {task_type: command, payload: {command: cat a/b, in: [a/b, a/d], data: [a/long]}}}' > flow.yaml"#);
+
+    let files = "--in a/b --in a/d --data a/long --stdin a/long --env A=1 --out x/";
+    let requests = [
+        format!("exec --detach KEY {files} -- cat b"),
+        format!("exec --detach KEY --cwd d {files} -- make"),
+        format!("submit command KEY -p command=make {files}"),
+        format!("batch submit table --each-line KEY {files} -- sh -c 'echo \"{{}}\"'"),
+        format!("batch submit --csv table KEY {files} -- sh -c 'echo \"{{n}}\"'"),
+        "batch submit --array 1-2 KEY -- echo {.}".to_owned(),
+        "flow run flow.yaml KEY".to_owned(),
+    ];
+    for (key, request) in requests.iter().enumerate() {
+        let request = request.replace("KEY", &format!("--idempotency-key {key}"));
+        let id = place.ok(&format!("{} {request}", release().0.display()));
+        assert_eq!(place.ok(&format!("rc-node {request}")), id, "{request}");
+    }
+    assert_ne!(place.run("rc-node exec --detach --idempotency-key 0 -- true").code, 0, "another request is noticed");
+}

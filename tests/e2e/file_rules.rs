@@ -1,0 +1,237 @@
+//! The rules for a command's files where the result is not simply that of the shell: what is refused, kept or told.
+
+use crate::trio::device;
+use rc_rig::shell::Workplace;
+
+fn on_node(test: impl FnOnce(&Workplace<'_>)) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    test(&Workplace::new(&node));
+}
+
+#[test]
+fn files_that_no_pattern_matches_can_still_be_fetched() {
+    on_node(|place| {
+        let said = place.run("rc-node exec -- sh -c 'echo weights > model; echo log > ~/log'");
+        assert!(said.code == 0 && said.err.contains("model, ~/log; to get the files: rc-node workdir get"), "{said:?}");
+        place.fails("rc-node result last --out .", "rc-node workdir get");
+        assert_eq!(
+            place.ok("rc-node workdir get last --out kept; cat kept/model kept/rc-node-home/log"),
+            "weights\nlog\n"
+        );
+
+        place.fails("rc-node exec --out modle -- touch model", "rc-node workdir get");
+        place.fails("touch a; rc-node map --out modle 'cp {} model' a", "rc-node workdir get");
+        place.fails("rc-node exec --out /tmp/model -- true", "lies outside");
+    });
+}
+
+#[test]
+fn results_beside_the_current_directory_come_back_or_fail_their_file() {
+    on_node(|place| {
+        place.ok("mkdir -p Band/Album; echo 1 > Band/Album/a.flac");
+        place.ok("rc-node map 'mkdir -p ../Opus/{//} && cp {} ../Opus/{.}.opus' Band/Album/a.flac");
+        assert_eq!(place.ok("cat ../Opus/Band/Album/a.opus"), "1\n");
+
+        place.ok("echo 2 > a; echo 'mkdir -p ../Other; mv $1 ../Other' > job.sh");
+        place.fails("rc-node map --delete 'sh job.sh {}' a", "../Other/a lies outside");
+        place.fails("rc-node map --delete 'mv {} ~/' a", "~/a was written on the device");
+        assert_eq!(place.ok("cat a"), "2\n");
+    });
+}
+
+#[test]
+fn lines_of_earlier_releases_find_their_files() {
+    on_node(|place| {
+        place.ok("mkdir a; echo 1 > a/b; echo 2 > .netrc; echo 'cat b a/b ~/b ~/.netrc' > job.sh");
+        assert_eq!(place.ok("rc-node exec --in a/b -- cat b; rc-node exec --in a/b -- sh -c 'cat *'"), "1\n1\n");
+        assert_eq!(place.ok("rc-node exec --in a/b --in .netrc --in job.sh -- sh job.sh"), "1\n1\n1\n2\n");
+        assert_eq!(
+            place.ok(
+                "rc-node exec --out c --out d/ -- sh -c 'echo 3 > $TMPDIR/c; mkdir ~/d; echo 4 > ~/d/e'; cat c d/e"
+            ),
+            "3\n4\n"
+        );
+        // A hard link works only where a rename does.
+        assert_eq!(place.ok("rc-node exec --out f -- sh -c 'ls -A; echo 5 > $TMPDIR/x; ln $TMPDIR/x f'; cat f"), "5\n");
+    });
+}
+
+#[test]
+fn a_device_cannot_plant_a_link_to_other_files() {
+    on_node(|place| {
+        for target in ["../other", "/etc/passwd", ".git/config", "/usr/bin", "/usr/../etc/passwd", "a/../../other"] {
+            place.fails(&format!("rc-node exec --out link -- ln -s {target} link"), "refused to make the link");
+        }
+        place.ok("rc-node exec --out link -- ln -s /usr/rc-node-absent/python link; test -L link");
+        place.ok("rc-node exec --out link -- sh -c 'echo 1 > link'; test ! -L link");
+        assert_eq!(
+            place.ok("rc-node exec --out link -- sh -c 'ln -s $PWD/a link'; readlink link; cat .rc-node-backup/*"),
+            "a\n1\n"
+        );
+    });
+}
+
+#[test]
+fn removing_a_link_that_went_along_as_a_directory_leaves_its_target() {
+    on_node(|place| {
+        place.ok("mkdir ../photos; echo 1 > ../photos/a; ln -s ../photos link; touch go");
+        assert_eq!(
+            place.ok("rc-node map --delete --no-backup --in . 'rm -r link; : {}' go; ls; cat ../photos/a"),
+            "go\n1\n"
+        );
+    });
+}
+
+#[test]
+fn a_value_stays_a_value_in_every_verb() {
+    on_node(|place| {
+        let names = ["my photo.jpg", "$(echo RAN).txt", "it's `id` \"q\";x.a", "*.b"];
+        names.iter().for_each(|name| std::fs::write(place.here.join(name), "").expect("room"));
+        std::fs::write(place.here.join("../names"), names.join("\n")).expect("room");
+
+        let outputs = |line: &str| {
+            let rows = place.run(&format!("{line} >&2; rc-node batch results last --wait -o json")).json();
+            Vec::from_iter(
+                rows.as_array().expect("rows").iter().map(|row| row["output"].as_str().unwrap_or_default().to_owned()),
+            )
+        };
+        for word in ["{}", "\"{}\"", "'{}'"] {
+            let script = format!("printf %s {word}");
+            std::fs::write(place.here.join("script"), &script).expect("room");
+            assert_eq!(
+                outputs("rc-node batch submit ../names --each-line -- sh -c \"$(cat script)\""),
+                names,
+                "{script}"
+            );
+
+            let payload = serde_json::json!({ "command": script.replace("{}", "{{item}}"), "in": ["{{item}}"] });
+            let flow =
+                serde_json::json!({ "tasks": { "a": { "task_type": "command", "each": names, "payload": payload } } });
+            std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
+            assert_eq!(outputs("rc-node flow run flow.json"), names, "{script}");
+        }
+
+        assert_eq!(outputs("echo 'echo a | tr a b' | rc-node batch submit --each-line -- sh -c {}"), ["b"]);
+        assert_eq!(outputs("echo d/a.b | rc-node batch submit --each-line -- echo {/.}"), ["a"]);
+        assert_eq!(place.ok("rc-node map --env 'STEM={.}' 'printenv STEM; : {}' my*"), "my photo\n");
+        place.fails("rc-node batch submit ../names --each-line -- sh -c 'eval echo {}'", "could run a part");
+
+        place.ok("printf 'n,rate\n1,fast\n' > table");
+        for word in ["${rate}", "$rate", "{rate:.2f}", "rate=${rate:-1}", "{ rate }"] {
+            place.fails(
+                &format!("rc-node batch submit --csv table -- sh -c 'echo {{n}} {word}'"),
+                "would not be filled",
+            );
+        }
+        assert_eq!(outputs("rc-node batch submit --csv table --env rate={rate} -- sh -c 'echo ${rate}'"), ["fast"]);
+    });
+}
+
+#[test]
+fn every_verb_has_a_dry_run_that_submits_nothing() {
+    on_node(|place| {
+        place.ok("mkdir -p src/build in; echo build > src/.gitignore; touch src/a.c in/x job.py");
+        place.ok("echo 'tasks: {a: {task_type: command, payload: {command: python3 job.py, in: [src]}}}' > flow.yaml");
+        let verbs =
+            ["exec", "map in/x", "watch in", "batch submit --array 1-2", "schedule add a @daily", "serve add a"];
+        let lines = verbs.map(|verb| format!("{verb} --in src --script job.py"));
+        for line in lines
+            .iter()
+            .map(String::as_str)
+            .chain(["flow run flow.yaml", "submit command --in src -p 'command=python3 job.py'"])
+        {
+            let said = place.ok(&format!("rc-node {line} --dry-run 2>&1"));
+            assert!(
+                ["python3 job.py", "in: ", "a.c", "left out: src/build"].iter().all(|text| said.contains(text)),
+                "{line}: {said}"
+            );
+        }
+        assert_eq!(place.ok("rc-node ps -o id"), "");
+
+        for verb in ["exec --detach", "batch submit --array 1", "schedule add a @yearly", "serve add a --dry-run"] {
+            let said = place.ok(&format!("rc-node {verb} -- cat job.py 2>&1"));
+            assert!(said.contains("job.py, which does not go along"), "{verb}: {said}");
+        }
+        place.ok("rc-node batch submit --array 1 --in src --cwd src --wait -- sh -c 'test -f a.c'");
+    });
+}
+
+#[test]
+fn watch_keeps_the_result_of_an_earlier_file_with_the_same_name() {
+    on_node(|place| {
+        let kept = place.ok("mkdir scans done
+            rc-node watch --existing --quiet 0s --delete scans -- 'tr a-z A-Z < {} > done/{/} && rm {}' >&2 &
+            for text in invoice contract; do
+                echo $text > new; mv new scans/1
+                timeout 60 sh -c 'while [ -e scans/1 ]; do sleep 0.1; done' || break
+            done
+            kill $!; cat done/.rc-node-backup/* done/1");
+        assert_eq!(kept, "INVOICE\nCONTRACT\n");
+    });
+}
+
+#[test]
+fn a_database_travels_with_its_log_and_is_not_replaced_while_it_is_open() {
+    rc_rig::needs!(Program("sqlite3"));
+    on_node(|place| {
+        let while_open = |lines: &str| {
+            std::fs::write(place.here.join("lines"), lines).expect("room");
+            let fill = "PRAGMA journal_mode=wal; CREATE TABLE t(a); INSERT INTO t VALUES (1)";
+            let rest = "'.system sh lines > said' 'INSERT INTO t VALUES (2)'";
+            place.ok(&format!("rm -f db*; sqlite3 db '{fill}' {rest} >&2; cat said; sqlite3 db 'SELECT sum(a) FROM t'"))
+        };
+        for verb in ["map --delete 'sqlite3 {} \"SQL\"' db", "exec --in db --out '**' -- sqlite3 db 'SQL'"] {
+            let run = |sql| while_open(&format!("rc-node {} || echo failed", verb.replace("SQL", sql)));
+            assert_eq!(run("SELECT count(a) FROM t"), "1\n3\n", "{verb}");
+            assert_eq!(run("INSERT INTO t VALUES (10)"), "failed\n3\n", "{verb}");
+        }
+
+        // As after a crash of its program.
+        while_open("cp db left; cp db-wal left-wal");
+        assert_eq!(
+            place
+                .ok("rc-node map 'sqlite3 {} \"INSERT INTO t VALUES (10)\"' left; sqlite3 left 'SELECT sum(a) FROM t'"),
+            "11\n"
+        );
+    });
+}
+
+#[test]
+fn a_result_is_synced_before_its_name_and_its_name_before_the_original_goes() {
+    rc_rig::needs!(Program("strace"));
+    on_node(|place| {
+        let calls = place.ok("echo 1 > a; strace -fy -o ../calls -e fsync,/rename,/unlink,write rc-node map --delete 'gzip {}' a; cat ../calls");
+        let mut calls = calls.lines();
+        for [call, path] in
+            [["fsync", ".part>"], ["rename", "a.gz\""], ["fsync", "/here>"], ["unlink", "/a\""], ["write", "/map/"]]
+        {
+            assert!(calls.any(|line| line.contains(call) && line.contains(path)), "no {call} of {path} in its turn");
+        }
+    });
+}
+
+#[test]
+fn resume_repeats_a_result_that_was_not_confirmed_and_is_not_as_written() {
+    on_node(|place| {
+        let resume = "rc-node map --resume 'cat {} > {}.out' a; cat a.out";
+        place.ok(&format!("echo new > a; {resume}; echo old > a.out"));
+        assert_eq!(place.ok(resume), "old\n", "an edit stays");
+        assert_eq!(place.ok(&format!("sed -i '/^\\[/d' $RC_NODE_DATA_DIR/map/*; {resume}")), "new\n");
+    });
+}
+
+#[test]
+fn fetching_from_a_batch_succeeds_only_if_all_is_there() {
+    on_node(|place| {
+        place.ok("rc-node batch submit --array 0-600:600 -- sleep");
+        for verb in ["files", "results"] {
+            place.fails(&format!("rc-node batch {verb} last"), "have not ended");
+        }
+        place.fails(
+            "rc-node batch cancel last; rc-node batch show last --wait || rc-node batch files last",
+            "were cancelled",
+        );
+    });
+}
