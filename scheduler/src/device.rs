@@ -136,6 +136,9 @@ impl Capacity {
     /// a permission because coordinators of all versions compare those.
     #[doc(hidden)]
     pub const DATA_CAPABILITY: &'static str = "data";
+    /// A task that requires this only takes turns with its dependencies: it starts when they have ended in any way.
+    #[doc(hidden)]
+    pub const LANES_CAPABILITY: &'static str = "lanes";
 
     /// The entry of `permissions` by which the owner of a device lets tasks install software.
     #[doc(hidden)]

@@ -161,6 +161,7 @@ impl DependencyTracker {
         {
             return Some(NextAction::Wait(retried + PERIOD));
         }
+        let is_in_lane = entry.spec().required_permissions.contains(crate::Capacity::LANES_CAPABILITY);
         let (mut done, mut waits) = (Vec::new(), false);
         for group in open_groups(entry) {
             let (mut values, mut whole) = (Bytes::default(), true);
@@ -168,6 +169,7 @@ impl DependencyTracker {
                 match self.dependencies.get(task).and_then(|dependency| dependency.end.as_ref()) {
                     Some(DependencyOutcome::Completed(body)) if group.used => values = body.clone(),
                     Some(DependencyOutcome::Completed(_)) => {}
+                    Some(_) if is_in_lane && !group.used => {}
                     Some(DependencyOutcome::Other(status)) => {
                         return Some(failed(format!("dependency {task} did not complete: {status}")));
                     }

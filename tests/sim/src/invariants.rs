@@ -172,6 +172,9 @@ pub(crate) fn taken_down(world: &mut SimWorld, task: TaskId) {
 pub(crate) fn settled(world: &mut SimWorld, device: usize, task: TaskId, settled: &SettledFact) {
     require!(world, only_real_crashes_fail_a_task, device, task, settled);
     require!(world, a_task_fails_when_its_devices_have_left, device, task, settled);
+    if let Err(text) = a_task_starts_after_its_dependencies::check_end(world, task, settled) {
+        world.fail("a_task_starts_after_its_dependencies", text);
+    }
 }
 
 /// Checks before a device submits the task of a due time.

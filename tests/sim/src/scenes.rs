@@ -372,6 +372,7 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "a-large-batch", about: "a batch has more tasks than a device keeps", draw: flows::a_large_batch },
     Scene { name: "a-long-batch", about: "a batch takes longer than the retention", draw: flows::a_long_batch },
+    Scene { name: "lanes", about: "tasks take turns, and some fail", draw: flows::lanes },
     Scene {
         name: "a-schedule",
         about: "a schedule's tasks are due while one device at a time is away for longer than ended tasks are kept",

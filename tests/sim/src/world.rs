@@ -297,6 +297,12 @@ impl SimWorld {
     /// Replaces all submits in the queue by those of the scripts.
     pub fn enlist(&mut self) {
         self.queue.retain(|event| !matches!(event, SimEvent::Client(_)));
+        let lanes = rc_scheduler::Capacity::LANES_CAPABILITY;
+        if self.scripts.iter().any(|script| script.spec.required_permissions.contains(lanes)) {
+            for device in &mut self.devices {
+                device.capacity.permissions.insert(lanes.to_owned());
+            }
+        }
         let mut index = 0;
         while index < self.scripts.len() {
             let script = &self.scripts[index];

@@ -1,9 +1,10 @@
-//! An attempt starts only after all dependencies of its task have completed, and gets the results that it uses.
+//! An attempt starts only after all dependencies of its task have completed, and gets the results that it uses. A
+//! task in a lane waits only for their ends.
 
 use super::CheckResult;
 use crate::oracle::ObservedStart;
 use crate::world::SimWorld;
-use rc_scheduler::{StartAttempt, TaskId, TaskVerdict};
+use rc_scheduler::{Capacity, ErrorClass, SettledFact, StartAttempt, TaskId, TaskSpec, TaskVerdict};
 
 /// Checks a start.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
@@ -15,7 +16,8 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
             _ => None,
         })
     };
-    if let Some(dep) = start.spec.after.iter().find(|dep| results(dep).next().is_none()) {
+    let has_made_way = |dep| is_in_lane(&start.spec) && world.oracle.settlements.contains_key(dep);
+    if let Some(dep) = start.spec.after.iter().find(|dep| results(dep).next().is_none() && !has_made_way(*dep)) {
         return Err(format!("{}, but {} has no result", name(), world.names.t(*dep)));
     }
     let used: Vec<TaskId> = start.spec.uses.iter().map(|place| start.spec.after[*place as usize]).collect();
@@ -30,6 +32,20 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
         if !results(dep).any(|epoch| text.ends_with(&format!("\"epoch\":\"{}\"}}", began(epoch)))) {
             return Err(format!("{} with {text:?} as the result of {}", name(), world.names.t(*dep)));
         }
+    }
+    Ok(())
+}
+
+fn is_in_lane(spec: &TaskSpec) -> bool {
+    spec.required_permissions.contains(Capacity::LANES_CAPABILITY)
+}
+
+/// Checks an end.
+pub fn check_end(world: &SimWorld, task: TaskId, settled: &SettledFact) -> CheckResult {
+    if matches!(settled.verdict, TaskVerdict::Failed { class: ErrorClass::DependencyFailed, .. })
+        && world.tasks.iter().any(|(script, id)| *id == task && is_in_lane(&world.scripts[*script].spec))
+    {
+        return Err(format!("{} fails because of the task before it in its lane", world.names.t(task)));
     }
     Ok(())
 }

@@ -51,6 +51,10 @@ mutations! {
         "replication/purge.rs": "over_for < *keep" => "!MUTANT && over_for < *keep";
     }
 
+    "a failure ends its lane" breaks "29" in Scene("lanes") => {
+        "coordinator/dependencies.rs": "if is_in_lane && " => "if !MUTANT && is_in_lane && ";
+    }
+
     "a task is not evaluated when a group of its dependencies is complete" breaks "29" in Scene("a-chain") => {
         "coordinator/dependencies.rs": "if *unknown == 0 || !is_completed {" => "if (!MUTANT && *unknown == 0) || !is_completed {";
     }

@@ -128,3 +128,19 @@ pub(super) fn a_long_batch(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// Three lanes in which every fourth task fails, while devices crash.
+pub(super) fn lanes(seed: u64) -> Scenario {
+    const TASKS: usize = 12;
+    let (mut scenario, _) = tasks(seed, FaultClass::CrashOne, 3 + seed as usize % 3, TASKS);
+    for (index, script) in &mut scenario.scripts {
+        script.at = CALM_BEFORE;
+        script.batch = if *index == 0 { TASKS - 1 } else { 0 };
+        script.after = index.checked_sub(3);
+        script.also_after.clear();
+        script.uses = false;
+        script.plot = if index % 4 == 0 { AttemptPattern::Final } else { AttemptPattern::Ok };
+        script.spec.required_permissions.insert(rc_scheduler::Capacity::LANES_CAPABILITY.to_owned());
+    }
+    scenario
+}
