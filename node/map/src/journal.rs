@@ -10,6 +10,7 @@ pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, Sy
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
+use entry::{Addition, json_line};
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
@@ -19,7 +20,7 @@ use std::fs::{self, File, Metadata};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// Journals of `map` that nobody has continued for so long are deleted. Those of `watch` stay.
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
@@ -103,6 +104,8 @@ pub struct MapJournal {
     inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
+    /// The additions of commands that an earlier run has not finished.
+    additions: Vec<Addition>,
     writer: Option<File>,
     /// The mark of the last entry with results.
     mark: SyncMark,
@@ -134,6 +137,7 @@ impl MapJournal {
             old,
             mark,
             confirmed,
+            additions: Vec::new(),
             writer: None,
             is_anew: false,
         })
@@ -178,10 +182,27 @@ impl MapJournal {
         let path = self.path.clone();
         // A crash may have cut the last line.
         Self::read(&path, |line| match JournalEntry::of_line(line) {
-            Some(entry) => self.note_results(&entry, 0),
+            Some(entry) => {
+                self.note_results(&entry, 0);
+                // A change of the file is noted ahead. Once it has followed, the stamp no longer fits.
+                let is_finished = entry.state == FileState::Done && !entry.is_changed;
+                self.additions.retain(|addition| !is_finished || addition.by.0 != entry.file);
+            }
+            None if let Ok(addition) = serde_json::from_slice::<Addition>(line) => {
+                let FileVersion { path, stamp, content } = &addition.to;
+                let (path, file) = (self.full(path), addition.by.0);
+                // A power cut may have taken it back.
+                if ShortHash::stamp_at(&path) == Some(*stamp) {
+                    self.results.insert(
+                        ShortHash::of_path(&path),
+                        ResultOwner { file, number: 0, stamp: *stamp, content: *content },
+                    );
+                    self.additions.push(addition);
+                }
+            }
             None if line == OLD_ANEW => self.old.clear(),
             None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
-                self.confirmed.extend([(run, count)])
+                self.confirmed.extend([(run, count)]);
             }
             None => self.old.extend(ShortHash::of_hex(line)),
         })?;
@@ -272,7 +293,11 @@ impl MapJournal {
         }
         let is_lost = |path: &&BytePath| {
             let path = self.full(path);
-            let may_be_lost = entry.mark.is_some() || path.metadata().is_ok_and(|metadata| metadata.len() == 0);
+            let may_be_lost = match (path.metadata(), entry.noted_at) {
+                (Ok(metadata), None) => metadata.len() == 0,
+                (Ok(metadata), noted_at) => metadata.modified().ok().and_then(milliseconds) <= noted_at,
+                (Err(_), noted_at) => noted_at.is_some(),
+            };
             may_be_lost && self.owner(ShortHash::of_path(&path)).map(|last| last.stamp) != ShortHash::stamp_at(&path)
         };
         entry.wrote.iter().map(|file| &file.path).find(is_lost)
@@ -326,6 +351,7 @@ impl MapJournal {
     pub fn begin_anew(&mut self) {
         self.results.clear();
         self.inputs.clear();
+        self.additions.clear();
         self.is_anew = true;
     }
 
@@ -381,10 +407,21 @@ impl MapJournal {
         if !entry.wrote.is_empty() {
             self.mark.1 += 1;
             entry.mark = Some(self.mark);
+            entry.noted_at = milliseconds(SystemTime::now());
         }
         self.append(&entry.line())?;
         self.remember(entry, number);
         Ok(())
+    }
+
+    /// Notes that the command for a file has added to a result, so that it does not do so twice.
+    pub fn note_addition(&mut self, by: GroupMember, to: FileVersion) -> Result<(), MapError> {
+        self.append(&json_line(&Addition { by: (by.file, by.stamp), to }))
+    }
+
+    /// Whether the command for a file has added to this result in a run that was killed then.
+    pub fn has_added(&self, by: GroupMember, path: &Path) -> bool {
+        self.additions.iter().any(|addition| addition.by == (by.file, by.stamp) && self.full(&addition.to.path) == path)
     }
 
     /// Its file.
@@ -411,7 +448,7 @@ impl MapJournal {
             return Ok(());
         }
         self.inputs.insert(version.input.clone(), None);
-        self.append(&[serde_json::to_vec(version).unwrap_or_default(), b"\n".to_vec()].concat())
+        self.append(&json_line(version))
     }
 
     fn append(&mut self, line: &[u8]) -> Result<(), MapError> {
@@ -433,10 +470,15 @@ impl MapJournal {
                 );
             }
             durable::replace(&self.path, &lines, |_| Ok(())).map_err(&unwritten)?;
+            self.writer = None;
         }
         // One call for each line, so that runs at the same time do not mix theirs.
         self.writer()?.write_all(line).map_err(unwritten)
     }
+}
+
+fn milliseconds(time: SystemTime) -> Option<u128> {
+    time.duration_since(SystemTime::UNIX_EPOCH).ok().map(|since| since.as_millis())
 }
 
 #[cfg(test)]

@@ -149,6 +149,14 @@ pub struct GroupMember {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncMark(pub(super) u32, pub(super) u64);
 
+/// A command has added to a result that others add to as well. Its entry follows, unless this program is killed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Addition {
+    /// The command's first file, with its stamp.
+    pub(super) by: (ShortHash, Option<ShortHash>),
+    pub(super) to: FileVersion,
+}
+
 /// The work of a command on one file, or on a group. A later entry of a file replaces it for that file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct JournalEntry {
@@ -197,6 +205,9 @@ pub struct JournalEntry {
     /// The names of its results may not be on the disk, unless a later line confirms this mark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<SyncMark>,
+    /// When it was written, in milliseconds since 1970. A result with a later date was edited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub noted_at: Option<u128>,
 }
 
 impl JournalEntry {
@@ -230,8 +241,12 @@ impl JournalEntry {
     }
 
     pub(super) fn line(&self) -> Vec<u8> {
-        let mut line = serde_json::to_vec(self).expect("all keys of an entry are text");
-        line.push(b'\n');
-        line
+        json_line(self)
     }
+}
+
+pub(super) fn json_line(value: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(value).expect("all keys in a journal are text");
+    line.push(b'\n');
+    line
 }

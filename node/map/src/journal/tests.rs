@@ -108,3 +108,19 @@ fn digests_are_written_as_in_the_journals_of_earlier_versions() {
         assert_eq!(ShortHash::of_hex(text.as_bytes()), Some(ShortHash::of(bytes)));
     }
 }
+
+#[test]
+fn an_unconfirmed_result_is_lost_if_it_is_older_than_its_entry_and_edited_if_it_is_newer() {
+    let dir = Dir(tempfile::tempdir().unwrap());
+    let mut journal = dir.open();
+    journal.add(JournalEntry { wrote: vec![dir.put("out", "1")], ..dir.done("a") }, 1).unwrap();
+    let is_done_with = |date| {
+        File::options().write(true).open(dir.path("out")).unwrap().set_modified(date).unwrap();
+        matches!(dir.verdict("a"), Some(JournalVerdict::Done { altered: Some(_) }))
+    };
+
+    assert!(is_done_with(SystemTime::now() + Duration::from_secs(1)));
+    assert!(!is_done_with(SystemTime::UNIX_EPOCH));
+    journal.confirm(journal.mark()).unwrap();
+    assert!(is_done_with(SystemTime::UNIX_EPOCH));
+}
