@@ -60,19 +60,22 @@ impl DataRig {
 async fn data_has_its_name_and_mode_and_is_made_once() {
     for rig in DataRig::all().await {
         let tier = rig.cell.tier;
-        let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat a; stat -Lc %a bin/a.sh";
+        let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat $TMPDIR/a; stat -Lc %a bin/a.sh";
         assert_eq!(rig.run("bin/a.sh", line).await.unwrap(), "ran\na.sh\nkept\n555\n", "{tier:?}");
-        let (place, other) = tokio::join!(rig.run("c.sh", "realpath c.sh"), rig.run("d/c.sh", "realpath d/c.sh"));
+        let identity = "stat -Lc %d:%i:%z c.sh";
+        let below = format!("cd d; {identity}");
+        let (place, other) = tokio::join!(rig.run("c.sh", identity), rig.run("d/c.sh", &below));
         let place = place.unwrap();
         assert_eq!(other.unwrap(), place, "{tier:?}");
         assert_eq!(rig.run("b.txt", "stat -Lc %a b.txt").await.unwrap(), "444\n", "{tier:?}");
-        assert_eq!(rig.run("c.sh", "./c.sh >/dev/null && realpath c.sh").await.unwrap(), place, "{tier:?}");
+        assert_eq!(rig.run("c.sh", &format!("./c.sh >/dev/null && {identity}")).await.unwrap(), place, "{tier:?}");
         if tier > SandboxTier::Limits {
+            let place = rig.run("c.sh", "realpath c.sh").await.unwrap();
             let seen = rig.run("b.txt", &format!("cat {} || echo hidden", place.trim())).await.unwrap();
             assert_eq!(seen, "hidden\n", "{tier:?}: the data of another task");
         }
         if tier == SandboxTier::Namespaces {
-            assert_eq!(rig.run("a.sh", "echo x >/tmp/x && cat x").await.unwrap(), "x\n");
+            assert_eq!(rig.run("a.sh", "echo x >/tmp/x && cat $TMPDIR/x").await.unwrap(), "x\n");
         }
     }
 }

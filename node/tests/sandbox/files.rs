@@ -101,7 +101,7 @@ async fn what_programs_need_is_there() {
         let text = cell
             .shell(
                 "set -e; echo a >b; mkdir c; mv b c; cat c/b; echo $((6*7)) | sort; ls /usr/bin/env; awk 'BEGIN{print 3}'; \
-                 echo gone >/dev/null; head -c 4 /dev/urandom | wc -c; mktemp -p \"$TMPDIR\" >/dev/null; cd ~; echo >x; \
+                 echo gone >/dev/null; head -c 4 /dev/urandom | wc -c; mktemp -p \"$TMPDIR\" >/dev/null; echo >~/x; \
                  command -v sh >/dev/null; find . -name b",
             )
             .await;

@@ -80,7 +80,7 @@ impl TaskDirs {
 
     /// The directories beside the work directory, each with its name for users.
     fn others(&self) -> impl Iterator<Item = (&Path, &'static str)> {
-        [(&*self.home, "~/"), (&*self.tmp, "/tmp/")].into_iter().filter(|(dir, _)| *dir != self.work)
+        [(&*self.home, "~"), (&*self.tmp, "/tmp")].into_iter().filter(|(dir, _)| *dir != self.work)
     }
 
     /// Moves the entries of those directories into the work directory that these patterns name, and that it lacks.
@@ -106,14 +106,14 @@ impl TaskDirs {
         let left = self.others().flat_map(|(dir, shown)| {
             let (hidden, others): (Vec<_>, Vec<_>) = names_in(dir).partition(is_hidden);
             let names = others.into_iter().chain(hidden).take(NAMED_MAX);
-            names.map(|name| BytePath([shown.as_bytes(), name.as_encoded_bytes()].concat()))
+            names.map(|name| BytePath([shown.as_bytes(), b"/", name.as_encoded_bytes()].concat()))
         });
         left.collect()
     }
 
-    /// Whether the command has left anything there.
+    /// Whether the command has left anything there but caches and settings.
     pub(super) fn has_files_outside(&self) -> bool {
-        self.others().any(|(dir, _)| names_in(dir).next().is_some())
+        self.others().any(|(dir, _)| names_in(dir).any(|name| !is_hidden(&name)))
     }
 
     /// Moves those directories into the work directory, unless they are empty, so that they are kept with it.

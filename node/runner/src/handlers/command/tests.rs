@@ -113,7 +113,8 @@ async fn the_environment_is_clean_and_the_work_directory_private() {
     let done = fixture.shell(script).await.unwrap();
     let lines: Vec<_> = done["stdout"].as_str().unwrap().lines().collect();
     assert!(Path::new(lines[0]).starts_with(&fixture.root) && !Path::new(lines[0]).exists());
-    assert_eq!(lines[1..], [lines[0], lines[0], "700", "0077", "0", "1024"]);
+    let beside = |name| Path::new(lines[0]).with_file_name(name).display().to_string();
+    assert_eq!(lines[1..], [&*beside("home"), &beside("tmp"), "700", "0077", "0", "1024"]);
     assert!(Path::new("/proc").exists(), "the link in it was not followed");
 }
 
