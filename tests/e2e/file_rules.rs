@@ -38,6 +38,12 @@ fn results_beside_the_current_directory_come_back_or_fail_their_file() {
         place.fails("rc-node map --delete 'sh job.sh {}' a", "../Other/a lies outside");
         place.fails("rc-node map --delete 'mv {} ~/' a", "~/a was written on the device");
         assert_eq!(place.ok("cat a"), "2\n");
+        place.ok("rc-node map 'sort {} > ~/scratch; uniq ~/scratch > b' a; cmp a b");
+
+        place.ok("echo 'cp ../Opus/Band/Album/a.opus copy$1' > job.sh");
+        place.ok("rc-node batch submit --array 1 --in ../Opus --in job.sh --out 'copy*' --wait -- sh job.sh");
+        place.ok("rc-node exec --in ../Opus --in job.sh --out 'copy*' -- sh job.sh 2");
+        assert_eq!(place.ok("cat copy1 copy2"), "1\n1\n");
     });
 }
 
@@ -142,7 +148,7 @@ fn every_verb_has_a_dry_run_that_submits_nothing() {
             .map(String::as_str)
             .chain(["flow run flow.yaml", "submit command --in src -p 'command=python3 job.py'"])
         {
-            let said = place.ok(&format!("rc-node {line} --dry-run 2>&1"));
+            let said = place.ok(&format!("rc-node {line} --dry-run 2>&1")).replace('\'', "");
             assert!(
                 ["python3 job.py", "in: ", "a.c", "left out: src/build"].iter().all(|text| said.contains(text)),
                 "{line}: {said}"
@@ -226,12 +232,45 @@ fn resume_repeats_a_result_that_was_not_confirmed_and_is_not_as_written() {
 fn fetching_from_a_batch_succeeds_only_if_all_is_there() {
     on_node(|place| {
         place.ok("rc-node batch submit --array 0-600:600 -- sleep");
-        for verb in ["files", "results"] {
-            place.fails(&format!("rc-node batch {verb} last"), "have not ended");
-        }
+        place.fails("rc-node batch files last", "have not ended");
         place.fails(
             "rc-node batch cancel last; rc-node batch show last --wait || rc-node batch files last",
             "were cancelled",
         );
+    });
+}
+
+#[test]
+fn a_batch_with_jobs_takes_turns_and_goes_on_after_a_failure() {
+    on_node(|place| {
+        let job = "sh -c 'date +%s%N; sleep 0.2; date +%s%N; [ {} != 2 ]'";
+        let rows = place
+            .run(&format!(
+                "rc-node batch submit --array 1-4 --jobs 1 -- {job} >&2; rc-node batch results last --wait -o json"
+            ))
+            .json();
+        let outputs = rows.as_array().expect("rows").iter().filter_map(|row| row["output"].as_str());
+        let times: Vec<_> = outputs.flat_map(str::lines).collect();
+        assert!(times.len() == 8 && times.is_sorted(), "{rows}");
+    });
+}
+
+#[test]
+fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
+    rc_rig::needs!(Program("strace"));
+    on_node(|place| {
+        for (name, then, left) in [("removed", "rm {}", ""), ("edited", "sed -i s/^/x/ {}", "x1")] {
+            let map = format!("rc-node map --resume --delete 'cat {{}} >> all; {then}' a");
+            let mut cut_short = 0;
+            for nth in 1..=10 {
+                let cd = format!("mkdir -p {name}{nth}; cd {name}{nth}");
+                let kill = format!("strace -f -o /dev/null -e inject=fsync:signal=KILL:when={nth}");
+                let state = place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map}; cat all a | xargs"));
+                cut_short += usize::from(state.trim() == "0 1 1");
+                let state = place.ok(&format!("{cd}; {map}; cat all a | xargs"));
+                assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{nth}");
+            }
+            assert!(cut_short > 0, "no kill came between the two changes");
+        }
     });
 }

@@ -100,6 +100,10 @@ pub struct InputDetails {
     /// The number of entries of `in` that come from lists of results, and do not count toward its limit.
     #[serde(skip_serializing_if = "is_default")]
     pub passed: usize,
+    /// The directory that stands for the submitter's current one, if the command has files above it. Results are saved
+    /// without this beginning of their paths.
+    #[serde(skip_serializing_if = "is_default")]
+    pub results_in: Option<BytePath>,
     /// Symbolic links to create, which come from the result of another command.
     #[serde(skip_serializing_if = "is_default")]
     pub links: Vec<FileLink>,

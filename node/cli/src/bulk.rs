@@ -27,6 +27,7 @@ use rc_node_model::api::{
     unseen_device,
 };
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::LANE_LABEL;
 use rc_node_model::request::TaskRequest;
 use rc_node_sweep::ParameterTable;
 use serde::de::IgnoredAny;
@@ -254,6 +255,12 @@ impl<'a> BatchInput<'a> {
                 RawObject::of(&TaskRequest { metadata, ..TaskRequest::command(&payload) })?
             }
         };
+        if let Some(lanes) = self.args.jobs.map(usize::from) {
+            let name = |index: usize| format!("job-{}", index + 1);
+            task.set("name", name(index))?;
+            task.set("after", Vec::from_iter(index.checked_sub(lanes).map(name)))?;
+            task.set("labels", BTreeMap::from([(LANE_LABEL, (index % lanes + 1).to_string())]))?;
+        }
         task.apply(&self.flags)?;
         serde_json::to_writer(out, &task).map_err(wrong)
     }

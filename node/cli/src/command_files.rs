@@ -51,8 +51,14 @@ impl CommandFlags {
     /// The facts that the names of the inputs depend on, for a command with these words.
     pub(crate) fn naming(&self, words: &[String], is_keyed: bool) -> InputNaming {
         let command = [words, &self.env, self.cwd.as_slice()].concat().join(" ");
-        // Whoever fetches results later does not know that the command has started further down.
-        InputNaming { command, outs: patterns(&self.outs), is_keyed, may_climb: self.outs.is_empty() }
+        // From another directory, `..` means something else than here.
+        InputNaming {
+            command,
+            outs: patterns(&self.outs),
+            is_keyed,
+            may_climb: self.cwd.is_none(),
+            may_save_above: false,
+        }
     }
 
     /// The spec without its standard input. `input` reads a value of `--in` or `--data`, and gets the flag's name.

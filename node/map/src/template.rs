@@ -201,13 +201,9 @@ impl CommandTemplate {
         self.line.words.iter().any(|word| word.is_pattern || word.pieces.contains(&WordPiece::Computed))
     }
 
-    /// Whether the command line names a place outside of the work directory, which is `~/NAME` or `/tmp/NAME`, and means
-    /// one on this device by that.
+    /// Whether `~/NAME` or `/tmp/NAME` means a place on this device to the command, and no temporary file.
     pub fn means_local(&self, place: &str) -> bool {
-        match place.strip_prefix('~') {
-            Some(_) => self.line.variables.contains("HOME"),
-            None => self.command.contains(place) && std::path::Path::new(place).is_dir(),
-        }
+        place.starts_with('~') || self.command.contains(place) && std::path::Path::new(place).is_dir()
     }
 
     fn runs(&self, program: &str) -> bool {

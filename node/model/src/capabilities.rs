@@ -25,7 +25,11 @@ const FIELD_CAPABILITIES: &[(&str, &str)] = &[
 
 /// The capabilities of this version.
 pub fn all() -> impl Iterator<Item = &'static str> {
-    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([Capacity::DATA_CAPABILITY, SERVICES_CAPABILITY])
+    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([
+        Capacity::DATA_CAPABILITY,
+        Capacity::LANES_CAPABILITY,
+        SERVICES_CAPABILITY,
+    ])
 }
 
 /// The capabilities that this device lists. Windows can neither give a command a terminal nor ask it to save its state.

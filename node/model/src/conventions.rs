@@ -155,6 +155,9 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
 /// The label that the tasks of one `map` command share, so that their failures are one notification.
 #[doc(hidden)]
 pub const MAP_LABEL: &str = "map";
+/// The label of a task that starts when those in its `after` have ended in any way, with the number of its lane.
+#[doc(hidden)]
+pub const LANE_LABEL: &str = "rc-lane";
 /// The label that says whether the failure of a task is notified.
 #[doc(hidden)]
 pub const NOTIFY_LABEL: &str = "notify";

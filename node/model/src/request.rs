@@ -273,6 +273,9 @@ impl TaskRequest {
         let capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
         permissions.extend(capabilities.into_iter().map(str::to_owned));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
+        if labels.contains_key(crate::conventions::LANE_LABEL) {
+            permissions.insert(rc_scheduler::Capacity::LANES_CAPABILITY.to_owned());
+        }
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
         let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();

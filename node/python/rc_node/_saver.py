@@ -293,7 +293,8 @@ class FileSaver:
         if left and result.status == "completed":
             rescue = f"; to get the files: rc-node workdir get {result.task_id}" * ("workdir_kept" in self._value)
             text = f"not fetched, because nothing in `out` matches: {left}{rescue}"
-            if self._details.get("unmatched") and not self._fetched and not self._written:
+            is_empty = not self._fetched and not self._written
+            if any(is_empty or not re.search(r"[*?[{]", out) for out in self._details.get("unmatched", [])):
                 self._missing.append(text)
             else:
                 log.warning("%s", text)

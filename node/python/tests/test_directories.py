@@ -80,7 +80,7 @@ class Directories(NodeCase):
         for run in self.clients():
             self.assertEqual(run(f"cd src; {LIST}", files=[root / "src"]).stdout, expected.stdout)
             done = run(
-                "test -L model -a -L d && cat model d/link b",
+                "! stat -Lc %A model d/link | grep w && cat model d/link b",
                 data={"model": root / "model", "d": root / "src", "b": b"b"},
             )
             self.assertEqual(done.text, "m\n1\nb")
@@ -104,7 +104,7 @@ class Directories(NodeCase):
         root = self.tree()
         (root / "model").write_bytes(b"m" * 100_000)
         for run in self.clients():
-            done = run("test -L model", files={".": root}, data=[root / "model"]).check()
+            done = run("ls -lL model | grep ^-r--", files={".": root}, data=[root / "model"]).check()
             self.assertLess(self.client.task(done.result.task_id)["payload"]["in"][0]["bytes"], 100_000)
 
     def test_a_home_directory_needs_a_confirmation(self):

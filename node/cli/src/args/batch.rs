@@ -218,6 +218,9 @@ pub(crate) struct BatchSubmitArgs {
     /// Run the command once for each number, e.g. 1-1000, or 0-90:10 in steps of 10
     #[arg(long, value_name = "FROM-TO[:STEP]", requires = "program", conflicts_with = "each_line")]
     pub(crate) array: Option<String>,
+    /// Run at most N commands at once: each starts when the one N places before it has ended [default: all that fit]
+    #[arg(short, long, value_name = "N", requires = "program", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub(crate) jobs: Option<u16>,
     /// A description of the batch; by default its command, unless it has a name or an idempotency key
     #[arg(long, value_name = "TEXT")]
     pub(crate) description: Option<String>,

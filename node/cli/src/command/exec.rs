@@ -58,7 +58,7 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         args.files.stdin = Some(STDIN.into());
     }
     let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
-    naming.may_climb |= !args.detach && !args.all;
+    naming.may_save_above = !args.detach && !args.all;
     let mut files = CommandFiles::open(&args.files, naming)?;
 
     // Check the request before starting or uploading anything.
@@ -266,7 +266,9 @@ pub(super) async fn see_through(
             }
             if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
-                let hint = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code));
+                let hint = hints::shell(&args.argv, code)
+                    .or_else(|| hints::repository(args))
+                    .or_else(|| hints::missing_file(args, code));
                 let kept = super::workdir::listing(&view)
                     .filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
                 let kept = kept.filter(|_| progress.is_terminal()).map(|command| {

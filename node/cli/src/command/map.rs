@@ -35,6 +35,7 @@ use rc_node_model::routes::{BLOBS, CANCEL, MAP_COMPLETED, MapCompletedQuery, NOT
 use rc_node_model::states::DeviceState;
 use rc_scheduler::Reason;
 use report::MapReport;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -159,6 +160,7 @@ impl MapRun<'_> {
         let (mut next, mut has_more, mut number) = (None::<(Vec<OsString>, u64, u64)>, true, 0);
         let mut group = NameGroup::default();
         let mut stuck = MapStallDetector { since: Instant::now(), said: false };
+        let mut online = BTreeSet::new();
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while has_more || next.is_some() || !running.is_empty() {
@@ -203,8 +205,9 @@ impl MapRun<'_> {
                 }
                 _ = tick.tick() => {
                     // The node may be about to start again.
-                    if jobs.is_none() && let Ok(slots) = slots(session).await {
-                        room.usual = slots;
+                    if let Ok(peers) = session.client.call(PEERS.call()).await {
+                        room.usual = slots(&peers);
+                        note_outages(&peers, &mut online, report);
                     }
                     work.inline_room.set(inline_room(&mut session.client).await);
                     let task = work.tasks.borrow().values().next().cloned();
@@ -244,15 +247,30 @@ async fn room_for_files(session: &mut NodeSession) -> Result<u64, CliError> {
     Ok(session.client.call(BLOBS.call()).await?.max_bytes / ROOM_SHARE)
 }
 
+/// Names the devices that were `online` at the last look, and no longer answer.
+fn note_outages(peers: &[PeerView], online: &mut BTreeSet<String>, report: &mut MapReport) {
+    for peer in peers {
+        if !matches!(peer.state(), Some(DeviceState::NotResponding | DeviceState::Offline)) {
+            online.insert(peer.name.clone());
+        } else if online.remove(&peer.name) {
+            let effect =
+                "commands may run twice, and `rc-node result` may then show the other result; the files here stay";
+            report.notice((
+                NoticeKind::Differs,
+                format!("{} does not answer. If it is only cut off, {effect}", peer.name),
+            ));
+        }
+    }
+}
+
 /// The number of files under way that keeps all devices busy.
-async fn slots(session: &mut NodeSession) -> Result<usize, CliError> {
-    let peers = session.client.call(PEERS.call()).await?;
+fn slots(peers: &[PeerView]) -> usize {
     let works = |peer: &&PeerView| {
         let accepts = matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working));
         accepts && !peer.only_submits() && peer.task_types.iter().any(|offered| offered == "command")
     };
     let slots: u32 = peers.iter().filter(works).filter_map(|peer| peer.max_concurrent_tasks).sum();
-    Ok((slots as usize * AHEAD).clamp(JOBS_MIN, JOBS_MAX))
+    (slots as usize * AHEAD).clamp(JOBS_MIN, JOBS_MAX)
 }
 
 impl MapStallDetector {

@@ -75,7 +75,9 @@ async fn read_and_print(
     } else if view.is_over() {
         Ok(())
     } else if view.silent.is_empty() {
-        missing(ExitKind::WaitTimedOut, "some tasks have not ended; --wait waits for them".to_owned(), "")
+        // The present state was asked for, and each task has its row.
+        progress.notice("some tasks have not ended; --wait waits for them");
+        Ok(())
     } else {
         missing(
             ExitKind::WaitTimedOut,

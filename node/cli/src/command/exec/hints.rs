@@ -16,6 +16,14 @@ pub(crate) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
     is_line.then(|| format!("rc-node: no program has this name; for a shell command: -- sh -c {line}"))
 }
 
+/// Suggests sending the repository with a checkout, for a command that runs git.
+pub(super) fn repository(args: &ExecArgs) -> Option<String> {
+    let runs_git = args.argv.iter().flat_map(|word| word.split_whitespace()).any(|word| word == "git");
+    let is_sent = |path: &str| args.files.ins.iter().any(|given| given == path);
+    (runs_git && is_sent(".") && !is_sent(".git") && Path::new(".git").is_dir())
+        .then(|| "rc-node: if git misses its repository, add --in .git".to_owned())
+}
+
 /// Suggests `--in` for a file that the command names and that only this device has.
 pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> {
     if args.files.cwd.is_some() {

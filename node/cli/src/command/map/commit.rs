@@ -311,7 +311,7 @@ impl<'a> ResultCommit<'a> {
         }
         let mut directories = Vec::new();
         let written = self.directories(left, has_conflict, &mut directories).and_then(|()| {
-            self.note_missing(left);
+            self.note_missing(left, !decided.is_empty() || self.entry.unprinted.is_some());
             let (mut own, others): (Vec<_>, Vec<_>) =
                 decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
             others.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))?;
@@ -407,22 +407,27 @@ impl<'a> ResultCommit<'a> {
                     || self.is_earlier_result(&path)
                     || is_packed_link
                     || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
-                if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
+                let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
+                let adds = matches!(basis, OverwriteBasis::Appended)
+                    || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
+                let adder = self.members.first().copied().filter(|_| adds && self.has_succeeded);
+                let has_added = adder.is_some_and(|by| self.work.journal.borrow().has_added(by, &path));
+                if !has_added && let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
-                let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
                 // The command runs for a directory, and has changed a file in it.
                 for at in path.ancestors().filter_map(|above| self.layout.own_index(above)) {
                     self.members[at].is_changed |= matches!(basis, OverwriteBasis::Seen(_));
                 }
-                if matches!(basis, OverwriteBasis::Appended) || (is_shared && matches!(basis, OverwriteBasis::Seen(_)))
-                {
+                if adds {
                     self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
                 }
                 let stamp = ShortHash::stamp_at(&path);
-                self.entry
-                    .wrote
-                    .extend(stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob)));
+                let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
+                if let Some((by, to)) = adder.zip(version.clone()) {
+                    self.work.journal.borrow_mut().note_addition(by, to)?;
+                }
+                self.entry.wrote.extend(version);
                 if let Some(at) = self.layout.own_index(&path) {
                     let content = Some(ShortHash::of_blob(&blob));
                     self.members[at] = GroupMember { stamp, is_changed: true, content, ..self.members[at] };

@@ -202,7 +202,9 @@ impl MapJob<'_> {
         }
         if flags.allowed_paths.is_empty() && flags.allow_filesystem != Some(true) {
             let paths = layout.misleading.iter().map(|path| path.display());
-            all.extend(paths.map(|path| format!("{path} leads to another place on the device than here")));
+            all.extend(paths.map(|path| {
+                format!("{path} leads to another place on the device than here; use a plain relative path")
+            }));
         }
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
@@ -265,11 +267,6 @@ impl MapJob<'_> {
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
-        if view.attempt > Some(1) {
-            let text = "a command was started again. If its first device was only cut off, it has run twice, and `rc-node result` \
-                        may show the other result; the files here stay";
-            self.notices.push((NoticeKind::Differs, text.to_owned()));
-        }
         let mut commit = ResultCommit::new(
             work,
             (self.number, &self.name),

@@ -19,6 +19,7 @@ use crate::session::{NodePaths, NodeSession};
 use crate::system::file_id;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_map::watch::{ChangeNotifier, NameFilter, WatchInbox, WatchedTree};
+use rc_node_model::routes::PEERS;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -117,8 +118,10 @@ async fn run(
                 work.inputs.outdate();
                 inbox.look(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
                 // The node may be about to start again.
-                if jobs.is_none() && running.len() >= jobs_max && inbox.has_due() && let Ok(slots) = slots(session).await {
-                    jobs_max = slots.max(JOBS_MIN);
+                if jobs.is_none() && running.len() >= jobs_max && inbox.has_due()
+                    && let Ok(peers) = session.client.call(PEERS.call()).await
+                {
+                    jobs_max = slots(&peers).max(JOBS_MIN);
                 }
             }
             Some((file, stamp, finished, client)) = running.next(), if !running.is_empty() => {

@@ -10,6 +10,8 @@ use rc_node_model::data_entry::DataEntry;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
+const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
+
 /// An input, and its name for the command.
 #[derive(Clone, Debug)]
 pub struct NamedInput {
@@ -32,6 +34,8 @@ pub struct InputNaming {
     pub is_keyed: bool,
     /// The command can be given the directories above its own.
     pub may_climb: bool,
+    /// This process fetches the results, so they may lie there, too.
+    pub may_save_above: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,11 +131,21 @@ impl InputNaming {
             .or_else(|| self.command.find(patterns.find(|word| out_matches(word.as_bytes(), path.as_bytes()))?))
     }
 
+    /// Whether a short input that the command names has this path in its text.
+    fn is_in_script(&self, path: &str, inputs: &[NamedInput]) -> bool {
+        let named =
+            inputs.iter().filter(|input| self.command.contains(&input.name)).filter_map(|input| input.source.path());
+        let mut short =
+            named.filter(|file| file.metadata().is_ok_and(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX));
+        short.any(|file| std::fs::read_to_string(file).is_ok_and(|text| text.contains(path)))
+    }
+
     /// The places that the command asks for; `None` if it says nothing, as a script does.
-    fn asked_for(&self, path: &str, name: &str) -> Option<InputPlaces> {
+    fn asked_for(&self, path: &str, name: &str, inputs: &[NamedInput]) -> Option<InputPlaces> {
         let top = path.split('/').next().unwrap_or_default();
         let is_result = self.outs.iter().any(|out| out_matches(out.as_bytes(), name.as_bytes()));
         match (self.use_of(path), self.use_of(name)) {
+            (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
             _ if self.mention(&format!("mkdir {top}")).is_some() => Some(InputPlaces::Name),
             (Some(_), None) => Some(InputPlaces::Path),
@@ -148,7 +162,8 @@ impl InputNaming {
 
     /// The inputs under their final names; one may stand twice. A database brings its log along.
     pub fn place(&self, inputs: Vec<NamedInput>) -> Vec<NamedInput> {
-        let asked: Vec<_> = inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name)).collect();
+        let asked: Vec<_> =
+            inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, &inputs)).collect();
         let usual = if asked.contains(&Some(InputPlaces::Path)) { InputPlaces::Path } else { InputPlaces::Both };
         let has_room = inputs.len() + inputs.iter().filter(|input| input.typed.is_some()).count() <= SINGLE_FILES_MAX;
 
@@ -198,7 +213,7 @@ mod tests {
         let cases: Vec<NamingCase> =
             serde_json::from_str(include_str!("../../../../../tests/cases/names.json")).unwrap();
         for NamingCase { inputs, command, outs, is_keyed, names } in cases {
-            let naming = InputNaming { command, outs, is_keyed, may_climb: false };
+            let naming = InputNaming { command, outs, is_keyed, ..InputNaming::default() };
             let inputs =
                 inputs.iter().map(|text| NamedInput::new(text.as_ref(), input_name(text.as_ref(), "").unwrap()));
             let placed: Vec<_> = naming.place(inputs.collect()).into_iter().map(|input| input.name).collect();

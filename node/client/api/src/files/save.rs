@@ -16,6 +16,7 @@ use rc_node_base::durable;
 use rc_node_base::file_details::{BytePath, FileLink, from_nanoseconds, out_matches};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
@@ -35,8 +36,8 @@ const NAMED_MAX: usize = 5;
 pub struct FileSaver<'a> {
     node: &'a LocalNode,
     backup: bool,
-    /// If this process has submitted the tasks: their patterns, and the time before it read their files.
-    own: Option<(&'a [String], SystemTime)>,
+    /// If this process has submitted the tasks: their spec, and the time before it read their files.
+    own: Option<(&'a CommandSpec, SystemTime)>,
     /// The date of files that the commands have merely written; `None` for now.
     date: Option<SystemTime>,
     state: RefCell<SaveReport>,
@@ -48,6 +49,8 @@ struct SaveReport {
     files: HashMap<PathBuf, String>,
     /// Results that have not taken their place, and the reasons.
     missing: Vec<String>,
+    /// The files that the last command has left. Those of a batch often leave the same ones.
+    last_left: Option<Vec<BytePath>>,
     /// The paths that were written since the last sync.
     unsynced: Vec<PathBuf>,
     /// Several tasks have left different files with one name.
@@ -68,7 +71,7 @@ impl<'a> FileSaver<'a> {
         let mut paths = spec.ins.iter().filter_map(|input| input.source.path());
         self.date =
             (!spec.outs.is_empty() && paths.any(|path| is_edited_since(self.node, path, began))).then_some(began);
-        self.own = Some((&spec.outs, began));
+        self.own = Some((spec, began));
         self
     }
 
@@ -77,9 +80,13 @@ impl<'a> FileSaver<'a> {
     }
 
     /// The path here of a result, unless nobody has asked for it.
-    fn destination(&self, dir: &Path, name: &Path) -> Result<PathBuf, FilesError> {
+    fn destination(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<PathBuf, FilesError> {
         let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
-        if self.own.is_none_or(|(outs, _)| is_asked(outs)) { Ok(below(dir, name)) } else { Err(not_requested(name)) }
+        if self.own.is_none_or(|(spec, _)| is_asked(&spec.outs)) {
+            Ok(dir.path_of(name))
+        } else {
+            Err(not_requested(name))
+        }
     }
 
     /// Writes the files of a task below `dir`. A file that cannot be written does not keep the others from it.
@@ -88,6 +95,16 @@ impl<'a> FileSaver<'a> {
         if view.are_files_removed() && left.blobs().next().is_some() {
             return Err(files_removed(&view.task_id).into());
         }
+
+        let results_in = match self.own {
+            Some((spec, _)) => spec.results_in(),
+            None if !left.are_listed() => None,
+            None => {
+                let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
+                task.payload.and_then(|payload| CommandPayload::decode(payload.get().as_bytes()).details().results_in)
+            }
+        };
+        let dir = &SaveTarget { dir, results_in: system::file_name(results_in.unwrap_or_default().0).into() };
 
         // A task that keeps its files names them.
         let is_awaited = view.blobs.is_empty();
@@ -102,12 +119,12 @@ impl<'a> FileSaver<'a> {
             .map(|arrival| arrival.name.clone());
         let existing_dirs = directories
             .iter()
-            .filter(|(name, _)| below(dir, name).is_dir())
+            .filter(|(name, _)| dir.path_of(name).is_dir())
             .map(|(name, _)| BytePath(path_bytes(name)));
-        let (seen, began) = self.seen(&mut client, view, existing.chain(existing_dirs).collect(), dir).await?;
+        let (seen, began) = self.seen(&mut client, view, existing.chain(existing_dirs).collect(), dir.dir).await?;
         arrivals.retain(|arrival| !is_second_name(arrival, &seen));
         let arrived = |(name, attributes): (PathBuf, _)| {
-            ArrivedDirectory::new(below(dir, &name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
+            ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
         };
         let directories: Vec<_> = directories.into_iter().map(arrived).collect();
 
@@ -208,10 +225,10 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    fn link(&self, link: &FileLink, dir: &Path) -> Result<(), FilesError> {
+    fn link(&self, link: &FileLink, dir: &SaveTarget<'_>) -> Result<(), FilesError> {
         let path = self.destination(dir, &device_path(&link.path)?)?;
-        let written = |name: &Path| Some(below(dir, name)).filter(|path| self.state.borrow().files.contains_key(path));
-        let backup = write_link(link, &path, dir, written)?;
+        let written = |name: &Path| Some(dir.path_of(name)).filter(|path| self.state.borrow().files.contains_key(path));
+        let backup = write_link(link, &path, dir.dir, written)?;
         if !link.hard {
             self.note_written(path, link.target.to_string(), backup, OverwriteBasis::Truncated);
         }
@@ -241,7 +258,7 @@ impl<'a> FileSaver<'a> {
         }
         self.state.borrow_mut().missing.extend(left.gaps().map(str::to_owned));
 
-        let outs = self.own.map_or(&[][..], |(outs, _)| outs);
+        let outs = self.own.map_or(&[][..], |(spec, _)| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
         let Some(details) = &left.details else {
             if !outs.is_empty() && is_empty {
@@ -258,11 +275,11 @@ impl<'a> FileSaver<'a> {
 
         let has_succeeded = view.status() == Some(Status::Completed);
         if let Some(text) = left.leftovers(view).filter(|_| has_succeeded || left.are_listed()) {
-            // The user has asked for files, and all that the command made is still on the device.
-            let is_asked = !details.unmatched.is_empty();
-            if has_succeeded && is_asked && is_empty && !details.left.is_empty() {
+            // The user probably means one of these files by the pattern.
+            let is_missed = details.unmatched.iter().any(|out| is_empty || !out.contains(['*', '?', '[', '{']));
+            if has_succeeded && is_missed && !details.left.is_empty() {
                 self.state.borrow_mut().missing.push(text);
-            } else {
+            } else if self.state.borrow_mut().last_left.replace(details.left.clone()).as_ref() != Some(&details.left) {
                 self.tell(NoticeKind::NotFetched, text);
             }
         }
@@ -288,8 +305,18 @@ impl<'a> FileSaver<'a> {
     }
 }
 
-fn below(dir: &Path, name: &Path) -> PathBuf {
-    if dir == Path::new(".") { name.to_owned() } else { dir.join(name) }
+/// The place for the results of one task.
+struct SaveTarget<'a> {
+    dir: &'a Path,
+    /// The directory on the device that `dir` stands for.
+    results_in: PathBuf,
+}
+
+impl SaveTarget<'_> {
+    fn path_of(&self, name: &Path) -> PathBuf {
+        let name = name.strip_prefix(&self.results_in).unwrap_or(name);
+        if self.dir == Path::new(".") && name != Path::new("") { name.to_owned() } else { self.dir.join(name) }
+    }
 }
 
 /// Whether a result is only the input `a/b` that went along as `b`, too.

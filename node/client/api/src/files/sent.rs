@@ -13,6 +13,8 @@ use std::path::{Component, Path, PathBuf};
 
 /// Placeholder for a blob's hash until the blob is uploaded.
 pub const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+/// Words after which a directory has to exist.
+const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 
@@ -164,10 +166,12 @@ pub(super) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile]
     let single = files.iter().filter(|file| file.tree_bytes.is_none());
     taken.extend(single.map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
     let mut found = BTreeSet::from_iter(is_below(here).then(|| system::path_bytes(here)));
-    for word in &words {
+    for (at, word) in words.iter().enumerate() {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
         let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
-        let whole = Some(text).filter(|_| word.text().is_some() && copiers.contains(&word.command));
+        let is_named =
+            words[..at].last().and_then(ShellWord::text).is_some_and(|before| BEFORE_DIRECTORY.contains(&before));
+        let whole = Some(text).filter(|_| word.text().is_some() && (is_named || copiers.contains(&word.command)));
         for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
             let exists = Path::new(dir).is_dir();
             let dir = resolved(here, dir);

@@ -6,7 +6,7 @@ use super::stager::{InputKey, InputSource, InputStager};
 use super::without_data;
 use crate::error::FilesError;
 use crate::system::path_bytes;
-use rc_node_base::file_details::{BytePath, glob_escaped};
+use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
@@ -57,6 +57,8 @@ pub struct CommandSpec {
     pub cwd: Option<String>,
     /// The path below the work directory that stands for the current directory. [`Self::placed`] sets it.
     pub here: PathBuf,
+    /// Some results lie above that directory.
+    pub saves_above: bool,
 }
 
 /// A stored file or directory as an entry of `data`.
@@ -93,9 +95,9 @@ impl CommandSpec {
             let what = "--data cannot be the command's own directory, which is writable";
             return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
-        if let Some(out) =
-            self.outs.iter().find(|out| out.starts_with('/') || out.starts_with("../") && !naming.may_climb)
-        {
+        if let Some(out) = self.outs.iter().find(|out| {
+            out.starts_with('/') || out.starts_with("~/") || out.starts_with("../") && !naming.may_save_above
+        }) {
             let hint = "start in a directory above the results, and name them by a relative path";
             return Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint));
         }
@@ -136,6 +138,7 @@ impl CommandSpec {
         }
         for out in &mut self.outs {
             let rest = out.trim_start_matches("../");
+            self.saves_above |= rest != out;
             let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
@@ -149,9 +152,14 @@ impl CommandSpec {
         Ok(self)
     }
 
-    /// The directory here that the work directory stands for.
+    /// The directory here that the results belong into.
     pub fn top(&self) -> PathBuf {
-        if self.here == Path::new("") { ".".into() } else { self.here.iter().map(|_| "..").collect() }
+        if self.saves_above { self.here.iter().map(|_| "..").collect() } else { ".".into() }
+    }
+
+    /// The path below the work directory that stands for [`Self::top`], unless that is the work directory itself.
+    pub(super) fn results_in(&self) -> Option<BytePath> {
+        (!self.saves_above && self.here != Path::new("")).then(|| BytePath(path_bytes(&self.here)))
     }
 
     /// Whether it has no files, input, variables or software.
@@ -201,10 +209,15 @@ impl CommandSpec {
             payload.out.set(self.outs.clone());
         }
         let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
-        if !self.outs.is_empty() || self.here != Path::new("") {
+        if !self.outs.is_empty() {
             list_files(payload, &sent, named_directories(payload, &sent, &self.here), is_keyed);
         } else if !sent.is_empty() {
             list_files(payload, &sent, Vec::new(), is_keyed);
+        }
+
+        if self.here != Path::new("") {
+            let directories = named_directories(payload, &sent, &self.here);
+            payload.set_details(&InputDetails { results_in: self.results_in(), directories, ..payload.details() });
         }
 
         match &self.stdin {

@@ -80,7 +80,7 @@ impl ResultCommit<'_> {
     }
 
     /// Notes the results that the device has not returned.
-    pub(super) fn note_missing(&mut self, left: &OutputFiles) {
+    pub(super) fn note_missing(&mut self, left: &OutputFiles, has_results: bool) {
         let here = String::from_utf8_lossy(&self.layout.there(&self.work.command.here)).into_owned();
         let root = format!("{}/", here.trim_end_matches('/'));
         left.gaps().for_each(|why| self.lacks(why.strip_prefix(&root).unwrap_or(why)));
@@ -90,7 +90,8 @@ impl ResultCommit<'_> {
 
         let outside = left.details.as_ref().and_then(|details| details.left_outside.as_ref());
         for name in left.details.iter().flat_map(|details| details.visible_outside()) {
-            if self.work.command.template.means_local(&name.to_string()) {
+            // Beside other results, it is more likely a scratch file.
+            if !has_results && self.work.command.template.means_local(&name.to_string()) {
                 self.lacks(&format!("{name} was written on the device; name it by a relative path"));
             }
             self.tell(NoticeKind::NotFetched, &format!("not fetched: {name} (it was written to ~ or /tmp)"));
