@@ -236,7 +236,7 @@ fn files_go_with_each_command_and_come_back() {
     assert_snapshot!(said, @"
     exit code 0
     --- stderr
-    rc-node: not fetched, because no --out matches: other
+    rc-node: not fetched, because no --out matches: other; to get the files: rc-node workdir get [ID]
     3 files written to [TMP]/again
     ");
     assert!(to.join("up/one").exists());

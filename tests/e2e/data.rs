@@ -71,7 +71,8 @@ fn data_replaces_a_part_of_a_directory_that_is_copied() {
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
     let flags = ["--in", ".", "--data", "set", "--out", "**"];
-    let said = exec(&node, here.path(), &flags, "test -L set && test -w model.bin && cat set/link && rm set");
+    let said =
+        exec(&node, here.path(), &flags, "stat -Lc %a set/link | grep -qx 444 && test -w model.bin && cat set/link");
     assert_eq!((said.code, said.out.as_str(), said.err.contains("set")), (0, "0\n", false), "{said:?}");
 }
 

@@ -188,7 +188,8 @@ fn a_directory_beyond_the_limit_of_a_device_or_a_blob_that_is_none_fails_with_th
     assert!(said.code == 125 && said.err.contains("--max-task-disk"), "{said:?}");
     // Data is no part of the copy.
     run(&node, home.path(), "cd p; rc-node exec --in . --data large -- test -s large -a -s a");
-    let said = run(&node, home.path(), "rc-node exec --in p --data p/large:p/large --data p/a -- test -s a -a -s p/a");
+    let said =
+        run(&node, home.path(), "rc-node exec --in p --data p/large:p/large --data p/a:a -- test -s a -a -s p/a");
     let notices: Vec<_> = said.err.lines().filter(|line| line.contains("for each task")).collect();
     assert_eq!(notices, ["rc-node: --in p copies p/a for each task; to avoid that, write --data p/a:p/a"]);
     let blob = run(&node, home.path(), "rc-node blob put p/a").out;

@@ -18,7 +18,7 @@ fn each_command_of_a_batch_gets_its_directory_and_the_data() {
     desk.run("echo y > p/b/.rcignore; echo old > p/a/all");
     desk.run(
         "ls -d p/* | rc-node batch submit --each-line --in {} --data lib --data model --out {}/all --wait \
-         -- sh -c 'test -L model && cat $1/[xy] lib/y model >> $1/all' sh {}",
+         -- sh -c 'stat -Lc %a model | grep -qx 444 && cat $1/[xy] lib/y model >> $1/all' sh {}",
     );
     assert_eq!(desk.run("cat p/*/all; ls -A p/a"), "old a l m b l m all x");
 }
@@ -38,8 +38,8 @@ fn data_has_the_files_that_git_ignores() {
         assert_eq!(desk.run("cat list"), "a w.gguf", "{line}");
     }
     assert_eq!(desk.run("rc-node exec --in m -- ls m"), "a");
-    let said = desk.run("ln -s ../one m/out; ln -s a m/in; rc-node exec --data m -- true 2>&1");
-    assert!(said.contains("the link m/out leads out of the data") && !said.contains("m/in"), "{said}");
+    let said = desk.run("ln -s ../one m/out; ln -s a m/in; rc-node exec --data m -- cat m/out m/in 2>&1");
+    assert_eq!(said, desk.run("cat m/out m/in"));
 }
 
 #[test]
@@ -74,7 +74,7 @@ tasks:
   use:
     each: [tables/a.csv, tables/b.csv]
     payload:
-      command: "test -L model && cat {{item}} model src/x > out{{index}}; ls r | wc -l >> out{{index}}; stat -c %a {{item}} r/9 >> out{{index}}"
+      command: "stat -Lc %a model | grep -qx 444 && cat {{item}} model src/x > out{{index}}; ls r | wc -l >> out{{index}}; stat -c %a {{item}} r/9 >> out{{index}}"
       in: ["{{tasks.make.result.files}}", "{{item}}", src]
       data: [../model]
       out: ["out{{index}}"]

@@ -31,7 +31,7 @@ fn files_travel_with_a_command_and_come_back_and_none_escapes() {
     command.current_dir(here.path());
     fs::remove_file(path("up.txt")).ok();
     let (code, out, err) = run(command);
-    assert_eq!(code, 0, "{out}{err}");
+    assert!(code == 125 && err.contains("refused to make the link link.txt"), "{out}{err}");
     assert!(out.starts_with("ran once\nbin\n"), "{out}");
     assert_eq!(fs::read_to_string(path("up.txt")).expect("it came back"), "SOME TEXT");
     assert!(fs::read(path("got.bin")).expect("it came back") == long);

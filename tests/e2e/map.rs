@@ -176,24 +176,28 @@ fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
 
     let misspelt = || finish(run(&["--resume", "--out", "otu-*", "cat {} > out-{/}-2"]), b"");
     assert_snapshot!(sorted(&misspelt()), @"
-    exit code 0
+    exit code 2
     --- stderr
     rc-node: no earlier run of this command in this directory is known
+    rc-node: p/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
     rc-node: p/i: no result matches --out 'otu-*'
     rc-node: p/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: q/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
     rc-node: q/i: no result matches --out 'otu-*'
     rc-node: q/i: not fetched: out-i-2 (no --out matches it)
-    rc-node: 2 files done in [DURATION]
+    rc-node: 0 files done in [DURATION], 2 failed: p/i, q/i
     ");
     // Neither file counts as done before.
     assert_snapshot!(sorted(&misspelt()), @"
-    exit code 0
+    exit code 2
     --- stderr
+    rc-node: p/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
     rc-node: p/i: no result matches --out 'otu-*'
     rc-node: p/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: q/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
     rc-node: q/i: no result matches --out 'otu-*'
     rc-node: q/i: not fetched: out-i-2 (no --out matches it)
-    rc-node: 2 files done in [DURATION]
+    rc-node: 0 files done in [DURATION], 2 failed: p/i, q/i
     ");
 }
 
@@ -217,7 +221,7 @@ fn new_files_of_a_directory_are_done_once_also_after_a_crash() {
         until("the files are noted", PATIENCE, || {
             let journal = fs::read_dir(trio.nodes[0].dir.join("watch")).ok().and_then(|mut all| all.next()?.ok());
             let text = journal.and_then(|file| fs::read_to_string(file.path()).ok()).unwrap_or_default();
-            let lines = text.lines().filter(|line| !line.is_empty()).count();
+            let lines = text.lines().filter(|line| line.contains("state")).count();
             if lines == files { Ok(()) } else { Err(format!("{lines} lines")) }
         });
     };

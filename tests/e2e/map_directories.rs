@@ -102,7 +102,7 @@ fn data_is_read_in_place_and_counts_for_resuming() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir photos; echo 1 > photos/a; echo 2 > photos/b; echo m > model; echo 3 > a.idx; echo 4 > b.idx");
     let map = "rc-node map -k --resume --data photos --data model --data '{/}.idx' \
-               'cat {} model {/}.idx; test -L model -a -L photos -a -L {/}.idx' photos/a photos/b";
+               'cat {} model {/}.idx; test -z \"$(stat -Lc %A model photos/a {/}.idx | grep w)\"' photos/a photos/b";
     assert_eq!(desk.run(map), "1 m 3 2 m 4");
     assert_eq!(desk.run(map), "");
     let said = desk.say("rc-node map --data . cat model");

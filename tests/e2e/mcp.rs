@@ -129,7 +129,8 @@ fn directories_and_data_come_only_from_the_allowed_folders() {
         echo b > src/.rcignore; echo m > model; ln -s ../../closed src/dir; ln -s ../../closed/key src/key; ln -s ../closed up";
     assert_eq!(rc_rig::device::finish(crate::map::shell(&node, dir.path(), script), b"").code, 0);
     let mut server = Server::start(&node, &["--files", dir.path().join("open").to_str().expect("text")]);
-    let command = "test -L model && test -L src/key && cat model src/* src/dir/key 2> /dev/null; true";
+    let command =
+        "stat -Lc %a model | grep -qx 444 && test -L src/key && cat model src/* src/dir/key 2> /dev/null; true";
     let arguments = json!({ "command": command, "local_files": ["src"], "data": ["model"] });
     let (text, failed) = server.call("run_command", &arguments);
     assert!(!failed && text.ends_with("stdout:\nm\n1\n"), "{text}");

@@ -103,7 +103,8 @@ fn programs_give_the_same_output_as_outside() {
         assert!(outside.code == 0 && !outside.out.is_empty(), "{program}: {outside:?}");
         let inside = node.say(&["exec", "--env", "PATH=/usr/bin:/bin", "--", "sh", "-ec", script]);
         // Programs that miss their settings often only complain.
-        if (inside.code, &inside.out, inside.err.lines().count()) != (0, &outside.out, outside.err.lines().count()) {
+        let complaints = inside.err.lines().filter(|line| !line.starts_with("rc-node: not fetched")).count();
+        if (inside.code, &inside.out, complaints) != (0, &outside.out, outside.err.lines().count()) {
             wrong.push(format!("{program}: {inside:?}\noutside: {outside:?}"));
         }
     }

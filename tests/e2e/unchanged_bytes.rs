@@ -162,11 +162,8 @@ fn every_file_of_a_command_comes_back() {
     let mut exec = node.command(&[&["exec"], &globs[..], &["--", "sh", "-c", script]].concat());
     exec.current_dir(&here);
     let said = finish(exec, b"");
-    assert_snapshot!(said, @"
-    exit code 0
-    --- stderr
-    rc-node: not fetched: link is a symbolic link
-    ");
+    assert_snapshot!(said, @"exit code 0");
+    assert_eq!(fs::read_link(here.join("link")).expect("it came back").as_os_str(), "run");
     for number in 100..=220 {
         let text = fs::read_to_string(here.join(format!("d/{number}.txt"))).expect("it came back");
         assert_eq!(text, format!("{number}\n"));

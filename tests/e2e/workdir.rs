@@ -106,7 +106,7 @@ fn its_files_are_read_on_any_device_until_they_are_removed() {
 }
 
 #[test]
-fn only_failures_are_kept_and_only_within_the_limits() {
+fn directories_are_kept_only_if_files_would_be_lost_and_only_within_the_limits() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node =
         device(&dir, "attic", &["--allow", "command", "--keep-failed-dirs", "3", "--keep-failed-bytes", "1MiB"]);
@@ -136,7 +136,7 @@ fn only_failures_are_kept_and_only_within_the_limits() {
     refuses(&node, &["cat", &large, "core"], 3, "--keep-failed-bytes");
     assert_eq!(names(&large), "log\n");
 
-    refuses(&node, &["ls", &fail(&node, &[], ": >a", 0)], 3, "the task's status is completed");
+    refuses(&node, &["ls", &fail(&node, &[], ": >a; rm a", 0)], 3, "it was empty");
     refuses(&node, &["ls", &fail(&node, &[], "exit 1", 1)], 3, "it was empty");
     refuses(&node, &["ls", &node.submit(&["echo"])], 3, "only tasks of the type `command`");
     let running = node.say(&["exec", "--detach", "--", "sh", "-c", ": >a; echo begun; sleep 1000"]).out;

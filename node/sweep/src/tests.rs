@@ -147,8 +147,8 @@ fn a_point_that_may_mean_two_things_gets_a_notice() {
 
 #[test]
 fn braces_of_other_programs_stay() {
-    let word = r#"{f/.} {f//} {#} {{f}} {{x}} {"k":{"f":{f}}} ${f} {print $1} x{3} {a..z} {a,b} {}"#;
-    let expected = r#"{#} d 1 {f} {x} {"k":{"f":d/{#}.c}} ${f} {print $1} x{3} {a..z} {a,b} {}"#;
+    let word = r#"{f/.} {f//} {#} {{f}} {{x}} {"k":{"f":{f}}} ${x} {print $1} x{3} {a..z} {a,b} {}"#;
+    let expected = r#"{#} d 1 {f} {x} {"k":{"f":d/{#}.c}} ${x} {print $1} x{3} {a..z} {a,b} {}"#;
     assert_eq!(lines(b"f\nd/{#}.c\n", word).as_deref(), Ok(expected));
 }
 

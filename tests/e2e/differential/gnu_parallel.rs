@@ -15,7 +15,7 @@ use std::process::Command;
 const FILES: [&str; 3] = ["Read me.TXT", "d/b.tar.gz", "d/e/c"];
 
 /// Commands that must give the same.
-const SAME: [&str; 27] = [
+const SAME: [&str; 28] = [
     "echo",
     "echo {} {.} {/} {//} {/.} {#}",
     "echo {1} {1.} {1/} {1//} {1/.} {-1} {-1.}",
@@ -43,10 +43,11 @@ const SAME: [&str; 27] = [
     "sed -i -e 1i{/.} list",
     "wc -l {} >> list",
     "./tool.sh {}",
+    "ln -s {/} {}.link",
 ];
 
 /// Commands that may differ, with words of what `map` has to say then.
-const TOLD: [(&str, &str); 14] = [
+const TOLD: [(&str, &str); 13] = [
     ("echo {%}", "{%} is a replacement string"),
     ("echo {} {2}", "{2} is a replacement string"),
     ("echo '{2}' {}", "{2} stays as it is"),
@@ -58,7 +59,6 @@ const TOLD: [(&str, &str); 14] = [
     ("ls {//}", "sees only files that it names"),
     ("ls | wc -l; : {}", "sees only files that it names"),
     ("cp -r d {.}.d", "in the directory d,"),
-    ("ln -s {/} {}.link", "is a symbolic link"),
     ("cp {} ~/", "do not come back"),
     ("cp {} .hidden-{#}; cp {} .also$(echo 1)", "not fetched: .also1"),
 ];

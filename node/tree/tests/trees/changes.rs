@@ -119,9 +119,15 @@ async fn a_file_that_changes_after_the_walk_goes_whole_or_is_named() {
     let root = tree.store(&place, &cache).await.expect("readable files").root;
     let copy = place.unpack(root, "copy", UnpackOptions::default()).await.expect("a valid tree");
     assert_eq!(described(&copy), described(&place.top));
-    for change in ["rm d0/f1", "mkfifo d0/f1", "rm d0/f1; ln -s f2 d0/f1"] {
+
+    sh(&place.top, "rm d0/f1");
+    let root = tree.store(&place, &cache).await.expect("the other files").root;
+    let copy = place.unpack(root, "rest", UnpackOptions::default()).await.expect("a valid tree");
+    assert!(!copy.join("d0/f1").exists() && copy.join("d0/f2").exists());
+
+    for change in ["mkfifo d0/f1", "rm d0/f1; ln -s f2 d0/f1"] {
         sh(&place.top, change);
-        let TreeFailure::Tree(error) = tree.store(&place, &cache).await.expect_err("the file is gone");
+        let TreeFailure::Tree(error) = tree.store(&place, &cache).await.expect_err("it is no file any more");
         assert!(error.to_string().starts_with(&format!("cannot read {}/d0/f1: ", place.top.display())), "{error}");
     }
 }
