@@ -222,7 +222,7 @@ fn a_result_is_synced_before_its_name_and_its_name_before_the_original_goes() {
 fn resume_repeats_a_result_that_was_not_confirmed_and_is_not_as_written() {
     on_node(|place| {
         let resume = "rc-node map --resume 'cat {} > {}.out' a; cat a.out";
-        place.ok(&format!("echo new > a; {resume}; echo old > a.out"));
+        place.ok(&format!("echo new > a; {resume}; echo old > a.out; touch -d yesterday a.out"));
         assert_eq!(place.ok(resume), "old\n", "an edit stays");
         assert_eq!(place.ok(&format!("sed -i '/^\\[/d' $RC_NODE_DATA_DIR/map/*; {resume}")), "new\n");
     });
@@ -265,7 +265,8 @@ fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
             for nth in 1..=10 {
                 let cd = format!("mkdir -p {name}{nth}; cd {name}{nth}");
                 let kill = format!("strace -f -o /dev/null -e inject=fsync:signal=KILL:when={nth}");
-                let state = place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map}; cat all a | xargs"));
+                let state =
+                    place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map} || true; cat all a | xargs"));
                 cut_short += usize::from(state.trim() == "0 1 1");
                 let state = place.ok(&format!("{cd}; {map}; cat all a | xargs"));
                 assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{nth}");

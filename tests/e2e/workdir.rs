@@ -136,8 +136,8 @@ fn directories_are_kept_only_if_files_would_be_lost_and_only_within_the_limits()
     refuses(&node, &["cat", &large, "core"], 3, "--keep-failed-bytes");
     assert_eq!(names(&large), "log\n");
 
-    refuses(&node, &["ls", &fail(&node, &[], ": >a; rm a", 0)], 3, "it was empty");
-    refuses(&node, &["ls", &fail(&node, &[], "exit 1", 1)], 3, "it was empty");
+    refuses(&node, &["ls", &fail(&node, &[], ": >a; rm a", 0)], 3, "left nothing in it");
+    refuses(&node, &["ls", &fail(&node, &[], "exit 1", 1)], 3, "left nothing in it");
     refuses(&node, &["ls", &node.submit(&["echo"])], 3, "only tasks of the type `command`");
     let running = node.say(&["exec", "--detach", "--", "sh", "-c", ": >a; echo begun; sleep 1000"]).out;
     let has_begun =

@@ -128,9 +128,9 @@ attempt("signals to its own", signals)
             .await;
         assert!(seen.values().all(|what| what == "done"), "{} {seen:?}", cell.tier.text());
         if cell.tier == SandboxTier::Namespaces {
-            let text = cell.shell("pwd; echo $HOME; echo x >/tmp/y; cat /task/y; hostname 2>/dev/null || cat /proc/sys/kernel/hostname; ls /").await;
-            assert!(text.starts_with("/task\n/task\nx\nrc-node\n"), "{text}");
-            assert!(!text.contains("home") && !text.contains("root"), "{text}");
+            let text = cell.shell("pwd; echo $HOME; echo x >y; cp /task/y /tmp/z; cat $TMPDIR/z; hostname 2>/dev/null || cat /proc/sys/kernel/hostname; ls /").await;
+            assert!(text.starts_with("/rc-node/task\n/rc-node/home\nx\nrc-node\n"), "{text}");
+            assert!(!text.contains("\nhome") && !text.contains("root"), "{text}");
             assert_eq!(cell.shell("find /sys -maxdepth 3 -mindepth 3").await, "/sys/devices/system/cpu\n");
         }
     }
