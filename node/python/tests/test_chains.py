@@ -95,9 +95,10 @@ executor.register_handler("process", lambda payload: [p.read_text() for p in Pat
             ends == ["first" * 40_000, "second" * 20_000, "third" * 40_000], [str(end)[:200] for end in ends]
         )
 
-    def test_a_link_fails_the_next_step_unless_files_stay_behind(self):
-        steps = """do("one", "os.symlink('x', 'link')"), do("one", "os.path.lexists('link')")"""
-        self.assertIn("symbolic link", self.results(f"run({steps})")[1])
+    def test_links_reach_the_next_step_unless_files_stay_behind(self):
+        make = "os.mkdir('d') or os.symlink('x', 'd/link') or os.symlink('d', 'way')"
+        steps = f"""do("one", {make!r}), do("one", "os.path.islink('way/link')")"""
+        self.assertEqual(self.results(f"run({steps})"), [None, True])
         self.assertEqual(self.results(f"run({steps}, files=False)"), [None, False])
 
     def test_a_failed_step_ends_the_chain(self):

@@ -294,6 +294,7 @@ class ProjectCopy:
         self.guard.is_on = False
         for directory, below, names in os.walk(self.home):
             path = (cwd + directory[len(self.home) :]).rstrip("/")
+            names += [name for name in below if os.path.islink(f"{directory}/{name}")]
             if directory == self.home:
                 below.remove(PREFIX)
                 names = [name for name in names if not name.startswith(DATA)]

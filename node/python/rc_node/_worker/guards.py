@@ -65,9 +65,12 @@ class PathGuard:
         self.roots: tuple[str, ...] = ()
         #: The files outside the copy that were opened for writing.
         self.strays: set[str] = set()
-        self._prefix, self._home = prefix, os.path.dirname(prefix)
+        self._prefix, self._work = prefix, os.path.dirname(prefix)
+        # For a warm process, and on a device with 0.2.0, both are the work directory.
+        self._home, self._tmp = (os.environ.get(name) or self._work for name in ("HOME", "TMPDIR"))
         # The device may be the caller's, and have its Python and its work directories below a root.
-        own = [self._home, sys.prefix, sys.base_prefix, *map(os.path.realpath, os.listdir(self._home)), *sys.path]
+        own = [self._work, sys.prefix, sys.base_prefix, *map(os.path.realpath, os.listdir(self._work)), *sys.path]
+        own += [path for path in (self._home, self._tmp) if os.path.dirname(path) == os.path.dirname(self._work)]
         self._own = tuple(path + "/" for path in own if path)
         #: How often this call has missed each path, and since when.
         self.polls: dict[str, tuple[int, float]] = {}
@@ -99,7 +102,7 @@ class PathGuard:
         strays, self.strays, self.polls = self.strays, set(), {}
         for path in strays:
             name = "~" + path[len(self._home) :] if path.startswith(self._home + "/") else path
-            is_scratch = name.startswith(("~/tmp", "~/rc-", *_SYSTEM)) or "/." in name
+            is_scratch = name.startswith(("~/tmp", "~/rc-", self._tmp + "/", self._work + "/", *_SYSTEM)) or "/." in name
             if (not is_scratch or os.fsencode(path) in result) and os.access(path, os.F_OK) and os.path.isfile(path):
                 self._note("stray", name)
 
