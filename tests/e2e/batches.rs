@@ -245,7 +245,7 @@ fn files_go_with_each_command_and_come_back() {
     assert_snapshot!(said.lines_with("^error|^  why").masking(r"same\.\w+~", "same.[HASH]~"), @"
     exit code 1
     --- stderr
-    error: some files were not written (3 were)
+    error: some files were not written (written: 3)
       why: same is already the result of another task, so the result is in .rc-node-backup/same.[HASH]~
     ");
     assert!(["a.left", "b.left", "same"].iter().all(|name| here.path().join(name).exists()), "of the failed one, too");

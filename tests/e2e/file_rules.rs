@@ -275,3 +275,17 @@ fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
         }
     });
 }
+
+#[test]
+fn inputs_are_where_flags_and_walks_look_for_them() {
+    on_node(|place| {
+        place.ok("mkdir -p repo ../lib; echo '*.log' > repo/.gitignore; echo x | tee repo/a.log ../lib/words");
+        assert_eq!(place.ok("rc-node exec --in repo/a.log -- find . -type f"), "./repo/a.log\n");
+        assert_eq!(place.ok("rc-node exec --in repo --in repo/a.log -- ls repo"), "a.log\n");
+        assert_eq!(place.ok("echo x | rc-node exec -i --in ../lib -- grep -f../lib/words"), "x\n");
+
+        let pack = "rc-node exec --in repo -- tar cf /dev/null repo 2>&1";
+        assert!(place.ok(pack).contains("ignored files, such as repo/a.log"));
+        assert_eq!(place.ok(&format!("echo '!*' > repo/.rcignore; {pack}")), "");
+    });
+}

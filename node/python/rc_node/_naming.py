@@ -10,14 +10,19 @@ from fnmatch import fnmatchcase
 from pathlib import PurePath, PurePosixPath
 
 _FILES_MAX = 48
+_WORD = re.compile(r"""[^\s'";|&()<>]+""")
+#: Programs that look at all that a directory has.
+_WALKERS = {"tar", "zip", "7z", "rsync", "restic", "borg", "find", "du", "grep", "rg", "pytest"}
 
 
 def _matches(pattern: str, path: str) -> bool:
     return fnmatchcase(path, pattern.removeprefix("**/")) and ("**" in pattern or pattern.count("/") == path.count("/"))
 
 
-def _collide(one: str, other: str) -> bool:
-    return PurePosixPath(one).is_relative_to(other) or PurePosixPath(other).is_relative_to(one)
+def _blocks(here: PurePath, name: str, path: str) -> bool:
+    """Whether an input leaves no room for another one at this path. The directory that has the other one here does."""
+    is_below = PurePosixPath(path).is_relative_to(name)
+    return PurePosixPath(name).is_relative_to(path) or (is_below and here.as_posix() != name)
 
 
 def _typed(path: PurePath, name: str) -> str | None:
@@ -41,7 +46,7 @@ class InputNaming:
 
     def _use(self, path: str) -> int | None:
         """The first place at which the command has this path, or a pattern that matches it."""
-        words = re.finditer(r"""[^\s'";|&()<>]+""", self.command)
+        words = _WORD.finditer(self.command)
         patterns = (word.start() for word in words if "*" in word[0] and _matches(word[0].removeprefix("./"), path))
         at = self._mention(path)
         return next(patterns, None) if at is None else at
@@ -67,7 +72,8 @@ class InputNaming:
         """The names of each input, which is given by its path here and its name without that."""
         typed = [(_typed(path, name), name) for path, name in inputs]
         asked = [path and self._asked_for(path, name) for path, name in typed]
-        usual = "path" if "path" in asked else "both"
+        words = set(_WORD.findall(self.command))
+        usual = "path" if "path" in asked or ("." in words and words & _WALKERS) else "both"
         names = [name for _, name in typed]
         has_room = len(typed) + sum(path is not None for path, _ in typed) <= _FILES_MAX
 
@@ -76,7 +82,7 @@ class InputNaming:
                 return [name]
             if places == "path" or names.count(name) > 1:
                 return [path]
-            is_free = has_room and not any(_collide(other, path) for other in names)
+            is_free = has_room and not any(_blocks(*other, path) for other in inputs)
             return [name, path] if places == "both" and is_free else [name]
 
         return [placed(path, name, asked[at] or usual) for at, (path, name) in enumerate(typed)]

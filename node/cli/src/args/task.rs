@@ -30,7 +30,7 @@ pub(crate) struct CommandFlags {
     /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
     #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
     pub(crate) script: Option<PathBuf>,
-    /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out what .gitignore and .rcignore name; may be repeated
+    /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out .git, and what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
     /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content; may be repeated
@@ -42,7 +42,7 @@ pub(crate) struct CommandFlags {
     /// Use this file as the command's standard input; - is rc-node's own standard input
     #[arg(long, value_name = "FILE|-", help_heading = "Files of a command")]
     pub(crate) stdin: Option<OsString>,
-    /// The command's working directory, relative to the one that has its files
+    /// The command's working directory, relative to the one that --in and --out refer to
     #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
     pub(crate) cwd: Option<String>,
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated

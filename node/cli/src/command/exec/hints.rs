@@ -19,9 +19,13 @@ pub(crate) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
 /// Suggests sending the repository with a checkout, for a command that runs git.
 pub(super) fn repository(args: &ExecArgs) -> Option<String> {
     let runs_git = args.argv.iter().flat_map(|word| word.split_whitespace()).any(|word| word == "git");
-    let is_sent = |path: &str| args.files.ins.iter().any(|given| given == path);
-    (runs_git && is_sent(".") && !is_sent(".git") && Path::new(".git").is_dir())
-        .then(|| "rc-node: if git misses its repository, add --in .git".to_owned())
+    let sent = || args.files.ins.iter().map(|given| plain(Path::new(given)));
+    let repository = sent().map(|dir| dir.join(".git")).find(|git| git.is_dir() && sent().all(|path| path != git))?;
+    runs_git.then(|| format!("rc-node: if git misses its repository, add --in {}", repository.display()))
+}
+
+fn plain(path: &Path) -> &Path {
+    path.strip_prefix(".").unwrap_or(path)
 }
 
 /// Suggests `--in` for a file that the command names and that only this device has.
@@ -37,8 +41,11 @@ pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> 
         return Some(format!("rc-node: {VIRTUAL_ENVIRONMENT_ADVICE}"));
     }
     let name = |text: &str| text.rsplit(['/', ':']).next().unwrap_or_default().to_owned();
-    let comes_along =
-        |word: &str| args.files.ins.iter().any(|file| name(&Path::new(file).to_string_lossy()) == name(word));
+    let comes_along = |word: &str| {
+        args.files.ins.iter().any(|file| {
+            name(&Path::new(file).to_string_lossy()) == name(word) || plain(word.as_ref()).starts_with(file)
+        })
+    };
     let is_missing = |(place, word): &(usize, &String)| {
         // Every device has its own /bin and /etc, so only paths of users say much, unless nothing was found there.
         let top = word.strip_prefix('/').and_then(|path| path.split_once('/'));

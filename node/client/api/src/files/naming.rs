@@ -11,6 +11,10 @@ use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
+/// Programs that copy all that a directory has.
+pub(super) const ARCHIVERS: [&str; 6] = ["tar", "zip", "7z", "rsync", "restic", "borg"];
+/// Others that look at all of it.
+const SEARCHERS: [&str; 5] = ["find", "du", "grep", "rg", "pytest"];
 
 /// An input, and its name for the command.
 #[derive(Clone, Debug)]
@@ -109,24 +113,37 @@ fn is_in_name(c: char) -> bool {
     c.is_alphanumeric() || "_-.".contains(c)
 }
 
-/// Whether two inputs cannot both have these paths.
-fn collide(one: &str, other: &str) -> bool {
-    Path::new(one).starts_with(other) || Path::new(other).starts_with(one)
+/// Whether an input leaves no room for another one at this path. The directory that has the other one here does.
+fn blocks(input: &NamedInput, path: &str) -> bool {
+    let name = Path::new(&input.name);
+    let is_in_place = input.source.path().is_some_and(|here| here.strip_prefix(".").unwrap_or(here) == name);
+    name.starts_with(path) || (Path::new(path).starts_with(name) && !is_in_place)
 }
 
 impl InputNaming {
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.command.split(|c: char| c.is_whitespace() || "'\";|&()<>".contains(c))
+    }
+
+    pub(super) fn has_any(&self, words: &[&str]) -> bool {
+        self.words().any(|word| words.contains(&word))
+    }
+
     /// The first place at which the command has this path, or a path below it.
     pub(super) fn mention(&self, path: &str) -> Option<usize> {
         self.command.match_indices(path).map(|(at, _)| at).find(|at| {
             let before = self.command[..*at].strip_suffix("./").unwrap_or(&self.command[..*at]);
-            !before.ends_with(|c| is_in_name(c) || c == '/') && !self.command[at + path.len()..].starts_with(is_in_name)
+            // As in `-I../lib`.
+            let follows_flag = path.starts_with("../")
+                && before.strip_suffix(char::is_alphabetic).is_some_and(|it| it.ends_with(" -"));
+            (follows_flag || !before.ends_with(|c| is_in_name(c) || c == '/'))
+                && !self.command[at + path.len()..].starts_with(is_in_name)
         })
     }
 
     /// The same, but a pattern that matches the path counts, too.
     fn use_of(&self, path: &str) -> Option<usize> {
-        let words = self.command.split(|c: char| c.is_whitespace() || "'\";|&()<>".contains(c));
-        let mut patterns = words.map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'));
+        let mut patterns = self.words().map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'));
         self.mention(path)
             .or_else(|| self.command.find(patterns.find(|word| out_matches(word.as_bytes(), path.as_bytes()))?))
     }
@@ -164,7 +181,12 @@ impl InputNaming {
     pub fn place(&self, inputs: Vec<NamedInput>) -> Vec<NamedInput> {
         let asked: Vec<_> =
             inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, &inputs)).collect();
-        let usual = if asked.contains(&Some(InputPlaces::Path)) { InputPlaces::Path } else { InputPlaces::Both };
+        let would_see_twice = self.has_any(&["."]) && (self.has_any(&ARCHIVERS) || self.has_any(&SEARCHERS));
+        let usual = if would_see_twice || asked.contains(&Some(InputPlaces::Path)) {
+            InputPlaces::Path
+        } else {
+            InputPlaces::Both
+        };
         let has_room = inputs.len() + inputs.iter().filter(|input| input.typed.is_some()).count() <= SINGLE_FILES_MAX;
 
         let mut placed = Vec::new();
@@ -175,7 +197,7 @@ impl InputNaming {
                 (Some(path), _) if others().any(|name| name == path) => vec![&input.name],
                 (Some(path), InputPlaces::Path) => vec![path],
                 (Some(path), _) if !path.starts_with("../") && others().any(|name| *name == input.name) => vec![path],
-                (Some(path), InputPlaces::Both) if has_room && !inputs.iter().any(|it| collide(&it.name, path)) => {
+                (Some(path), InputPlaces::Both) if has_room && !inputs.iter().any(|it| blocks(it, path)) => {
                     vec![&input.name, path]
                 }
                 _ => vec![&input.name],

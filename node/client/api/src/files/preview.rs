@@ -80,17 +80,27 @@ impl CommandSpec {
         unsent
     }
 
-    /// Notices about inputs that are not where the command looks for them, or that travel twice.
+    /// Notices about inputs that are not where the command looks for them, travel twice, or make an archive incomplete.
     pub fn doubts(&self, stager: &InputStager, naming: &InputNaming) -> Vec<String> {
         let data = || self.data.iter().filter_map(DataSpec::local);
         let misplaced = self.ins.iter().chain(data()).filter_map(|input| {
             let path = input.source.path()?.to_str()?;
             let is_elsewhere = path.starts_with('/') || path.starts_with("../") && !naming.may_climb;
             (is_elsewhere && naming.mention(path).is_some())
-                .then(|| format!("the command names {path}, but finds it as {}", input.name))
+                .then(|| format!("the device has no {path}; in the command, write {}", input.name))
         });
         let copied = self.ins.iter().flat_map(|dir| data().filter_map(|data| self.copy_notice(stager, dir, data)));
-        misplaced.chain(copied).collect()
+        let staged = self
+            .ins
+            .iter()
+            .map(|input| stager.staged(&self.key_of(input)))
+            .chain(data().map(|input| stager.whole(&input.source)));
+        let ignored = staged.filter(|_| naming.has_any(&super::naming::ARCHIVERS)).filter_map(|staged| {
+            let LocalSource::Directory(tree) = staged.listed.as_deref()? else { return None };
+            let first = tree.ignored.first()?.display();
+            Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
+        });
+        misplaced.chain(copied).chain(ignored).collect()
     }
 
     /// The notice for a directory that has `data` under another name, and so copies it for each task.

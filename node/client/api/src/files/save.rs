@@ -300,7 +300,7 @@ impl<'a> FileSaver<'a> {
             let more = missing.split_off(NAMED_MAX).len();
             missing.push(format!("and {more} more"));
         }
-        let what = format!("some files were not written ({} were)", files.len());
+        let what = format!("some files were not written (written: {})", files.len());
         if missing.is_empty() { Ok(files.len()) } else { Err(FilesError::failed(what, missing.join("\n"), "")) }
     }
 }
