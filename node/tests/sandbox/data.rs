@@ -67,6 +67,7 @@ async fn data_has_its_name_and_mode_and_is_made_once() {
         let (place, other) = tokio::join!(rig.run("c.sh", identity), rig.run("d/c.sh", &below));
         let place = place.unwrap();
         assert_eq!(other.unwrap(), place, "{tier:?}");
+        assert_eq!(rig.run("a.sh", "mv a.sh b && ./b && rm b").await.unwrap(), "ran\n", "{tier:?}");
         assert_eq!(rig.run("b.txt", "stat -Lc %a b.txt").await.unwrap(), "444\n", "{tier:?}");
         assert_eq!(rig.run("c.sh", &format!("./c.sh >/dev/null && {identity}")).await.unwrap(), place, "{tier:?}");
         if tier > SandboxTier::Limits {

@@ -331,7 +331,9 @@ class ProjectCopy:
                     os.replace(here, there)
         shutil.rmtree(self.prefix)
         for name in own:
-            os.remove(name)
+            # Mounted data cannot be removed, and is no result.
+            with __import__("contextlib").suppress(OSError):
+                os.remove(name)
 
     def ask_for_named(self, text: str) -> None:
         """Stops the call if its error names an unsent file: compiled code opens files without an audit event."""

@@ -31,6 +31,8 @@ pub(crate) struct DataPlacement {
     /// Below the work directory.
     pub(crate) path: PathBuf,
     pub(crate) source: PathBuf,
+    /// The source as the command sees it.
+    pub(crate) seen: PathBuf,
     pub(crate) method: DataMethod,
 }
 
@@ -64,6 +66,15 @@ pub(crate) fn notices_links(payload: &CheckedCommand, work: &Path, is_input: imp
         || words.chain(["Makefile"]).filter_map(script).any(|text| is_aware(&text))
 }
 
+/// Whether a command line moves, removes or hard-links this path, none of which works with a mount point.
+pub(crate) fn is_moved(path: &Path, argv: &[String]) -> bool {
+    argv.join(" ").split([';', '&', '|', '\n']).any(|command| {
+        let mut words = command.split_whitespace().map(|word| word.trim_matches(['\'', '"']).trim_start_matches("./"));
+        words.any(|word| ["mv", "rm", "ln"].contains(&word))
+            && words.take_while(|word| !word.starts_with("-s")).any(|word| path == Path::new(word))
+    })
+}
+
 impl DataPlacement {
     /// Takes the data's path, in constant time: with a mount point, or with a symbolic link.
     pub(crate) fn reserve(&self, work: &Path) -> io::Result<()> {
@@ -71,7 +82,7 @@ impl DataPlacement {
         if self.method == DataMethod::Mount || cfg!(windows) {
             File::create_new(path).map(drop)
         } else {
-            system::symlink(&path_bytes(&self.source), &path)
+            system::symlink(&path_bytes(&self.seen), &path)
         }
     }
 
