@@ -60,6 +60,9 @@ impl PageStep {
     /// Whether the page shows this output.
     pub fn matches(&self, output: &str, varies: Option<&str>) -> bool {
         let varying = Regex::new(&varies.into_iter().chain([VARYING]).collect::<Vec<_>>().join("|")).expect("valid");
+        // Whether and when `map` notices the killed device depends on the time of its next look at the peers.
+        let outage = Regex::new(r"(?s)rc-node: (barn|cellar) does not answer\. If.*?stay *\n").expect("valid");
+        let output = outage.replace(output, "");
         let normalise = |line: &str| varying.replace_all(line, " * ").split_whitespace().collect::<Vec<_>>().join(" ");
         self.output.lines().map(normalise).eq(output.lines().map(normalise))
     }

@@ -343,16 +343,8 @@ impl TaskHandler for CommandHandler {
         let dir = WorkDir::create(&self.work_root, user, layout).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
-        let done = match files::copy_inputs(
-            &ctx,
-            &dir.dirs,
-            &payload,
-            data.placements(&self.shelter, &payload.argv),
-            user,
-            umask,
-        )
-        .await
-        {
+        let placements = data.placements(&self.shelter, &payload.argv);
+        let done = match files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await {
             Ok(inputs) => match replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
                 None => self.run(&ctx, payload, inputs, &data, &environment).await,
