@@ -288,7 +288,7 @@ fn nothing_is_missing_without_a_word() {
     assert_snapshot!(desk.say("mkdir enc/d; ln -s enc/d l; rc-node map 'cp {} l/../z' a.srt").lines_with("^rc-node: "), @"
     exit code 1
     --- stderr
-    rc-node: l/../z leads to another place on the device than here
+    rc-node: l/../z leads to another place on the device than here; use a plain relative path
     rc-node: a.srt failed: the command exited with code 1 on attic
     rc-node: 0 files done in [DURATION], 1 failed: a.srt
     ");
