@@ -62,7 +62,8 @@ async fn data_has_its_name_and_mode_and_is_made_once() {
         let tier = rig.cell.tier;
         let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat $TMPDIR/a; stat -Lc %a bin/a.sh";
         assert_eq!(rig.run("bin/a.sh", line).await.unwrap(), "ran\na.sh\nkept\n555\n", "{tier:?}");
-        let identity = "stat -Lc %d:%i:%w c.sh";
+        // Without a mount, `stat` would get a copy.
+        let identity = if tier == SandboxTier::Namespaces { "stat -c %d:%i:%w c.sh" } else { "realpath c.sh" };
         let below = format!("cd d; {identity}");
         let (place, other) = tokio::join!(rig.run("c.sh", identity), rig.run("d/c.sh", &below));
         let place = place.unwrap();
