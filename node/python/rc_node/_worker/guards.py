@@ -102,7 +102,9 @@ class PathGuard:
         strays, self.strays, self.polls = self.strays, set(), {}
         for path in strays:
             name = "~" + path[len(self._home) :] if path.startswith(self._home + "/") else path
-            is_scratch = name.startswith(("~/tmp", "~/rc-", self._tmp + "/", self._work + "/", *_SYSTEM)) or "/." in name
+            is_scratch = (
+                name.startswith(("~/tmp", "~/rc-", self._tmp + "/", self._work + "/", *_SYSTEM)) or "/." in name
+            )
             if (not is_scratch or os.fsencode(path) in result) and os.access(path, os.F_OK) and os.path.isfile(path):
                 self._note("stray", name)
 
