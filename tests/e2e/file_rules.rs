@@ -289,3 +289,17 @@ fn inputs_are_where_flags_and_walks_look_for_them() {
         assert_eq!(place.ok(&format!("echo '!*' > repo/.rcignore; {pack}")), "");
     });
 }
+
+#[test]
+fn resuming_with_another_group_drops_no_addition() {
+    rc_rig::needs!(Program("strace"));
+    on_node(|place| {
+        let map = "rc-node map --resume --delete 'cat {} >> all; rm {}'";
+        let kill = "strace -f -o /dev/null -e inject=fsync:signal=KILL:when=3";
+        let state = place.ok(&format!("echo 0 > all; echo 1 > a; echo 2 > b; {kill} {map} -N2 a || cat all a"));
+        assert_eq!(state, "0\n1\n1\n");
+
+        place.fails(&format!("{map} -N2 a b"), "resume with -N 1");
+        assert_eq!(place.ok(&format!("{map} -N1 a b; cat all; ls")), "0\n1\n2\nall\n");
+    });
+}

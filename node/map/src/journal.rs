@@ -10,7 +10,7 @@ pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, Sy
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
-use entry::{Addition, json_line};
+use entry::{SharedResultAddition, json_line};
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
@@ -105,7 +105,7 @@ pub struct MapJournal {
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
     /// The additions of commands that an earlier run has not finished.
-    additions: Vec<Addition>,
+    additions: Vec<SharedResultAddition>,
     writer: Option<File>,
     /// The mark of the last entry with results.
     mark: SyncMark,
@@ -184,13 +184,14 @@ impl MapJournal {
         Self::read(&path, |line| match JournalEntry::of_line(line) {
             Some(entry) => {
                 self.note_results(&entry, 0);
-                // A change of the file is noted ahead. Once it has followed, the stamp no longer fits.
-                let is_finished = entry.state == FileState::Done && !entry.is_changed;
-                self.additions.retain(|addition| !is_finished || addition.by.0 != entry.file);
+                if entry.is_finished() {
+                    self.additions.retain(|addition| addition.by.iter().all(|member| member.file != entry.file));
+                }
             }
-            None if let Ok(addition) = serde_json::from_slice::<Addition>(line) => {
+            None if let Ok(addition) = serde_json::from_slice::<SharedResultAddition>(line) => {
                 let FileVersion { path, stamp, content } = &addition.to;
-                let (path, file) = (self.full(path), addition.by.0);
+                let path = self.full(path);
+                let file = addition.by.first().map(|member| member.file).unwrap_or_default();
                 // A power cut may have taken it back.
                 if ShortHash::stamp_at(&path) == Some(*stamp) {
                     self.results.insert(
@@ -414,14 +415,16 @@ impl MapJournal {
         Ok(())
     }
 
-    /// Notes that the command for a file has added to a result, so that it does not do so twice.
-    pub fn note_addition(&mut self, by: GroupMember, to: FileVersion) -> Result<(), MapError> {
-        self.append(&json_line(&Addition { by: (by.file, by.stamp), to }))
+    /// Notes that the command for these files has added to a result, so that it does not do so twice.
+    pub fn note_addition(&mut self, by: &[GroupMember], to: FileVersion) -> Result<(), MapError> {
+        self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to }))
     }
 
-    /// Whether the command for a file has added to this result in a run that was killed then.
-    pub fn has_added(&self, by: GroupMember, path: &Path) -> bool {
-        self.additions.iter().any(|addition| addition.by == (by.file, by.stamp) && self.full(&addition.to.path) == path)
+    /// The number of these files for which an interrupted run has added to this result.
+    pub fn added_before(&self, files: &[GroupMember], path: &Path) -> usize {
+        let additions = self.additions.iter().filter(|addition| self.full(&addition.to.path) == path);
+        let added: HashSet<_> = additions.flat_map(|addition| &addition.by).map(|by| (by.file, by.stamp)).collect();
+        files.iter().filter(|member| added.contains(&(member.file, member.stamp))).count()
     }
 
     /// Its file.

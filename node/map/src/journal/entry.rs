@@ -151,9 +151,9 @@ pub struct SyncMark(pub(super) u32, pub(super) u64);
 
 /// A command has added to a result that others add to as well. Its entry follows, unless this program is killed.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Addition {
-    /// The command's first file, with its stamp.
-    pub(super) by: (ShortHash, Option<ShortHash>),
+pub(super) struct SharedResultAddition {
+    /// The command's files, as they were before it.
+    pub(super) by: Vec<GroupMember>,
     pub(super) to: FileVersion,
 }
 
@@ -223,6 +223,13 @@ impl JournalEntry {
             return self;
         };
         Self { file, stamp, is_changed, content, others: others.to_vec(), ..self }
+    }
+
+    /// Whether all is written. An entry that only announces the change of a file lacks its new content.
+    pub(super) fn is_finished(&self) -> bool {
+        let is_announced =
+            |member: GroupMember| member.is_changed && member.stamp.is_some() && member.content.is_none();
+        self.state == FileState::Done && !self.members().any(is_announced)
     }
 
     /// All files that the command has run for.

@@ -384,6 +384,19 @@ impl<'a> ResultCommit<'a> {
         Ok(())
     }
 
+    /// Whether an interrupted run has made this command's addition to a result. Fails if it has made only a part of it.
+    fn has_added_before(&self, path: &Path) -> Result<bool, CliError> {
+        let added = self.work.journal.borrow().added_before(&self.members, path);
+        if (1..self.members.len()).contains(&added) {
+            let what = format!(
+                "an interrupted run has added to {} for some of these files",
+                self.layout.shown(path).display()
+            );
+            return Err(CliError::usage(what, "resume with -N 1"));
+        }
+        Ok(added > 0)
+    }
+
     fn carry_out(&mut self, decision: ResultDecision<'_>, arrival: FetchedFile) -> Result<(), CliError> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
         let shown = self.layout.shown(&path);
@@ -410,8 +423,7 @@ impl<'a> ResultCommit<'a> {
                 let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
                 let adds = matches!(basis, OverwriteBasis::Appended)
                     || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
-                let adder = self.members.first().copied().filter(|_| adds && self.has_succeeded);
-                let has_added = adder.is_some_and(|by| self.work.journal.borrow().has_added(by, &path));
+                let has_added = adds && self.has_added_before(&path)?;
                 if !has_added && let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
@@ -424,8 +436,8 @@ impl<'a> ResultCommit<'a> {
                 }
                 let stamp = ShortHash::stamp_at(&path);
                 let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
-                if let Some((by, to)) = adder.zip(version.clone()) {
-                    self.work.journal.borrow_mut().note_addition(by, to)?;
+                if let Some(to) = version.clone().filter(|_| adds && self.has_succeeded) {
+                    self.work.journal.borrow_mut().note_addition(&self.members, to)?;
                 }
                 self.entry.wrote.extend(version);
                 if let Some(at) = self.layout.own_index(&path) {
