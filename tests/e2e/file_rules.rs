@@ -303,3 +303,11 @@ fn resuming_with_another_group_drops_no_addition() {
         assert_eq!(place.ok(&format!("{map} -N1 a b; cat all; ls")), "0\n1\n2\nall\n");
     });
 }
+
+#[test]
+fn a_script_can_move_its_data() {
+    on_node(|place| {
+        place.ok("echo 1 > a; echo 'mv a b && cat b' > job.sh");
+        assert_eq!(place.ok("rc-node exec --in job.sh --data a -- sh job.sh"), "1\n");
+    });
+}

@@ -343,7 +343,7 @@ impl TaskHandler for CommandHandler {
         let dir = WorkDir::create(&self.work_root, user, layout).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
-        let placements = data.placements(&self.shelter, &payload.argv);
+        let placements = data.placements(&self.shelter);
         let done = match files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await {
             Ok(inputs) => match replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
@@ -385,12 +385,8 @@ impl CommandHandler {
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
         let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
-        let channels = ProgramChannels {
-            terminal,
-            sockets,
-            is_nested: dirs.is_nested(),
-            mounts: data.mounts(&self.shelter, &payload.argv),
-        };
+        let channels =
+            ProgramChannels { terminal, sockets, is_nested: dirs.is_nested(), mounts: inputs.data_mounts.clone() };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))

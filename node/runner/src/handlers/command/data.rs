@@ -208,11 +208,10 @@ impl TaskData {
         self.views.iter().map(|(_, view)| view.dir().to_owned())
     }
 
-    /// The way of each file or directory into the work directory of a command with these words.
-    pub(super) fn placements(&self, sandbox: &Sandbox, argv: &[String]) -> Vec<DataPlacement> {
+    /// The way of each file or directory into the work directory.
+    pub(super) fn placements(&self, sandbox: &Sandbox) -> Vec<DataPlacement> {
         let placement = |path: &PathBuf, view: &DataView| {
             let method = match sandbox.tier() {
-                SandboxTier::Namespaces if placement::is_moved(path, argv) => DataMethod::Copy,
                 SandboxTier::Namespaces => DataMethod::Mount,
                 _ if cfg!(windows) || sandbox.other_user().is_some_and(|user| user.uid != 0) => DataMethod::HardLinks,
                 _ => DataMethod::Copy,
@@ -221,12 +220,6 @@ impl TaskData {
             DataPlacement { path: path.clone(), source: view.dir().join(&view.name), seen, method }
         };
         self.views.iter().map(|(path, view)| placement(path, view)).collect()
-    }
-
-    /// Each file or directory as the command sees it, with the path below the work directory to mount it on.
-    pub(super) fn mounts(&self, sandbox: &Sandbox, argv: &[String]) -> Vec<(PathBuf, PathBuf)> {
-        let mounted = self.placements(sandbox, argv).into_iter().filter(|data| data.method == DataMethod::Mount);
-        mounted.map(|data| (data.seen, data.path)).collect()
     }
 
     /// Passes on the end of the command, unless its data has changed meanwhile: then its result may be wrong.

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use rc_scheduler::BlobRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::data::placement::{DataMethod, DataPlacement, DataUsage, notices_links};
+use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
 use super::home::{self, TaskDirs};
 use super::system;
 use super::trees::copy_trees;
@@ -73,6 +73,8 @@ pub(super) struct WorkDirSnapshot {
     /// The paths of read-only data, which are neither inputs to compare nor outputs.
     pub(super) data_paths: BTreeSet<PathBuf>,
     pub(super) data_usage: DataUsage,
+    /// The data to mount, as the command sees it, each with its mount point.
+    pub(super) data_mounts: Vec<(PathBuf, PathBuf)>,
     /// The files with secrets, which are neither.
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
@@ -93,7 +95,7 @@ pub(super) async fn copy_inputs(
     ctx: &TaskContext,
     dirs: &TaskDirs,
     payload: &CheckedCommand,
-    mut data: Vec<DataPlacement>,
+    data: Vec<DataPlacement>,
     user: Option<TaskUser>,
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
@@ -142,10 +144,13 @@ pub(super) async fn copy_inputs(
         inputs.add_link(path, target).map_err(not_copied)?;
     }
 
-    // Without a mount, real files cost each task time in proportion to the data. Most programs follow a link.
-    let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
-    data.retain(|data| data.method == DataMethod::Mount || cfg!(windows) || notices_links(payload, work, is_input));
     if !data.is_empty() {
+        let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
+        let text = command_text(payload, work, is_input);
+        let data: Vec<_> = data.into_iter().filter_map(|data| data.for_command(&text)).collect();
+        let mounted = data.iter().filter(|data| data.method == DataMethod::Mount);
+        inputs.data_mounts = mounted.map(|data| (data.seen.clone(), data.path.clone())).collect();
+
         let complete = move || {
             data.iter().try_for_each(|data| data.complete(&inputs.dirs.work, &mut inputs.data_usage)).map(|()| inputs)
         };
@@ -177,6 +182,7 @@ impl WorkDirSnapshot {
             directory_dates: BTreeMap::new(),
             data_paths: BTreeSet::new(),
             data_usage: DataUsage::default(),
+            data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
             skips_unchanged: false,
             bytes: 0,

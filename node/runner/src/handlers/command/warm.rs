@@ -172,8 +172,7 @@ impl CommandHandler {
         let user = self.shelter.other_user();
         let dir = WorkDir::create(&self.work_root, user, TaskDirs::single).await?;
         let mut inputs =
-            files::copy_inputs(ctx, &dir.dirs, payload, data.placements(&self.shelter, &payload.argv), user, umask)
-                .await?;
+            files::copy_inputs(ctx, &dir.dirs, payload, data.placements(&self.shelter), user, umask).await?;
         inputs.is_reused = true;
         let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
         // No other process of any node on this host has that name, so it identifies the children of this one.

@@ -11,6 +11,8 @@ use rc_node_model::task_types::command::CheckedCommand;
 /// Programs and functions that act on a symbolic link itself, and not on its target.
 const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
     mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
+/// Those that change the names of a file.
+const MOVERS: [&str; 7] = ["mv", "rm", "ln", "os.rename", "os.replace", "os.remove", "shutil.move"];
 /// Most bytes of a script that are searched for them.
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
 
@@ -43,12 +45,8 @@ pub(crate) struct DataUsage {
     pub(crate) bytes: u64,
 }
 
-/// Whether a command, or a script that it names, may tell a symbolic link from its target.
-pub(crate) fn notices_links(payload: &CheckedCommand, work: &Path, is_input: impl Fn(&Path) -> bool) -> bool {
-    let is_aware = |text: &str| {
-        let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-        words.any(|word| LINK_AWARE.split(' ').any(|aware| aware == word))
-    };
+/// A command's line, followed by the scripts that it names.
+pub(crate) fn command_text(payload: &CheckedCommand, work: &Path, is_input: impl Fn(&Path) -> bool) -> String {
     let script = |word: &str| {
         let path = payload.cwd.clone().unwrap_or_default().join(word.trim_start_matches("./"));
         let mut text = String::new();
@@ -62,38 +60,49 @@ pub(crate) fn notices_links(payload: &CheckedCommand, work: &Path, is_input: imp
     };
 
     let words = payload.argv.iter().flat_map(|word| word.split(|c: char| c.is_whitespace() || "'\";&|".contains(c)));
-    payload.argv.iter().any(|word| is_aware(word))
-        || words.chain(["Makefile"]).filter_map(script).any(|text| is_aware(&text))
+    words.chain(["Makefile"]).filter_map(script).fold(payload.argv.join(" "), |text, script| text + "\n" + &script)
 }
 
-/// Whether a command line moves, removes or hard-links this path, none of which works with a mount point.
-pub(crate) fn is_moved(path: &Path, argv: &[String]) -> bool {
-    argv.join(" ").split([';', '&', '|', '\n']).any(|command| {
-        let mut words = command.split_whitespace().map(|word| word.trim_matches(['\'', '"']).trim_start_matches("./"));
-        words.any(|word| ["mv", "rm", "ln"].contains(&word))
+/// Whether a command with this text may tell a symbolic link from its target.
+fn notices_links(text: &str) -> bool {
+    let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.any(|word| LINK_AWARE.split(' ').any(|aware| aware == word))
+}
+
+/// Whether a command with this text moves, removes or hard-links this path, none of which works with a mount point.
+fn is_moved(path: &Path, text: &str) -> bool {
+    text.split([';', '&', '|', '\n']).any(|command| {
+        let mut words = command.split([' ', '\t', '\'', '"', '(', ')']).map(|word| word.trim_start_matches("./"));
+        words.any(|word| MOVERS.contains(&word))
             && words.take_while(|word| !word.starts_with("-s")).any(|word| path == Path::new(word))
     })
 }
 
 impl DataPlacement {
-    /// Takes the data's path, in constant time: with a mount point, or with a symbolic link.
+    /// Takes the data's path, in constant time: with a symbolic link, or on Windows with an empty file.
     pub(crate) fn reserve(&self, work: &Path) -> io::Result<()> {
         let path = work.join(&self.path);
-        if self.method == DataMethod::Mount || cfg!(windows) {
-            File::create_new(path).map(drop)
-        } else {
-            system::symlink(&path_bytes(&self.seen), &path)
-        }
+        if cfg!(windows) { File::create_new(path).map(drop) } else { system::symlink(&path_bytes(&self.seen), &path) }
     }
 
-    /// Replaces that with a real file or directory. Call it after the directories of `in` are copied, which would
+    /// The placement for a command with this [text](command_text); `None` if the link will do. Without a mount, real
+    /// files cost each task time in proportion to the data.
+    pub(crate) fn for_command(mut self, text: &str) -> Option<Self> {
+        if self.method == DataMethod::Mount && is_moved(&self.path, text) {
+            self.method = DataMethod::Copy;
+        }
+        (self.method == DataMethod::Mount || cfg!(windows) || notices_links(text)).then_some(self)
+    }
+
+    /// Replaces the link with files or a mount point. Call it after the directories of `in` are copied, which would
     /// otherwise add their files to it.
     pub(crate) fn complete(&self, work: &Path, usage: &mut DataUsage) -> io::Result<()> {
         let path = work.join(&self.path);
+        fs::remove_file(&path)?;
         match self.method {
-            DataMethod::Mount if !self.source.is_dir() => system::set_mode(&path, 0o444),
-            DataMethod::Mount => fs::remove_file(&path).and_then(|()| system::directory_builder(0o555).create(&path)),
-            _ => fs::remove_file(&path).and_then(|()| self.replicate(&self.source, &path, usage)),
+            DataMethod::Mount if self.source.is_dir() => system::directory_builder(0o555).create(&path),
+            DataMethod::Mount => File::create_new(&path).and_then(|_| system::set_mode(&path, 0o444)),
+            _ => self.replicate(&self.source, &path, usage),
         }
     }
 
