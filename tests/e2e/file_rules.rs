@@ -284,6 +284,11 @@ fn inputs_are_where_flags_and_walks_look_for_them() {
         assert_eq!(place.ok("rc-node exec --in repo --in repo/a.log -- ls repo"), "a.log\n");
         assert_eq!(place.ok("echo x | rc-node exec -i --in ../lib -- grep -f../lib/words"), "x\n");
 
+        assert_eq!(
+            place.ok("echo y > words; rc-node exec --in words --in ../lib/words -- cat words ../lib/words"),
+            "y\nx\n"
+        );
+
         let pack = "rc-node exec --in repo -- tar cf /dev/null repo 2>&1";
         assert!(place.ok(pack).contains("ignored files, such as repo/a.log"));
         assert_eq!(place.ok(&format!("echo '!*' > repo/.rcignore; {pack}")), "");

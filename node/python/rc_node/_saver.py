@@ -142,7 +142,8 @@ class FileSaver:
     def _action(self, file: FetchedFile, has_unseen: bool) -> str:
         sent = self._sent(file)
         is_unchanged = file.name in self._details.get("unchanged", [])
-        is_second_name = is_unchanged and any(name.endswith(f"/{file.name}") for name in self._seen)
+        longer = (seen for name, seen in self._seen.items() if name.endswith(f"/{file.name}"))
+        is_second_name = is_unchanged and self._seen.get(file.name) in longer
         if is_second_name or not file.path.exists():
             return "leave" if is_second_name else "write"
         if sent is None:

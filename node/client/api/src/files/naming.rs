@@ -196,7 +196,12 @@ impl InputNaming {
                 (None, _) => vec![&input.name],
                 (Some(path), _) if others().any(|name| name == path) => vec![&input.name],
                 (Some(path), InputPlaces::Path) => vec![path],
-                (Some(path), _) if !path.starts_with("../") && others().any(|name| *name == input.name) => vec![path],
+                (Some(path), places)
+                    if (places == InputPlaces::Both || !path.starts_with("../"))
+                        && others().any(|name| *name == input.name) =>
+                {
+                    vec![path]
+                }
                 (Some(path), InputPlaces::Both) if has_room && !inputs.iter().any(|it| blocks(it, path)) => {
                     vec![&input.name, path]
                 }
