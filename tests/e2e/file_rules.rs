@@ -21,6 +21,8 @@ fn files_that_no_pattern_matches_can_still_be_fetched() {
             "weights\nlog\n"
         );
 
+        place
+            .fails("rc-node batch submit --array 1-2 --wait -- touch; rc-node batch files last", "rc-node workdir get");
         place.fails("rc-node exec --out modle -- touch model", "rc-node workdir get");
         place.fails("touch a; rc-node map --out modle 'cp {} model' a", "rc-node workdir get");
         place.fails("rc-node exec --out /tmp/model -- true", "lies outside");

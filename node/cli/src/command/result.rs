@@ -34,10 +34,10 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
     if let Some(dir) = &args.out {
         let saver = FileSaver::new(place, !args.backup.no_backup);
         fetched(saver.save(session.client.another(), &view, dir)).await?;
-        let left = OutputFiles::of(view.result.as_deref());
+        let has_only_leftovers = saver.has_only_leftovers();
         let notice = match saver.end()? {
-            0 if code == 0 && left.leftovers(&view).is_some() => return Ok(ExitKind::Failed.code()),
-            0 => why_none(&left).to_owned(),
+            0 if code == 0 && has_only_leftovers => return Ok(ExitKind::Failed.code()),
+            0 => why_none(&OutputFiles::of(view.result.as_deref())).to_owned(),
             1 => format!("wrote 1 file to {}", dir.display()),
             count => format!("wrote {count} files to {}", dir.display()),
         };

@@ -36,6 +36,7 @@ pub(super) async fn fetch(
     };
     stream::iter(over.map(&fetch)).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
     let has_clash = saver.has_clash();
+    let has_only_leftovers = saver.has_only_leftovers();
     let files = saver.end().map_err(CliError::from).map_err(|error| match has_clash {
         true => CliError { hint: format!("a directory for each task: rc-node batch files {id} 'run-{{#}}'"), ..error },
         false => error,
@@ -56,5 +57,11 @@ pub(super) async fn fetch(
         ProgressReporter::stderr()
             .notice(&format!("tasks whose files were deleted after the retention: {}", view.forgotten));
     }
-    Ok(if open > 0 { ExitKind::WaitTimedOut.code() } else { over_code(&view) })
+    Ok(if open > 0 {
+        ExitKind::WaitTimedOut.code()
+    } else if has_only_leftovers {
+        ExitKind::Failed.code()
+    } else {
+        over_code(&view)
+    })
 }

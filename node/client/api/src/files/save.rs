@@ -285,6 +285,12 @@ impl<'a> FileSaver<'a> {
         }
     }
 
+    /// Whether the commands have made files, and no pattern has asked for any of them.
+    pub fn has_only_leftovers(&self) -> bool {
+        let state = self.state.borrow();
+        state.files.is_empty() && state.last_left.is_some()
+    }
+
     /// Whether several tasks have left different files with one name.
     pub fn has_clash(&self) -> bool {
         self.state.borrow().has_clash
