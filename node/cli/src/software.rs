@@ -34,20 +34,17 @@ fn entries(listed: ListedSoftware) -> Vec<String> {
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
-    let all = with_files(values, |file| Ok(in_home(file)))?;
+    let all = with_files(values, in_home)?;
     Ok(SoftwareRequest::parse(all).map_err(|error| invalid("--with", &error))?.entries())
 }
 
 /// The values with the entries of each `@FILE` in its place. `find` gives the path of a file.
-pub(super) fn with_files(
-    values: &[String],
-    find: impl Fn(&str) -> Result<PathBuf, CliError>,
-) -> Result<Vec<String>, CliError> {
+pub(super) fn with_files(values: &[String], find: impl Fn(&str) -> PathBuf) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match value.strip_prefix('@') {
             Some(file) => {
-                all.extend(entries(ListedSoftware::of_file(&find(file)?).map_err(|error| invalid("--with", &error))?))
+                all.extend(entries(ListedSoftware::of_file(&find(file)).map_err(|error| invalid("--with", &error))?))
             }
             None => all.push(value.clone()),
         }

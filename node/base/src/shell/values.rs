@@ -77,7 +77,7 @@ pub fn uses(argv: &[String]) -> Vec<WordUse> {
 }
 
 /// Whether a value means the same to every shell, wherever it stands.
-fn is_plain(value: &str) -> bool {
+pub fn is_plain(value: &str) -> bool {
     !value.is_empty() && value.chars().all(|c| c.is_alphanumeric() || "_-+./:".contains(c))
 }
 

@@ -2,7 +2,7 @@
 
 use super::CommandTemplate;
 use crate::replacement::{FileNamePart, ReplacementString};
-use rc_node_base::shell::values::{assignment, edited, quoted, reference};
+use rc_node_base::shell::values::{assignment, edited, is_plain, quoted, reference};
 use rc_node_base::shell::{ShellQuoting, WordPiece};
 use std::collections::BTreeSet;
 
@@ -80,7 +80,7 @@ impl CommandTemplate {
             let value = found.value.value(0, names, number).unwrap_or_default();
             let text = String::from_utf8_lossy(&value);
             let word = match found.quoting {
-                _ if text.chars().all(|c| c.is_alphanumeric() || "_-+./:".contains(c)) => text.into_owned(),
+                _ if is_plain(&text) => text.into_owned(),
                 ShellQuoting::Single => format!("'{}'", quoted(&value)),
                 ShellQuoting::Double => format!("\"{}\"", quoted(&value)),
                 _ => quoted(&value),

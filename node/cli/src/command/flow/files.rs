@@ -61,7 +61,7 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str) -> Result<(),
             }
             let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
             if entries.iter().any(|entry| entry.starts_with('@')) {
-                let all = crate::software::with_files(&entries, |name| Ok(directory_of(file).join(name)))?;
+                let all = crate::software::with_files(&entries, |name| directory_of(file).join(name))?;
                 *value = DocumentNode::at(value.place, json!(all));
             }
             Ok(())
