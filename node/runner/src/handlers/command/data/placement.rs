@@ -11,7 +11,7 @@ use rc_node_model::task_types::command::CheckedCommand;
 /// Programs and functions that act on a symbolic link itself, and not on its target.
 const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
     mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
-/// Those that change the names of a file.
+/// Programs and functions that change the names of a file.
 const MOVERS: [&str; 7] = ["mv", "rm", "ln", "os.rename", "os.replace", "os.remove", "shutil.move"];
 /// Most bytes of a script that are searched for them.
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
