@@ -143,7 +143,7 @@ class FileSaver:
         sent = self._sent(file)
         is_unchanged = file.name in self._details.get("unchanged", [])
         longer = (seen for name, seen in self._seen.items() if name.endswith(f"/{file.name}"))
-        is_second_name = is_unchanged and self._seen.get(file.name) in longer
+        is_second_name = is_unchanged and file.name in self._seen and self._seen[file.name] in longer
         if is_second_name or not file.path.exists():
             return "leave" if is_second_name else "write"
         if sent is None:
