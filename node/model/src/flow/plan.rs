@@ -286,7 +286,8 @@ impl<'a> FlowPlanner<'a> {
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
-                let payload = file_names::protected(&field.value, |name| own.get(name).or(self.variables.get(name)))?;
+                let payload =
+                    file_names::protected(&field.value, &own, |name| own.get(name).or(self.variables.get(name)))?;
                 self.value(&payload, &own, !uses.is_empty(), true)?
             } else {
                 let mut value = self.value(&field.value, &own, false, false)?;

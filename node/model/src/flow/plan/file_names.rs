@@ -1,5 +1,6 @@
 //! Keeps a shell from running parts of a file's name. A variable that a command's `in` or `data` uses names a file, so it
-//! is one value in the command's script, too. Other variables are text, and may hold several words.
+//! is one value in the command's script, too. So is an item of `each` that has a `$(…)`. Other variables are text, and
+//! may hold several words.
 
 use super::value::as_text;
 use crate::flow::tree::{DocumentNode, DocumentValue, FlowFileError};
@@ -20,9 +21,12 @@ fn variables_in(node: &DocumentNode) -> Vec<String> {
 /// A payload whose scripts have those variables filled in, where their values need protection.
 pub(super) fn protected<'a>(
     payload: &DocumentNode,
+    items: &BTreeMap<String, DocumentNode>,
     value_of: impl Fn(&str) -> Option<&'a DocumentNode>,
 ) -> Result<DocumentNode, FlowFileError> {
     let names = ["in", "data"].into_iter().filter_map(|list| payload.get(list)).flat_map(variables_in);
+    let runs_code = |value: &DocumentNode| ["$(", "`"].iter().any(|opening| as_text(value).contains(opening));
+    let names = names.chain(items.iter().filter(|(_, value)| runs_code(value)).map(|(name, _)| name.clone()));
     let files: BTreeMap<_, _> = names.filter_map(|name| Some((name.clone(), as_text(value_of(&name)?)))).collect();
 
     let mut payload = payload.clone();
