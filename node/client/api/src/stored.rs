@@ -2,7 +2,7 @@
 
 use super::LocalNode;
 use super::error::FilesError;
-use crate::client::{ApiClient, ClientError, TransferError, download, upload};
+use crate::client::{ApiClient, ClientError, TransferError, download, upload_as};
 use crate::notices::{NoticeKind, NoticeLog};
 use crate::system;
 use rc_node_model::api::{BlobList, BlobView};
@@ -38,14 +38,38 @@ impl BlobSink for NodeBlobs<'_> {
     }
 
     async fn put(&self, source: UploadSource, bytes: u64) -> Result<io::Result<BlobRef>, ClientError> {
-        match upload(&self.0.socket, source, Some(bytes)).await {
-            Ok(view) => {
-                let hash = view.blob.parse().map_err(|_| ClientError::Nonsense(format!("{} is no hash", view.blob)))?;
-                Ok(Ok(BlobRef { hash, bytes: view.bytes }))
-            }
-            Err(TransferError::Local(error)) => Ok(Err(error)),
-            Err(TransferError::Node(error)) => Err(error),
+        put(self.0, source, bytes, false).await
+    }
+}
+
+/// The same for blobs that need not survive a power cut.
+struct TransientBlobs<'a>(&'a LocalNode);
+
+impl BlobSink for TransientBlobs<'_> {
+    type Error = ClientError;
+
+    async fn missing(&self, hashes: &[BlobHash]) -> Result<Vec<BlobHash>, ClientError> {
+        NodeBlobs(self.0).missing(hashes).await
+    }
+
+    async fn put(&self, source: UploadSource, bytes: u64) -> Result<io::Result<BlobRef>, ClientError> {
+        put(self.0, source, bytes, true).await
+    }
+}
+
+async fn put(
+    node: &LocalNode,
+    source: UploadSource,
+    bytes: u64,
+    is_transient: bool,
+) -> Result<io::Result<BlobRef>, ClientError> {
+    match upload_as(&node.socket, source, Some(bytes), is_transient).await {
+        Ok(view) => {
+            let hash = view.blob.parse().map_err(|_| ClientError::Nonsense(format!("{} is no hash", view.blob)))?;
+            Ok(Ok(BlobRef { hash, bytes: view.bytes }))
         }
+        Err(TransferError::Local(error)) => Ok(Err(error)),
+        Err(TransferError::Node(error)) => Err(error),
     }
 }
 
@@ -66,7 +90,21 @@ impl BlobSource for NodeBlobs<'_> {
 /// Uploads the file at `path`, unless the node has it; `metadata` is from when it was opened. Bytes that were appended
 /// since then are left out. Any other change is an error, because the blob would mix the old content with the new one.
 pub async fn store(node: &LocalNode, path: &Path, file: &File, metadata: &Metadata) -> Result<BlobView, TransferError> {
-    match store_file(&NodeBlobs(node), &node.data_dir.join(HASHES_DIR), path, file, metadata).await {
+    view_of(store_file(&NodeBlobs(node), &node.data_dir.join(HASHES_DIR), path, file, metadata).await)
+}
+
+/// The same for a file that one task reads while the caller waits, which then releases the blob.
+pub async fn store_transient(
+    node: &LocalNode,
+    path: &Path,
+    file: &File,
+    metadata: &Metadata,
+) -> Result<BlobView, TransferError> {
+    view_of(store_file(&TransientBlobs(node), &node.data_dir.join(HASHES_DIR), path, file, metadata).await)
+}
+
+fn view_of(stored: Result<BlobRef, TreeFailure<ClientError>>) -> Result<BlobView, TransferError> {
+    match stored {
         Ok(blob) => Ok(blob.into()),
         Err(TreeFailure::Blobs(error)) => Err(TransferError::Node(error)),
         Err(TreeFailure::Tree(TreeError::Read { source, .. })) => Err(TransferError::Local(source)),

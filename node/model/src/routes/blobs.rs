@@ -38,3 +38,5 @@ pub struct DirectoryQuery {
 
 /// Most blobs in the answer of [`BLOBS`].
 pub const BLOBS_LISTED_MAX: usize = 10_000;
+/// The header of [`PUT_BLOB`] by which a client says that it has the original, and will release the blob after one task.
+pub const TRANSIENT_HEADER: &str = "rc-transient";

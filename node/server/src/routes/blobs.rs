@@ -49,7 +49,7 @@ pub(super) async fn put<N: NodeApi>(
     let mut broken = None;
     let source = (&mut rest).inspect_err(|error| broken = Some(ends_early(error)));
     let source = StreamReader::new(source.map_err(io::Error::other));
-    match blobs.put(source, length, blobs.bytes_max()).await {
+    match blobs.put_as(source, length, blobs.bytes_max(), headers.contains_key(routes::TRANSIENT_HEADER)).await {
         Ok(blob) => Ok((StatusCode::CREATED, Json(blob.into()))),
         Err(error) => {
             discard(&mut rest).await;

@@ -65,11 +65,30 @@ impl BlobService {
         self.inner().store.expect_task(hash)
     }
 
+    /// Moves a copy of a blob to `to`, if one was made ahead, and has the next one made.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_spare(&self, hash: &BlobHash, to: &std::path::Path) -> bool {
+        let store = Arc::clone(&self.inner().store);
+        if !store.is_unsynced(hash) {
+            return false;
+        }
+        let moved = std::fs::rename(store.spare_path(hash), to);
+        if moved.as_ref().err().is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound) {
+            tokio::task::spawn_blocking(move || store.make_spare());
+        }
+        moved.is_ok()
+    }
+
     /// Notes that this device does not need a blob any more, or that one reader has it as its result. It gives way
     /// first, and goes soon unless a task names or needs it. Returns `false` if it is not here.
     #[must_use]
     pub fn release(&self, hash: &BlobHash) -> bool {
         let (is_here, holder) = self.inner().store.release(hash);
+        if self.inner().store.is_unsynced(hash) {
+            let (store, hash) = (Arc::clone(&self.inner().store), *hash);
+            tokio::task::spawn_blocking(move || store.drop_unsynced(&hash));
+        }
         if let Some(holder) = holder {
             // The holder sees no fetch if the reader skips the file, or if this device had the same content already.
             let (network, request) = (Arc::clone(&self.inner().network), BlobWireRequest::Taken { hash: *hash });

@@ -42,7 +42,7 @@ const PERIOD: Duration = Duration::from_secs(60);
 /// The same pause when unnamed blobs are only kept for a short time.
 const PERIOD_MIN: Duration = Duration::from_secs(15);
 /// Bytes read from a source at a time.
-const READ_BYTES: usize = 64 * 1024;
+const READ_BYTES: usize = super::tree::GROUP_BYTES;
 
 /// Counters since the start.
 #[derive(Debug, Default)]
@@ -176,15 +176,28 @@ impl BlobService {
     /// See [`BlobError`]; nothing is stored then.
     pub async fn put(
         &self,
+        source: impl AsyncRead + Unpin + Send,
+        bytes: Option<u64>,
+        limit: u64,
+    ) -> Result<BlobRef, BlobError> {
+        self.put_as(source, bytes, limit, false).await
+    }
+
+    /// The same. A transient blob need not survive a power cut, and goes with its release.
+    #[doc(hidden)]
+    pub async fn put_as(
+        &self,
         mut source: impl AsyncRead + Unpin + Send,
         bytes: Option<u64>,
         limit: u64,
+        is_transient: bool,
     ) -> Result<BlobRef, BlobError> {
         if bytes.is_some_and(|bytes| bytes > limit) {
             return Err(BlobError::TooLong { limit });
         }
         let store = self.0.store.clone();
         let mut writer = self.blocking(move || store.create(bytes)).await?;
+        writer.is_transient = is_transient;
         let mut buffer = Vec::with_capacity(READ_BYTES);
         loop {
             buffer.clear();
@@ -255,7 +268,8 @@ impl BlobService {
     /// See [`BlobError`].
     pub async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
         let mut reader = self.open_blob(hash, None).await?;
-        while reader.next().await?.is_some() {}
+        // An unsynced blob was hashed a moment ago, and comes from memory.
+        while !self.0.store.is_unsynced(&hash) && reader.next().await?.is_some() {}
         self.0.store.file(&hash).ok_or(BlobError::Damaged(hash))
     }
 

@@ -1,7 +1,8 @@
 //! The blobs on this disk: files, disk usage, and removal of those no longer needed.
 //!
 //! A blob is a file named by its hash, next to the list that its groups are checked against. Both are written
-//! elsewhere, synced and then renamed into place, so every file in place is complete. Blobs being fetched are in
+//! elsewhere, synced and then renamed into place, so every file in place is complete, except for [`unsynced`] ones.
+//! Blobs being fetched are in
 //! `partial/`; they count towards the limit and are checked again when a fetch continues. [`index`] knows why each blob
 //! is here, and [`eviction`] chooses those that go. Knows nothing about peers.
 
@@ -13,6 +14,8 @@ mod partial;
 mod reports;
 mod room;
 mod scan;
+mod spare;
+mod unsynced;
 mod writer;
 
 pub(super) use opened::OpenBlob;
@@ -29,12 +32,14 @@ use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::disk_space::file_system_space;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use room::SpaceReservation;
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
+use unsynced::UnsyncedBlob;
 
 /// Least size counted for a blob, because even a short file uses disk space.
 const BLOB_BYTES_MIN: u64 = 4096;
@@ -73,6 +78,8 @@ impl StoreLimits {
 enum BlobOrigin {
     /// A client or a task wrote it, so no other device may have it.
     Original,
+    /// The same, but its file is not synced.
+    Unsynced,
     /// It was fetched from a device that has it.
     Copy,
 }
@@ -131,6 +138,7 @@ pub(super) struct BlobStore {
     journal_lines: Mutex<Option<usize>>,
     /// The bytes that gave way at the last collection.
     evictable: AtomicU64,
+    unsynced: Mutex<HashMap<BlobHash, UnsyncedBlob>>,
     /// The size of an imagined disk that has only this store on it.
     #[cfg(test)]
     disk_bytes: OnceLock<u64>,
@@ -158,11 +166,14 @@ impl BlobStore {
             files: RwLock::default(),
             journal_lines: Mutex::new(lines),
             evictable: AtomicU64::new(0),
+            unsynced: Mutex::default(),
             #[cfg(test)]
             disk_bytes: OnceLock::new(),
         };
+        let store = Arc::new(store);
+        store.check_unsynced()?;
         store.collect();
-        Ok(Arc::new(store))
+        Ok(store)
     }
 
     fn index(&self) -> MutexGuard<'_, BlobIndex> {
@@ -189,11 +200,13 @@ impl BlobStore {
 
     /// The same, and protects the blob like a new upload.
     pub(super) fn expect_task(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.make_durable(hash).ok()?;
         self.index().expect_task(hash, None, RECENT)
     }
 
     /// The same for a blob that another device has, too.
     pub(super) fn expect_copy(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.make_durable(hash).ok()?;
         self.index().expect_task(hash, None, RECENT_COPY)
     }
 
@@ -229,6 +242,7 @@ impl BlobStore {
     /// Opens a blob on this disk for reading. Blocks.
     pub(super) fn read(self: &Arc<Self>, hash: &BlobHash) -> Result<OpenBlob, BlobError> {
         let blob = self.touch(hash).ok_or(BlobError::Missing { hash: *hash, asked: 0, why: String::new() })?;
+        locked(&self.unsynced).entry(*hash).and_modify(|it| it.unread_since = None);
         OpenBlob::open(self, blob)
     }
 
@@ -242,20 +256,27 @@ impl BlobStore {
     ) -> io::Result<()> {
         let (blob, members) = (tree.blob(), read_members(from)?);
         let _files = self.files.read().unwrap_or_else(PoisonError::into_inner);
-        put_in_place(self, tree, from)?;
+        put_in_place(self, tree, from, origin != BlobOrigin::Unsynced)?;
         let mut index = self.index();
-        if !index.blobs.contains_key(&blob.hash) {
+        let is_new = !index.blobs.contains_key(&blob.hash);
+        if origin == BlobOrigin::Unsynced {
+            locked(&self.unsynced)
+                .insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, unread_since: Some(reserved.began) });
+        }
+        if is_new {
             index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);
         }
         index.used = index.used.saturating_sub(std::mem::take(&mut reserved.bytes));
         index.touch(&blob.hash);
-        if origin == BlobOrigin::Original {
+        if origin != BlobOrigin::Copy {
             index.expect_task(&blob.hash, Some(reserved.began), RECENT);
         } else if index.claimed_as(&blob.hash) == BlobUse::Cached {
             // A copy for a task that has ended meanwhile waits for no other one.
             index.expect_task(&blob.hash, Some(reserved.began), RECENT_COPY);
         }
-        Ok(())
+        drop(index);
+        // Two writers have had the same content at once.
+        if is_new { Ok(()) } else { self.make_durable(&blob.hash) }
     }
 
     /// Replaces the blobs of a task; `None` if its record is gone. Returns whether it wants one that is missing.
@@ -312,7 +333,7 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Moves a finished file and its list into place: the list first, so that a blob always has one.
-fn put_in_place(store: &BlobStore, tree: &tree::HashTree, from: &Path) -> io::Result<()> {
+fn put_in_place(store: &BlobStore, tree: &tree::HashTree, from: &Path, syncs: bool) -> io::Result<()> {
     let to = store.path(&tree.blob().hash);
     let shard = to.parent().unwrap_or(&store.dir);
     fs::create_dir_all(shard)?;
@@ -324,12 +345,13 @@ fn put_in_place(store: &BlobStore, tree: &tree::HashTree, from: &Path) -> io::Re
         let fresh = PathBuf::from(fresh);
         let mut file = File::create(&fresh)?;
         file.write_all(&list)?;
-        file.sync_all()?;
+        if syncs {
+            file.sync_all()?;
+        }
         fs::rename(&fresh, &name)?;
     }
     fs::rename(from, &to)?;
-    sync_dir(shard)?;
-    sync_dir(&store.dir.join("objects"))
+    if syncs { sync_dir(shard).and_then(|()| sync_dir(&store.dir.join("objects"))) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use rc_node_base::boxed::{self, DuplexIo};
 use rc_node_model::api::BlobView;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::{GET_BLOB, PUT_BLOB};
+use rc_node_model::routes::{GET_BLOB, PUT_BLOB, TRANSIENT_HEADER};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::pin::Pin;
@@ -157,6 +157,16 @@ pub async fn upload(
     source: impl AsyncRead + Send + Sync + 'static,
     bytes: Option<u64>,
 ) -> Result<BlobView, TransferError> {
+    upload_as(socket, source, bytes, false).await
+}
+
+/// The same; see [`TRANSIENT_HEADER`].
+pub(crate) async fn upload_as(
+    socket: &Path,
+    source: impl AsyncRead + Send + Sync + 'static,
+    bytes: Option<u64>,
+    is_transient: bool,
+) -> Result<BlobView, TransferError> {
     let unread = Arc::default();
     let source = UploadSource {
         inner: Box::pin(source.take(bytes.unwrap_or(u64::MAX))),
@@ -166,6 +176,9 @@ pub async fn upload(
     let frames = ReaderStream::with_capacity(source, READ_BYTES).map_ok(Frame::data);
     let mut request =
         Request::builder().method(Method::POST).uri(PUT_BLOB.call().uri).header(header::HOST, "localhost");
+    if is_transient {
+        request = request.header(TRANSIENT_HEADER, "true");
+    }
     if let Some(bytes) = bytes {
         request = request.header(header::CONTENT_LENGTH, bytes);
     }

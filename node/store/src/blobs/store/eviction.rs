@@ -130,6 +130,14 @@ impl BlobIndex {
         self.take_with_members(hashes, |index, hash, entry, _| index.used_as(hash, entry, series) == BlobUse::Cached)
     }
 
+    /// Takes out a blob if it gives way.
+    pub(super) fn drop_spare(&mut self, hash: BlobHash) -> EvictedFiles {
+        self.rank(StoredFile::Blob(hash), self.surveyed.1)
+            .and_then(|_| self.take(StoredFile::Blob(hash)))
+            .into_iter()
+            .collect()
+    }
+
     /// Takes out those of these blobs, and then of their members, that are in no list and for which `goes` holds. It
     /// is given the list that a member was in.
     fn take_with_members(

@@ -149,6 +149,13 @@ impl BlobStore {
         });
     }
 
+    /// Removes a released blob before the system writes it out, or syncs it if something else needs it. Blocks.
+    pub(in crate::blobs) fn drop_unsynced(&self, hash: &BlobHash) {
+        self.remove_files(|index| if self.is_unsynced(hash) { index.drop_spare(*hash) } else { Vec::new() });
+        // After a failure it stays marked.
+        drop(self.make_durable(hash));
+    }
+
     /// Removes the blobs whose time is over, and others if the disk is nearly full. Blocks. Returns their number.
     pub(in crate::blobs) fn collect(&self) -> usize {
         let expired = self.remove_files(BlobIndex::expire).blobs;
@@ -186,6 +193,9 @@ impl BlobStore {
                 warn_unless_gone(path, fs::remove_file(path));
             }
             unpacked.iter().for_each(|dir| remove_directory(dir));
+            if let StoredFile::List(hash) | StoredFile::Blob(hash) = file {
+                self.unmark(&hash);
+            }
         }
         freed
     }

@@ -20,6 +20,8 @@ pub(in crate::blobs) struct BlobWriter {
     reserved: SpaceReservation,
     room: u64,
     placed: bool,
+    /// Its client has the original, so it need not survive a power cut.
+    pub(in crate::blobs) is_transient: bool,
 }
 
 impl BlobWriter {
@@ -39,6 +41,7 @@ impl BlobWriter {
             reserved,
             room,
             placed: false,
+            is_transient: false,
         })
     }
 
@@ -79,10 +82,19 @@ impl BlobWriter {
         }
         let tree = std::mem::take(&mut self.builder).finish();
         let blob = tree.blob();
+        // First, so that the release by another client no longer removes it.
+        self.store.make_durable(&blob.hash)?;
         let is_here = self.store.index().expect_task(&blob.hash, Some(self.reserved.began), RECENT).is_some();
-        if !is_here {
-            self.file.sync_all()?;
-            self.store.place(&tree, &self.path, &mut self.reserved, BlobOrigin::Original)?;
+        if is_here {
+            self.store.make_durable(&blob.hash)?;
+        } else {
+            let origin = if self.is_transient && self.store.mark_unsynced(blob)? {
+                BlobOrigin::Unsynced
+            } else {
+                self.file.sync_all()?;
+                BlobOrigin::Original
+            };
+            self.store.place(&tree, &self.path, &mut self.reserved, origin)?;
             self.placed = true;
         }
         // An older line of the journal may say that the blob was released.
