@@ -7,6 +7,7 @@ mod crash;
 mod departed;
 mod dependencies;
 mod faults;
+mod jobs;
 mod lease;
 mod live;
 mod locality;
@@ -19,6 +20,7 @@ mod settle;
 mod slow_devices;
 mod straggler;
 mod tail;
+mod transfers;
 
 pub(crate) use coordinated::CoordinatedTask;
 pub(crate) use faults::why_avoided;
@@ -27,6 +29,7 @@ pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use settle::alert;
 pub(crate) use tail::{is_harmless_on, may_fall_behind};
+pub(crate) use transfers::{FETCH_MIN, is_bulk_with_data};
 
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, Epoch, TaskId};
@@ -36,9 +39,11 @@ use account::{CreditAccount, CreditAccounts};
 use alloc::collections::{BTreeMap, BTreeSet};
 use dependencies::DependencyTracker;
 use faults::{FaultHistory, KnownNeeds};
+use jobs::JobLessons;
 use locality::{BlobSightings, KnownData};
 use straggler::StragglerQueue;
 use tail::TailCopies;
+use transfers::PlannedTransfers;
 
 /// This device's state as a coordinator.
 #[derive(Clone, Debug, Default)]
@@ -64,6 +69,10 @@ pub(crate) struct Coordinator {
     shortage_reported: Option<MonoTime>,
     /// Devices that could not run some kind of work.
     faults: FaultHistory,
+    jobs: JobLessons,
+    transfers: PlannedTransfers,
+    /// Until this time, the disks of the other devices count as slow (rule 25).
+    copies_late_until: MonoTime,
     /// Where the leases of this device have taken data.
     sightings: BlobSightings,
     /// Stragglers that wait for a device for a copy.

@@ -137,6 +137,7 @@ impl Scheduler {
         self.resume_suspended();
         self.place();
         self.start_next();
+        self.publish_reservations();
         self.settle_dirty();
         self.settle_quiet();
         self.purger().purge_surplus();

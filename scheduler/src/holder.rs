@@ -7,6 +7,7 @@ mod hand_back;
 mod held;
 mod kept_slot;
 mod reclaim;
+mod reserved;
 mod run;
 mod share;
 mod suspend;
@@ -29,6 +30,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use credit::CreditLedger;
 use held::HeldLeases;
+use reserved::ReservationLedger;
 
 /// This device's state as a holder of leases.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +45,13 @@ pub(crate) struct LeaseHolder {
     suspended: BTreeSet<TaskId>,
     /// Whether an exclusive one is running.
     exclusive: bool,
+    reserved: ReservationLedger,
+    /// Whether the next lease waits for cores or memory.
+    lacks_room: bool,
+    /// The attempt beside which no other task has run so far.
+    alone: Option<TaskId>,
+    /// Whether it takes leases beyond its slots, so that their data travels meanwhile (rule 28f).
+    fetches_ahead: bool,
     /// Consecutive measurements above the overload threshold.
     overloaded: u8,
     /// Task types completed here recently, the latest last.
@@ -58,9 +67,19 @@ impl LeaseHolder {
 
     /// The number of slots in use, of so many, and of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
-        // An exclusive task occupies all slots.
-        let busy = if self.exclusive { slots } else { self.active };
+        let busy = if self.starts_nothing() { slots } else { self.active };
         (busy, (self.runs.len() as u32).saturating_sub(self.active))
+    }
+
+    /// Whether no further lease could start, whatever the slots.
+    const fn starts_nothing(&self) -> bool {
+        self.exclusive || self.lacks_room
+    }
+
+    /// The waiting leases whose data the driver should fetch already.
+    pub(crate) fn to_fetch_ahead(&self) -> impl Iterator<Item = TaskId> {
+        let held = self.runs.iter().take_while(|_| self.fetches_ahead);
+        held.filter(|(_, run)| run.phase == LeasePhase::Waiting).map(|(task, _)| task)
     }
 
     /// Notes how much of the CPU the attempts use. Returns whether they now overload the device, if that has

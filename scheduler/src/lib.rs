@@ -29,6 +29,8 @@ mod placement;
 mod queue;
 mod record;
 mod replication;
+#[doc(hidden)]
+pub mod reservation;
 mod rng;
 pub mod schedule;
 #[doc(hidden)]
@@ -81,7 +83,7 @@ pub use task::{
     dependency_groups,
 };
 #[doc(hidden)]
-pub use task::{BlobSizes, DataReader, LARGE_DATA_BYTES};
+pub use task::{BlobSizes, DataReader, JobPlace, LARGE_DATA_BYTES};
 pub use time::{ClockTimes, MonoTime, TimeSpan};
 pub use view::{EndedAsk, Liveness, PeerSnapshot, SchedulerView};
 pub use why::{DeviceWait, PlacementExplanation, why_it_waits};

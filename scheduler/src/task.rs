@@ -9,7 +9,7 @@ mod status;
 
 pub use after::{AFTER_MAX, DEPENDENCY_FACTS_MAX, DependencyGroup, USES_MAX, dependency_groups};
 pub(crate) use data::TaskData;
-pub use data::{BlobSizes, DataReader, LARGE_DATA_BYTES};
+pub use data::{BlobSizes, DataReader, JobPlace, LARGE_DATA_BYTES};
 pub use needs::{ReadNeeds, TaskNeeds};
 pub use retry::{Backoff, CRASH_LIMIT_MAX, RetryPolicy};
 pub(crate) use spec::type_computes;

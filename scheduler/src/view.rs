@@ -290,6 +290,19 @@ impl<'a> SchedulerView<'a> {
         self.0.holder.runs().get(task)?.gpu
     }
 
+    /// The leases that wait for a slot here, and whose data should travel meanwhile (rule 28f).
+    #[doc(hidden)]
+    pub fn to_fetch_ahead(&self) -> impl Iterator<Item = TaskId> + use<'a> {
+        self.0.holder.to_fetch_ahead()
+    }
+
+    /// Whether this device holds a lease of the task.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn holds(&self, task: TaskId) -> bool {
+        self.0.holder.runs().get(task).is_some()
+    }
+
     /// Whether the disk accepts writes.
     #[must_use]
     pub fn is_storage_healthy(&self) -> bool {

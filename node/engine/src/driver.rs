@@ -20,6 +20,7 @@ mod disk;
 mod effects;
 mod ended_tasks;
 mod event_rows;
+mod fetch_ahead;
 pub(crate) mod follow;
 mod handle;
 mod hosts;

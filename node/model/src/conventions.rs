@@ -155,6 +155,12 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
 /// The label that the tasks of one `map` command share, so that their failures are one notification.
 #[doc(hidden)]
 pub const MAP_LABEL: &str = "map";
+/// The label with the number of commands that a `map` has after this one.
+#[doc(hidden)]
+pub const FOLLOWING_LABEL: &str = "map-following";
+/// The variable with the bytes of memory that a task has reserved.
+#[doc(hidden)]
+pub const MEMORY_VARIABLE: &str = "RC_MEMORY";
 /// The label of a task that starts when those in its `after` have ended in any way, with the number of its lane.
 #[doc(hidden)]
 pub const LANE_LABEL: &str = "rc-lane";

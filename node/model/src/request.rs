@@ -280,6 +280,7 @@ impl TaskRequest {
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
         let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();
         let extra = TaskMetadata {
+            cores_milli: self.requirements.cores_milli()?.into(),
             name: name.into(),
             labels: Some(labels).filter(|labels| !labels.is_empty()).into(),
             metadata: metadata.into(),

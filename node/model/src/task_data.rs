@@ -1,9 +1,11 @@
 //! The lengths of the blobs that a task reads, for its placement. A specification has those of the blobs that it names,
 //! and a payload may state some; the device that accepts the task notes the others in its metadata.
 
+use crate::conventions::{FOLLOWING_LABEL, MAP_LABEL};
 use crate::task_metadata::TaskMetadata;
 use rc_node_base::text::mentions;
-use rc_scheduler::{BlobHash, BlobSizes, LARGE_DATA_BYTES, TaskSpec};
+use rc_scheduler::reservation::CORES_FIELD;
+use rc_scheduler::{BlobHash, BlobSizes, JobPlace, LARGE_DATA_BYTES, TaskSpec};
 use serde::Deserialize;
 
 /// The key of [`TaskMetadata::input_bytes`].
@@ -40,16 +42,30 @@ pub fn note_input_sizes(spec: &mut TaskSpec, sizes: &BlobSizes) {
     if !is_large || spec.idempotency_key.is_some() || mentions(&spec.extra, FIELD.as_bytes()) {
         return;
     }
-    // The field goes first, because the trace must stay the last one.
-    let rest = match &spec.extra[..] {
-        [] | [b'{', b'}'] => b"}".to_vec(),
-        [b'{', rest @ ..] if rest.starts_with(b"\"") => [&b","[..], rest].concat(),
+    // The cores must stay the first field, and the trace the last one.
+    let Ok(sizes) = serde_json::to_string(sizes) else { return };
+    let extra = if spec.extra.is_empty() { b"{}" } else { &spec.extra[..] };
+    let (at, field) = match extra.strip_prefix(CORES_FIELD.as_bytes()) {
+        Some(rest) => (
+            CORES_FIELD.len() + rest.iter().take_while(|byte| byte.is_ascii_digit()).count(),
+            format!(",{FIELD}:{sizes}"),
+        ),
+        None if extra == b"{}" => (1, format!("{FIELD}:{sizes}")),
+        None if extra.starts_with(b"{\"") => (1, format!("{FIELD}:{sizes},")),
         // A program that embeds the node has stored its own data there.
-        _ => return,
+        None => return,
     };
-    if let Ok(sizes) = serde_json::to_string(sizes) {
-        spec.extra = [format!("{{{FIELD}:{sizes}").into_bytes(), rest].concat().into();
-    }
+    spec.extra = [&extra[..at], field.as_bytes(), &extra[at..]].concat().into();
+}
+
+/// The place of a task in its `map`.
+#[must_use]
+pub fn job_place(spec: &TaskSpec) -> Option<JobPlace> {
+    let labels = TaskMetadata::mentioning(spec, b"\"map\"").labels.read()?;
+    let mut place = JobPlace::default();
+    place.job = u64::from_le_bytes(*blake3::hash(labels.get(MAP_LABEL)?.as_bytes()).as_bytes().first_chunk()?);
+    place.following = labels.get(FOLLOWING_LABEL).and_then(|count| count.parse().ok()).unwrap_or(0);
+    Some(place)
 }
 
 #[cfg(test)]
@@ -83,6 +99,7 @@ mod tests {
         assert_eq!(noted("", None, large), (r#"{"input_bytes":{"7":5000000}}"#.to_owned(), Some(large)));
         let (traced, with_sizes) = (r#"{"trace":"x"}"#, r#"{"input_bytes":{"7":5000000},"trace":"x"}"#);
         assert_eq!(noted(traced, None, large), (with_sizes.to_owned(), Some(large)));
+        assert_eq!(noted(r#"{"cores_milli":20}"#, None, large).0, r#"{"cores_milli":20,"input_bytes":{"7":5000000}}"#);
         for (extra, key, bytes) in [(traced, Some("k"), large), (traced, None, 1_000), ("[1]", None, large)] {
             assert_eq!(noted(extra, key, bytes), (extra.to_owned(), None));
         }

@@ -19,6 +19,9 @@ const TRACE_FIELD: &str = "\"trace\":\"";
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, bound(deserialize = "'de: 'a"))]
 pub struct TaskMetadata<'a> {
+    /// The cores that the task reserves. The scheduler reads this one field, and only if it is the first.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub(crate) cores_milli: LazyField<'a, u32>,
     /// A name for people.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub name: LazyField<'a, String>,
@@ -186,6 +189,7 @@ mod tests {
             barrier: Some(1).into(),
             barriers: Some(2).into(),
             approval: LazyField::Unset,
+            cores_milli: LazyField::Unset,
             input_bytes: LazyField::Unset,
         };
         let expected = concat!(

@@ -3,6 +3,7 @@
 
 use super::{KnownData, KnownNeeds};
 use crate::id::DeviceId;
+use crate::time::MonoTime;
 
 /// Kept with a task that this device coordinates.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub(crate) struct CoordinatedTask {
     pub(super) data: KnownData,
     /// Its dependencies are being queried.
     pub(super) awaits: bool,
+    /// Its end waits until then for a second disk; zero if it has never waited.
+    pub(super) copy_due: MonoTime,
 }
 
 impl CoordinatedTask {

@@ -3,6 +3,7 @@
 
 use super::Coordinator;
 use super::crash::crashes;
+use super::jobs::{is_smaller, is_too_small, memory_needs};
 use super::next_action::{DecisionInputs, NextAction};
 use super::offer::{PlacementHistory, past};
 use crate::core::{LocalContext, PendingWork};
@@ -10,6 +11,7 @@ use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::placement::{PlacementCandidate, fits};
 use crate::record::{AttemptOutcome, ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact};
+use crate::service::could_run;
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::{RecordEntry, RecordStore};
 use crate::task::{TaskNeeds, TaskSpec};
@@ -79,10 +81,14 @@ pub(crate) struct DevicePenalties<'a> {
     work: Option<u64>,
     /// Since when a fault of the same kind means that the device need not be tried.
     since: MonoTime,
+    /// The memory that the task or its job has turned out to need.
+    memory_need: u64,
 }
 
 /// The owner does not grant the paths that the task uses.
-const PATHS: u8 = 8;
+const PATHS: u8 = 16;
+/// The device has less memory than the task or its job has turned out to need.
+const SMALL: u8 = 8;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried.
 const TRIED: u8 = 4;
@@ -104,6 +110,7 @@ impl DevicePenalties<'_> {
         let mut all = 0;
         let mut add = |is: bool, what| all |= if is { what } else { 0 };
         add(!self.needs.are_granted(&record.capacity), PATHS);
+        add(is_smaller(record, self.memory_need), SMALL);
         add(self.at_fault.contains(&device) || fault.is_some_and(|at| at >= self.since), TRIED);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
@@ -115,6 +122,8 @@ impl DevicePenalties<'_> {
 pub(crate) const fn why_avoided(against: u8) -> &'static str {
     if against & PATHS != 0 {
         "its owner does not grant the task's files"
+    } else if against & SMALL != 0 {
+        "a task of this job has needed more memory than the device has"
     } else if against & BLAMED != 0 {
         "the task failed there, or the device crashed with it"
     } else {
@@ -126,7 +135,7 @@ pub(crate) const fn why_avoided(against: u8) -> &'static str {
 enum AlternativeDevice {
     /// One fits and has not been tried.
     Ready,
-    /// One would fit, but has been silent for a moment.
+    /// One would fit, but has been silent for a moment, or has just handed the task back.
     Silent,
     /// One would fit, but its link or that of this device is down.
     Absent,
@@ -155,11 +164,7 @@ impl Coordinator {
         record: &FactRecord,
     ) -> DevicePenalties<'a> {
         let (now, state) = (env.now(), record.resolve());
-        let needs = match entry.map(|entry| &entry.coordinated().needs) {
-            Some(KnownNeeds::These(needs)) => Cow::Borrowed(&**needs),
-            Some(KnownNeeds::Nothing) => Cow::Borrowed(&NOTHING),
-            Some(KnownNeeds::Unread) | None => Cow::Owned(read_needs(env, spec, record)),
-        };
+        let needs = needs_of(env, entry, spec, record);
         let known = !self.faults.is_over(now, env.config().fault_pause);
         DevicePenalties {
             env,
@@ -169,6 +174,9 @@ impl Coordinator {
             work: known.then(|| needs.work(&spec.task_type)),
             needs,
             since: entry.map_or(now, |entry| entry.seen().round()),
+            memory_need: memory_needs(record)
+                .map(|(_, bytes)| bytes)
+                .fold(entry.map_or(0, |entry| self.jobs.memory_need(env, entry)), u64::max),
         }
     }
 
@@ -182,8 +190,8 @@ impl Coordinator {
     ) -> Vec<DeviceId> {
         let objections = self.objections(env, peers, entry);
         let mut kept_from = objections.past.devices();
-        if objections.work.is_some() || !objections.needs.paths.is_empty() {
-            let against = devices.all().filter(|record| objections.against(record) & (PATHS | FAULTY) != 0);
+        if objections.work.is_some() || objections.memory_need > 0 || !objections.needs.paths.is_empty() {
+            let against = devices.all().filter(|record| objections.against(record) & (PATHS | SMALL | FAULTY) != 0);
             kept_from.extend(against.map(|record| record.device));
         }
         kept_from
@@ -200,10 +208,14 @@ impl Coordinator {
         outcome: &AttemptOutcome,
     ) {
         let (now, fault) = (env.now(), outcome.device_fault());
-        if fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause)) {
+        let Some(entry) = store.get(task) else { return };
+        self.jobs.learn(env, entry, outcome);
+        // With fewer neighbours, the device can still do this work.
+        if outcome.memory_need().is_some()
+            || fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause))
+        {
             return;
         }
-        let Some(entry) = store.get(task) else { return };
         let work = read_needs(env, entry.spec(), entry.record()).work(&entry.spec().task_type);
         if fault.is_none() {
             self.faults.seen.remove(&(work, device));
@@ -248,6 +260,9 @@ impl DecisionInputs<'_> {
         outcome: &AttemptOutcome,
     ) -> Option<NextAction> {
         let (now, ended, record) = (self.env.now(), self.entry.seen().end(), self.entry.record());
+        if outcome.memory_need().is_some() && lease.losses < self.env.config().releases_max {
+            return Some(self.after_lack_of_memory().unwrap_or_else(|| NextAction::fail(closed.epoch, outcome)));
+        }
         match (outcome.device_fault()?, self.other_device()) {
             (DeviceFault::Killed, other) => {
                 let killed =
@@ -275,12 +290,28 @@ impl DecisionInputs<'_> {
         }
     }
 
+    /// The next step for a task that has run out of memory (rule 24g); `None` if no device has as much as it needs.
+    fn after_lack_of_memory(&self) -> Option<NextAction> {
+        let (now, needs) = (self.env.now(), Vec::from_iter(memory_needs(self.entry.record())));
+        let large = self.devices.all().filter(|record| {
+            !is_too_small(record, &needs)
+                && self.peers.members().may_run(record.device)
+                && could_run(self.entry.spec(), record)
+        });
+        let large: Vec<_> = large.map(|record| record.device).collect();
+        if large.iter().any(|device| *device == self.env.me() || self.peers.is_up(*device)) {
+            return Some(NextAction::Lease);
+        }
+        (!large.is_empty() && now < self.entry.seen().end() + ABSENCE_MAX)
+            .then(|| NextAction::Wait(now + self.env.config().dead))
+    }
+
     /// Whether another device should be tried: placement would choose one that was not at fault with the task.
     fn other_device(&self) -> AlternativeDevice {
         let objections = self.coordinator.objections(self.env, self.peers, self.entry);
-        let is_best_new = |may: &dyn Fn(DeviceId) -> bool| {
+        let is_best_new = |counts_refusals: bool, may: &dyn Fn(DeviceId) -> bool| {
             let fit = self.devices.all().filter(|record| {
-                let refused = objections.past.is_refused_by(record);
+                let refused = counts_refusals && objections.past.is_refused_by(record);
                 let may_run = self.peers.members().may_run(record.device);
                 let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
                 may(record.device) && fits(self.entry.spec(), &candidate)
@@ -288,20 +319,34 @@ impl DecisionInputs<'_> {
             fit.map(|record| objections.against(record)).min().is_some_and(|least| least & TRIED == 0)
         };
         let peer = |device| self.peers.get(device);
-        if is_best_new(&|device| device == self.env.me() || peer(device).is_some_and(|peer| peer.is_up())) {
+        if is_best_new(true, &|device| device == self.env.me() || peer(device).is_some_and(|peer| peer.is_up())) {
             AlternativeDevice::Ready
-        } else if is_best_new(&|device| {
+        } else if is_best_new(false, &|device| {
             device == self.env.me()
                 || peer(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
         }) {
             AlternativeDevice::Silent
-        } else if is_best_new(&|device| {
+        } else if is_best_new(true, &|device| {
             peer(device).and_then(PeerSession::silent_since).is_some_and(|since| self.env.now() < since + ABSENCE_MAX)
         }) {
             AlternativeDevice::Absent
         } else {
             AlternativeDevice::No
         }
+    }
+}
+
+/// The needs of any task. `entry` is its record here, if there is one.
+pub(super) fn needs_of<'a>(
+    env: &LocalContext,
+    entry: Option<&'a RecordEntry>,
+    spec: &TaskSpec,
+    record: &FactRecord,
+) -> Cow<'a, TaskNeeds> {
+    match entry.map(|entry| &entry.coordinated().needs) {
+        Some(KnownNeeds::These(needs)) => Cow::Borrowed(&**needs),
+        Some(KnownNeeds::Nothing) => Cow::Borrowed(&NOTHING),
+        Some(KnownNeeds::Unread) | None => Cow::Owned(read_needs(env, spec, record)),
     }
 }
 

@@ -44,6 +44,8 @@ pub(crate) enum NextAction {
     OfferCopy(MonoTime),
     /// Decide how the task ended.
     Settle(TaskVerdict),
+    /// Wait for another device to store the decision, but only until this time.
+    AwaitCopy(MonoTime),
     /// Commit the decision: from now on it may be reported.
     Commit(CommittedFact),
 }
@@ -63,7 +65,9 @@ impl NextAction {
 const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
 /// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
 const DATA_PAUSE: TimeSpan = TimeSpan::from_secs(3_600);
-/// This many such ends cost no pause.
+/// The wait for a second disk shortly after one was in vain.
+const LATE_COPY_WAIT: TimeSpan = TimeSpan::from_ms(100);
+/// This many ends without the task's fault cost no pause.
 const LOSSES_FREE: u32 = 2;
 
 /// The state of an attempt: its lease, and the copy of it, if there is one.
@@ -241,8 +245,11 @@ impl DecisionInputs<'_> {
             return NextAction::Nothing;
         }
         let copies = replicas.with_all(needed).count();
-        if copies == 0 && !self.is_alone() {
-            return NextAction::Nothing;
+        if copies == 0
+            && !self.is_alone()
+            && let Some(wait) = self.wait_for_copy(&settled.verdict)
+        {
+            return wait;
         }
         NextAction::Commit(CommittedFact {
             round: settled.round,
@@ -250,6 +257,22 @@ impl DecisionInputs<'_> {
             by: settled.by,
             disks: 1 + copies as u32,
         })
+    }
+
+    /// The wait for a second disk; `None` once it is over. It has a limit only for a task that was accepted and run here
+    /// alone, where a person waits for no other reason than a disk elsewhere.
+    fn wait_for_copy(&self, verdict: &TaskVerdict) -> Option<NextAction> {
+        let (me, now) = (self.env.me(), self.env.now());
+        let is_elsewhere = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.to != me || lease.by != me);
+        if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.entry.record().facts().any(is_elsewhere)
+        {
+            return Some(NextAction::Nothing);
+        }
+        let wait =
+            if now < self.coordinator.copies_late_until { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
+        let due =
+            Some(self.entry.coordinated().copy_due).filter(|due| *due > self.entry.seen().end()).unwrap_or(now + wait);
+        (now < due).then_some(NextAction::AwaitCopy(due))
     }
 
     /// Delays the first lease by one beat where another device may be about to write it. For a keyed task, the

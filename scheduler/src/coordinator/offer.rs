@@ -5,6 +5,7 @@ use super::account::CreditAccount;
 use super::chooser::DeviceChooser;
 use super::crash::died_with;
 use super::dependencies::waits_for;
+use super::jobs::{is_too_small, memory_needs};
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
@@ -116,6 +117,8 @@ impl<'a> DeviceChooser<'a> {
         let Some(entry) = self.store.get(task) else { return Vec::new() };
         let (me, now, members) = (self.env.me(), self.env.now(), self.peers.members());
         let objections = self.coordinator.objections(self.env, self.peers, entry);
+        let wanted = self.coordinator.reservation(self.env, entry);
+        let memory_needs = Vec::from_iter(memory_needs(entry.record()));
         let (mut peers, mut accounts) =
             (SortedLookup::new(self.peers.all()), SortedLookup::new(&self.coordinator.accounts));
         let mine = core::iter::once((self.devices.own(), None, self.coordinator.account(me)));
@@ -131,10 +134,11 @@ impl<'a> DeviceChooser<'a> {
                 record,
                 leased_unseen: account.leases.saturating_sub(shown),
                 reachable: device == me || peer.is_some_and(PeerSession::is_up),
-                refused: objections.past().is_refused_by(record),
+                refused: objections.past().is_refused_by(record) || is_too_small(record, &memory_needs),
                 may_run: members.may_run(device),
             };
             let room = match peer {
+                _ if self.is_booked(wanted, record) => LeaseRoom::No,
                 _ if device == me => self.room_here(),
                 Some(peer) => account.room_at(peer, now),
                 None => LeaseRoom::No,

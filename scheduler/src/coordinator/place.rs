@@ -4,7 +4,7 @@
 
 use super::chooser::DeviceChooser;
 use super::offer::{DeviceOffer, LeaseRoom};
-use super::{Coordinator, watch_waiting};
+use super::{Coordinator, FETCH_MIN, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
@@ -34,8 +34,9 @@ pub(super) const ASK_AGAIN: TimeSpan = TimeSpan::from_secs(1);
 
 /// The decision about a waiting task.
 enum PlacementDecision {
-    /// Lease a task to a device: the waiting one, or another of its batch whose data is there.
-    Lease { task: TaskId, device: DeviceId, score_ppm: u32 },
+    /// Lease a task to a device: the waiting one, or another of its batch whose data is there. `fetch` is the time
+    /// that the data takes.
+    Lease { task: TaskId, device: DeviceId, score_ppm: u32, fetch: TimeSpan },
     /// Ask devices for credits.
     Ask {
         /// Devices that have not been asked, the best first.
@@ -154,7 +155,12 @@ impl Scheduler {
             }
             let next = self.chooser().choose(class, task, priority);
             match next {
-                PlacementDecision::Lease { task, device, score_ppm } => {
+                PlacementDecision::Lease { task, device, score_ppm, fetch } => {
+                    if fetch >= FETCH_MIN {
+                        let slots = self.devices.get(device).map_or(0, |record| record.capacity.max_concurrent_tasks);
+                        let has_slot = self.coordinator.counted_at(device).0 < slots;
+                        self.coordinator.transfers.add(self.env.now(), (device, task), fetch, has_slot);
+                    }
                     self.lease(task, device, score_ppm);
                     if device == self.env.me() {
                         self.holder.leased_here();
@@ -304,11 +310,20 @@ impl DeviceChooser<'_> {
     ) -> PlacementDecision {
         let (device, ScoreAdjustments { spec, speeds, fetches }) = (to.device, adjustments);
         match fetches.of(device).and_then(|_| self.task_with_data_at(class, device)) {
-            Some(task) => {
-                PlacementDecision::Lease { task, device, score_ppm: to.terms.total() + speeds.bonus(spec, device) }
-            }
+            Some(task) => PlacementDecision::Lease {
+                task,
+                device,
+                score_ppm: to.terms.total() + speeds.bonus(spec, device),
+                fetch: TimeSpan::ZERO,
+            },
             None => {
-                PlacementDecision::Lease { task: head, device, score_ppm: adjustments.shown_total(device, to.terms) }
+                let fetch = fetches.time(device);
+                PlacementDecision::Lease {
+                    task: head,
+                    device,
+                    score_ppm: adjustments.shown_total(device, to.terms),
+                    fetch,
+                }
             }
         }
     }

@@ -42,6 +42,9 @@ impl Coordinator {
 impl Scheduler {
     /// Checks whether waiting leases can start elsewhere.
     pub(crate) fn rebalance(&mut self) {
+        if self.recall_transfers() {
+            watch_waiting(&self.env, &mut self.agenda);
+        }
         let here = self.holder.waiting_of(self.env.me());
         let peers = self.coordinator.accounts.keys().copied().filter(|device| *device != self.env.me());
         let mut crowded: Vec<_> =

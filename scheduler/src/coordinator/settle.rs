@@ -15,6 +15,7 @@ use crate::service::is_replica;
 use crate::session::PeerSessions;
 use crate::store::{RecordEntry, RecordStore};
 use crate::task::ErrorClass;
+use crate::time::MonoTime;
 use crate::timers::TimerKind;
 
 impl Coordinator {
@@ -39,6 +40,10 @@ impl Coordinator {
         let now = open.map(|lease| lease.filter(counts).map(|lease| (lease.to, lease_hash(task, lease.epoch))));
         if !self.recount(env, entry, task, now) {
             return;
+        }
+        if self.queue.len() == 0 && !self.transfers.is_empty() {
+            // This device may have run out of work.
+            agenda.set_earlier(TimerKind::Rebalance, env.now() + super::FETCH_MIN);
         }
         let mut holders = now.into_iter().flatten().map(|(device, _)| device).filter(|device| *device != env.me());
         if holders.any(|device| self.waiting_at(devices, device) > 0) {
@@ -65,6 +70,7 @@ impl Coordinator {
         for (device, hash) in before.into_iter().flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
+            self.transfers.closed(env.now(), device, task);
             self.sightings.closed(env, entry, device);
             self.tail.closed(&self.runs, entry, device);
             self.changed_devices.insert(device);
@@ -104,6 +110,8 @@ impl Coordinator {
         let Some(entry) = store.get_mut(task) else { return };
         learn_needs(env, entry);
         learn_data(env, entry);
+        let entry = &store.entries()[&task];
+        self.note_job(env, store, entry);
         let kept_from = self.kept_from(env, peers, devices, entry);
         // While the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {
@@ -159,7 +167,17 @@ impl Scheduler {
                 self.coordinator.tail.insert(task);
             }
             NextAction::Settle(verdict) => self.settle(task, verdict),
-            NextAction::Commit(committed) => self.write(task, Fact::Committed(committed)),
+            NextAction::AwaitCopy(until) => {
+                self.agenda.set(TimerKind::Task(task), until);
+                self.store.get_mut(task).into_iter().for_each(|entry| entry.coordinated_mut().copy_due = until);
+            }
+            NextAction::Commit(committed) => {
+                let (now, due) = (self.env.now(), self.store.entries()[&task].coordinated().copy_due);
+                if due > MonoTime(0) && now >= due.max(self.coordinator.copies_late_until) && committed.disks == 1 {
+                    self.coordinator.copies_late_until = now + self.env.config().patience;
+                }
+                self.write(task, Fact::Committed(committed));
+            }
         }
     }
 
@@ -202,7 +220,6 @@ mod tests {
     use super::*;
     use crate::id::Epoch;
     use crate::task::TaskSpec;
-    use crate::time::MonoTime;
     use alloc::sync::Arc;
 
     #[test]

@@ -5,11 +5,13 @@
 use super::Coordinator;
 use super::chooser::DeviceChooser;
 use super::offer::{DeviceOffer, LeaseRoom};
-use super::place::ASK_PATIENCE;
+use super::place::{ASK_AGAIN, ASK_PATIENCE};
+use super::transfers::{FETCH_MIN, PlannedTransfer};
 use crate::device::{Blocked, DeviceRecord};
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{FetchEstimates, UnmetRequirement, fits, unmet};
 use crate::queue::{DevicePace, TaskClass};
+use crate::reservation::Reservation;
 use crate::store::RecordStore;
 use crate::task::{Priority, TaskSpec};
 use crate::time::TimeSpan;
@@ -36,7 +38,7 @@ struct SlotGroup {
 
 impl Coordinator {
     /// The tasks with an open lease of this device to `device`.
-    fn leased_to(&self, device: DeviceId) -> impl Iterator<Item = TaskId> {
+    pub(super) fn leased_to(&self, device: DeviceId) -> impl Iterator<Item = TaskId> {
         self.leased.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16]))).map(|((_, task), _)| *task)
     }
 
@@ -66,12 +68,18 @@ impl DeviceChooser<'_> {
         let spec = entry.spec();
         // A single task that has just come takes any free core: somebody may be waiting for it.
         let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
-        if is_single && !(runs.speeds().matter_for(spec) && queue.may_go_last(task, TimeSpan::ZERO, now)) {
+        let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
+            && self.env.is_bulk_command(spec);
+        self.skip_busy_devices(spec, fetches, offers, |device| self.coordinator.transfers.go_to(device));
+        if is_single
+            && !((fetches_matter || runs.speeds().matter_for(spec)) && queue.may_go_last(task, TimeSpan::ZERO, now))
+        {
             return;
         }
         let takes_any_core = is_single && !self.env.is_bulk_command(spec);
-        if spec.batch.is_some() {
-            self.skip_busy_devices(spec.priority, offers);
+        let place = (self.env.data_reader().job)(spec);
+        if spec.batch.is_some() || place.is_some() {
+            self.skip_busy_devices(spec, fetches, offers, |_| true);
         }
         let Some(usual) = runs.usual(&entry.spec().task_type, now) else { return };
         if !offers.iter().any(|offer| offer.room.may_be()) {
@@ -83,25 +91,29 @@ impl DeviceChooser<'_> {
         let (Some(fastest), Some(slowest)) = (paces.iter().min(), paces.iter().max()) else { return };
         let meanwhile =
             offers.iter().zip(&paces).map(|(offer, pace)| slowest.relative_throughput(*pace, slots_of(offer)));
-        let left = queue.worth(usual, runs, now);
-        if meanwhile.fold(0, u64::saturating_add) < left {
+        let of_job = place.map_or(0, |place| place.following.saturating_add(1));
+        let left = queue.worth(usual, runs, now).max(of_job);
+        if !fetches_matter && meanwhile.fold(0, u64::saturating_add) < left {
             return;
         }
         // Only now for tasks outside a batch: the more devices have room, the likelier is one that has the task's type
         // warm.
-        self.skip_busy_devices(entry.spec().priority, offers);
+        self.skip_busy_devices(spec, fetches, offers, |_| true);
         // Examining all running attempts is costly, and among equally fast devices a free one finishes first anyway.
-        if !offers.iter().zip(&paces).any(|(offer, pace)| offer.room.may_be() && pace.is_slower_than(*fastest)) {
+        if !fetches_matter
+            && !offers.iter().zip(&paces).any(|(offer, pace)| offer.room.may_be() && pace.is_slower_than(*fastest))
+        {
             return;
         }
+        let backlog = self.coordinator.transfers.backlog(now);
         let (mut slots, mut ends) = (Vec::<SlotGroup>::new(), Vec::with_capacity(offers.len()));
         for (offer, pace) in offers.iter().zip(&paces) {
             let first = slots.len();
             if !offer.avoid && fits_when_free(spec, offer) {
-                self.add_slots(offer, *pace, usual, &mut slots);
+                self.add_slots(spec, offer, *pace, usual, &mut slots);
             }
-            if let Some(fetch) = fetches.of(offer.candidate.record.device) {
-                slots[first..].iter_mut().for_each(|slots| slots.wait += fetch.time.min(HELD_MAX).0);
+            if let fetch @ 1.. = fetches.time(offer.candidate.record.device).0 {
+                slots[first..].iter_mut().for_each(|slots| slots.wait = slots.wait.max(backlog.0 + fetch));
             }
             ends.push(slots[first..].iter().map(|slots: &SlotGroup| slots.wait + slots.takes).min());
         }
@@ -134,14 +146,34 @@ impl DeviceChooser<'_> {
         if runs.speeds().matter_for(spec) { pace.crowded(running, cores_of(record)) } else { pace }
     }
 
-    /// Removes devices that have enough queued work of at least this priority.
-    fn skip_busy_devices(&self, priority: Priority, offers: &mut [DeviceOffer<'_>]) {
+    /// Whether the data of a task should leave now, to be there when a slot becomes free (rule 28f).
+    fn is_fetch_due(&self, spec: &TaskSpec, offer: &DeviceOffer<'_>, fetch: TimeSpan) -> bool {
+        let lead = (fetch.0 + ASK_AGAIN.0).min(self.env.config().overrun.0 / 3);
+        fetch >= FETCH_MIN
+            && self.coordinator.transfers.backlog(self.env.now()) <= fetch
+            && self.env.is_bulk_command(spec)
+            && self
+                .slot_waits(offer.candidate.record.device, self.next_pace(spec, offer))
+                .iter()
+                .any(|wait| *wait <= lead)
+    }
+
+    /// Removes the devices, of those that `which` chooses, that have enough queued work of at least this task's priority.
+    fn skip_busy_devices(
+        &self,
+        spec: &TaskSpec,
+        fetches: &FetchEstimates,
+        offers: &mut [DeviceOffer<'_>],
+        which: impl Fn(DeviceId) -> bool,
+    ) {
         for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
             let (device, slots) = (offer.candidate.record.device, slots_of(offer));
             let most = AHEAD.0 * u64::from(slots);
-            if self.coordinator.counted_at(device).0 >= slots
-                && self.coordinator.work_at(device) > most
-                && self.coordinator.has_leases(self.store, device, slots, priority)
+            if which(device)
+                && self.coordinator.counted_at(device).0 >= slots
+                && (self.coordinator.work_at(device) > most || self.coordinator.transfers.go_to(device))
+                && self.coordinator.has_leases(self.store, device, slots, spec.priority)
+                && !self.is_fetch_due(spec, offer, fetches.time(device))
             {
                 offer.room = LeaseRoom::No;
             }
@@ -149,9 +181,16 @@ impl DeviceChooser<'_> {
     }
 
     /// Adds the slots of a device that this coordinator has or may get, for a task of the usual duration given.
-    fn add_slots(&self, offer: &DeviceOffer<'_>, pace: DevicePace, usual: TimeSpan, all: &mut Vec<SlotGroup>) {
-        let (now, device, slots) = (self.env.now(), offer.candidate.record.device, slots_of(offer));
-        let runs = &self.coordinator.runs;
+    fn add_slots(
+        &self,
+        spec: &TaskSpec,
+        offer: &DeviceOffer<'_>,
+        pace: DevicePace,
+        usual: TimeSpan,
+        all: &mut Vec<SlotGroup>,
+    ) {
+        let (now, device) = (self.env.now(), offer.candidate.record.device);
+        let slots = Reservation::of(spec).slots_on(&offer.candidate.record.capacity);
         let takes = pace.takes(usual).0.max(1);
         let counted = self.coordinator.counted_at(device).0;
         let room = match offer.room {
@@ -164,18 +203,33 @@ impl DeviceChooser<'_> {
         if idle > 0 {
             all.push(SlotGroup { count: idle, wait: 0, takes });
         }
-        if counted > slots.min(EACH_MAX) {
+        if counted > EACH_MAX || counted > slots && !self.coordinator.transfers.go_to(device) {
             let busy = counted.min(slots);
             all.push(SlotGroup { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
             return;
         }
-        let leased = self.coordinator.leased_to(device);
-        all.extend(leased.filter_map(|task| {
-            let entry = self.store.get(task)?;
-            let ran = now.since(entry.seen().lease()).0;
-            let takes_all = pace.takes(runs.usual(&entry.spec().task_type, now)?).0;
-            Some(SlotGroup { count: 1, wait: takes_all.saturating_sub(ran).max(ran / MORE), takes })
-        }));
+        all.extend(self.slot_waits(device, pace).into_iter().map(|wait| SlotGroup { count: 1, wait, takes }));
+    }
+
+    /// For each slot that this coordinator uses on a device, the time until it is free.
+    fn slot_waits(&self, device: DeviceId, pace: DevicePace) -> Vec<u64> {
+        let (now, mut waits, mut queued) = (self.env.now(), Vec::new(), Vec::new());
+        for task in self.coordinator.leased_to(device) {
+            let Some(entry) = self.store.get(task) else { continue };
+            let Some(usual) = self.coordinator.runs.usual(&entry.spec().task_type, now) else { continue };
+            let (takes, transfer) = (pace.takes(usual).0, self.coordinator.transfers.get(device, task));
+            match transfer.map_or(Some(entry.seen().lease()), PlannedTransfer::command_starts) {
+                Some(start) => {
+                    let ran = now.since(start).0;
+                    waits.push(start.since(now).0 + takes.saturating_sub(ran).max(ran / MORE));
+                }
+                None => queued.push(takes),
+            }
+        }
+        for takes in queued {
+            waits.iter_mut().min().into_iter().for_each(|first| *first += takes);
+        }
+        waits
     }
 }
 
@@ -188,7 +242,7 @@ fn fits_when_free(spec: &TaskSpec, offer: &DeviceOffer<'_>) -> bool {
 }
 
 /// The whole cores of a device; as many as it has slots if it does not say.
-fn cores_of(record: &DeviceRecord) -> u32 {
+pub(super) fn cores_of(record: &DeviceRecord) -> u32 {
     record.capacity.cpu_cores_milli.map_or(record.capacity.max_concurrent_tasks, |milli| milli / 1_000).max(1)
 }
 

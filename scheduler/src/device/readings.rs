@@ -39,6 +39,8 @@ impl DeviceReadings {
 
     /// A capacity without its readings.
     pub(super) fn removed_from(capacity: &Capacity) -> Capacity {
+        let mut rest = capacity.clone();
+        rest.notes.remove(crate::reservation::RESERVED_NOTE);
         Capacity {
             cpu_usage_ppm: None,
             load_milli: None,
@@ -48,7 +50,7 @@ impl DeviceReadings {
             temperature_milli_c: None,
             receive_rate: None,
             blobs: BTreeSet::new(),
-            ..capacity.clone()
+            ..rest
         }
     }
 

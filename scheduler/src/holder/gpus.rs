@@ -2,6 +2,7 @@
 
 use super::LeaseHolder;
 use crate::device::Capacity;
+use crate::id::TaskId;
 use crate::task::TaskSpec;
 
 /// All GPUs that would suit a task are in use.
@@ -9,7 +10,13 @@ pub(super) struct GpusInUse;
 
 impl LeaseHolder {
     /// The index in [`Capacity::gpus`] for a task that starts now; `None` if it needs none, or the device hands none out.
-    pub(super) fn free_gpu(&self, spec: &TaskSpec, has: &Capacity) -> Result<Option<usize>, GpusInUse> {
+    /// `counts` chooses the attempts that keep their GPUs.
+    pub(super) fn free_gpu(
+        &self,
+        spec: &TaskSpec,
+        has: &Capacity,
+        counts: impl Fn(TaskId) -> bool,
+    ) -> Result<Option<usize>, GpusInUse> {
         if !spec.requirements.requires_gpu {
             return Ok(None);
         }
@@ -19,6 +26,9 @@ impl LeaseHolder {
         if suitable.peek().is_none() {
             return Ok(None);
         }
-        suitable.find(|gpu| self.runs.iter().all(|(_, run)| run.gpu != Some(*gpu))).map(Some).ok_or(GpusInUse)
+        suitable
+            .find(|gpu| self.runs.iter().all(|(task, run)| run.gpu != Some(*gpu) || !counts(task)))
+            .map(Some)
+            .ok_or(GpusInUse)
     }
 }

@@ -1,13 +1,16 @@
 //! Hands waiting leases back that could start elsewhere (rule 28a).
 
-use crate::coordinator::Coordinator;
+use super::LeasePhase;
+use crate::coordinator::{Coordinator, is_bulk_with_data};
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
+use crate::effect::StopReason;
 use crate::id::DeviceId;
 use crate::message::MoveOffer;
 use crate::placement::{PlacementCandidate, ResourceSupply, fits};
 use crate::queue::OrderInputs;
 use crate::record::{Fact, LeaseEnd, RefusalGrounds, ReleaseReason};
+use crate::reservation::has_room_for;
 use crate::store::RecordEntry;
 use crate::time::TimeSpan;
 use alloc::vec::Vec;
@@ -28,6 +31,9 @@ impl Scheduler {
     pub(crate) fn handle_move(&mut self, granter: DeviceId, back: MoveOffer) {
         let Some(record) = self.devices.get(back.to) else { return };
         let there = PlacementCandidate::new(record);
+        let could_start = |entry: &RecordEntry| {
+            fits(entry.spec(), &there) && has_room_for(entry.spec(), &record.capacity) && !has_been_at(entry, back.to)
+        };
         let (now, after) = (self.env.now(), self.env.config().move_after);
         let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks.max(1));
         let mut ahead = TimeSpan::ZERO;
@@ -42,12 +48,41 @@ impl Scheduler {
             if now.since(run.started) < after && waits < after {
                 continue;
             }
-            if self.store.get(task).is_some_and(|entry| fits(entry.spec(), &there) && !has_been_at(entry, back.to)) {
+            if self.store.get(task).is_some_and(could_start) {
                 going.push(task);
             }
         }
+
+        // Rule 28f: the device with the data is at least as fast, and has run out of work.
+        let speeds = self.coordinator.runs().speeds();
+        if back.to == granter && speeds.class_of(granter) >= speeds.class_of(self.env.me()) {
+            let is_from_there = |entry: &RecordEntry| {
+                entry.acceptors().eq([granter])
+                    && is_bulk_with_data(&self.env, entry)
+                    && could_start(entry)
+                    && !has_been_at(entry, self.env.me())
+            };
+            let unstarted = self.holder.runs.iter().filter(|(task, run)| {
+                run.by == granter
+                    && run.started_wall_ms.is_none()
+                    && !matches!(run.phase, LeasePhase::Stopping(_))
+                    && !going.contains(task)
+                    && self.store.get(*task).is_some_and(is_from_there)
+            });
+            let mut unstarted: Vec<_> =
+                unstarted.map(|(task, run)| (run.phase == LeasePhase::Waiting, run.started, task)).collect();
+            unstarted.sort_unstable();
+            going.extend(unstarted.into_iter().rev().map(|(.., task)| task));
+        }
+
         let why = too_busy(&self.devices);
-        going.into_iter().for_each(|task| self.release(task, why));
+        for task in going.into_iter().take(back.count as usize) {
+            if self.holder.queue.contains(task) {
+                self.release(task, why);
+            } else {
+                self.holder.stop(task, StopReason::Drained, &mut self.agenda);
+            }
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use super::hand_back::{scale, too_busy};
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
-use crate::coordinator::{is_harmless_on, may_fall_behind, watch_waiting};
+use crate::coordinator::{FETCH_MIN, is_bulk_with_data, is_harmless_on, may_fall_behind, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
 use crate::id::{DeviceId, TaskId};
@@ -193,7 +193,7 @@ impl Scheduler {
         let capacity = &self.devices.own().capacity;
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
         let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
-        if has_rival || is_copy && !capacity.mains {
+        if has_rival || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
         }
         match refusal(spec, capacity) {
@@ -238,6 +238,8 @@ impl Scheduler {
     /// Starts waiting leases while slots are free.
     pub(crate) fn start_next(&mut self) {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
+        self.holder.lacks_room = false;
+        self.holder.fetches_ahead &= self.holder.runs.len() > 0;
         while self.holder.active < slots && !self.holder.exclusive && self.is_disk_healthy() && !self.is_blocked() {
             let scale = scale(&self.env, &self.devices, &self.coordinator);
             let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
@@ -245,10 +247,6 @@ impl Scheduler {
                 return;
             }
             let entry = &self.store.entries()[&task];
-            if entry.spec().requirements.exclusive && self.holder.active > 0 {
-                return;
-            }
-            let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity) else { return };
             let state = entry.record().resolve();
             let (Some(lease), Some(submitted)) = (state.lease_to(self.env.me()).copied(), state.submitted) else {
                 return;
@@ -257,11 +255,20 @@ impl Scheduler {
                 self.release(task, ReleaseReason::Stale);
                 continue;
             }
-            // The owner may have changed the policy while it waited.
+            // While it waited, the owner may have changed the policy, or a replica may have started.
             if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
                 let record_sequence = self.devices.own().sequence;
                 self.release(task, ReleaseReason::Refused { record_sequence, grounds });
                 continue;
+            }
+            if entry.spec().requirements.exclusive && self.holder.active > 0 {
+                return;
+            }
+            let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity, |_| true) else { return };
+            let wanted = self.coordinator.reservation(&self.env, entry);
+            if !self.holder.has_room_for(wanted, &self.devices.own().capacity) {
+                self.holder.lacks_room = true;
+                return watch_waiting(&self.env, &mut self.agenda);
             }
             let Some(inputs) = inputs(entry) else { return };
             let start = StartAttempt {
@@ -275,6 +282,8 @@ impl Scheduler {
             };
             self.holder.queue.serve(task, self.coordinator.runs());
             self.holder.exclusive = entry.spec().requirements.exclusive;
+            self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);
+            self.holder.reserved.add(task, entry.spec(), wanted);
             self.holder.active += 1;
             if let Some(run) = self.holder.runs.get_mut(task) {
                 run.phase = LeasePhase::Running;
@@ -317,6 +326,10 @@ impl Scheduler {
                 // Peers may have been told of a transfer.
                 run.text.clear();
                 run.live_told.clear();
+                if run.by != self.env.me() && self.env.now().since(run.started) >= FETCH_MIN {
+                    self.holder.fetches_ahead |=
+                        self.store.get(task).is_some_and(|entry| is_bulk_with_data(&self.env, entry));
+                }
                 let is_slow = |spec| may_fall_behind(&self.env, self.coordinator.runs(), spec, self.env.me());
                 if self.store.get(task).is_some_and(|entry| entry.spec().speculative || is_slow(entry.spec())) {
                     // From now on it may become a straggler.
@@ -346,6 +359,11 @@ impl Scheduler {
     /// Records the end of an attempt.
     fn end(&mut self, task: TaskId, outcome: AttemptOutcome) {
         let Some((run, stopped)) = self.holder.end(task, &outcome) else { return };
+        self.holder.reserved.remove(task, self.env.now());
+        let lacked_memory =
+            outcome.is_out_of_memory() && self.store.get(task).is_some_and(|entry| !is_replica(entry.spec()));
+        let outcome =
+            if lacked_memory { self.with_memory_need(outcome, self.holder.alone == Some(task)) } else { outcome };
         let (me, ok) = (self.env.me(), outcome.is_ok());
         if self.holder.active == 0 {
             self.all_ended();
@@ -369,6 +387,9 @@ impl Scheduler {
         };
         self.coordinator.device_changed(me);
         self.write(task, Fact::Closed(ClosedFact { epoch: run.epoch, by: me, by_inc: run.inc, close }));
+        if lacked_memory {
+            self.reserve_again();
+        }
         self.decide(task);
     }
 

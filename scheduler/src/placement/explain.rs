@@ -133,7 +133,7 @@ fn row(
     let unmet = unmet(spec, candidate);
     ExplanationRow {
         device: record.device,
-        remedies: unmet.iter().map(|unmet| unmet.remedy_as(record, &name)).collect(),
+        remedies: unmet.iter().map(|unmet| unmet.remedy_as(record, &name).for_task(spec)).collect(),
         name,
         unmet,
         terms,

@@ -89,6 +89,11 @@ impl FetchEstimates {
         self.0.get(&device).copied()
     }
 
+    /// The time that a device would take. It has a limit, so that an absurd rate overflows nothing.
+    pub(crate) fn time(&self, device: DeviceId) -> TimeSpan {
+        self.of(device).unwrap_or_default().time.min(TimeSpan::from_secs(24 * 3_600))
+    }
+
     /// The amount that is subtracted from the score of a device.
     pub(crate) fn cost(&self, device: DeviceId) -> u32 {
         self.of(device).map_or(0, |fetch| fetch.cost())

@@ -9,6 +9,7 @@ use super::score::{PPM, share_ppm};
 use super::unmet::UnmetRequirement;
 use crate::device::Capacity;
 use crate::id::DeviceId;
+use crate::reservation::{is_crowded_out, memory_budget};
 use crate::service::has_rival;
 use crate::task::{Role, TaskSpec};
 use alloc::collections::BTreeSet;
@@ -209,12 +210,15 @@ fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> Contro
     if let Some(needed_milli) = below(needs.min_cpu_cores_milli, has.cpu_cores_milli) {
         sink.add(|| UnmetRequirement::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
     }
-    if let Some(needed_bytes) = below(needs.min_memory_bytes, has.memory_available_bytes) {
+    let free = needs.min_memory_bytes.and_then(|_| memory_budget(has));
+    if let Some(needed_bytes) = below(needs.min_memory_bytes, free) {
         sink.add(|| UnmetRequirement::MinMemory {
             needed_bytes,
-            actual_bytes: has.memory_available_bytes,
+            actual_bytes: free,
             total_bytes: has.memory_total_bytes,
         })?;
+    } else if is_crowded_out(spec, has) {
+        sink.add(|| UnmetRequirement::held_by_services(has))?;
     }
     if let Some(needed_bytes) = below(needs.min_storage_bytes, has.storage_available_bytes) {
         sink.add(|| UnmetRequirement::MinStorage { needed_bytes, actual_bytes: has.storage_available_bytes })?;

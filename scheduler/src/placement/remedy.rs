@@ -45,6 +45,19 @@ impl From<FlagChange> for PlacementRemedy {
     }
 }
 
+impl PlacementRemedy {
+    /// The same with the flag that the task has used.
+    pub(super) fn for_task(self, spec: &crate::task::TaskSpec) -> Self {
+        let reserved = crate::reservation::Reservation::of(spec).cores_milli;
+        match self {
+            Self::Ask(flag) if spec.requirements.min_cpu_cores_milli.map(u64::from) == Some(reserved) => {
+                Self::Ask(flag.replace("--min-cpu-cores", "--cores"))
+            }
+            other => other,
+        }
+    }
+}
+
 impl UnmetRequirement {
     /// The change that would remove this obstacle on the device of `record`.
     #[must_use]
@@ -60,6 +73,7 @@ impl UnmetRequirement {
             Self::Refused => PlacementRemedy::When("it says something new of itself"),
             Self::MayNotRun => PlacementRemedy::Owner(format!("rc-node peers role {} worker", word())),
             Self::QueueFull { .. } => PlacementRemedy::When("its queue is shorter"),
+            _ if self.services_in_the_way().is_some() => PlacementRemedy::When("a service there has ended"),
             Self::Blocked { by, why } => match (record.capacity.blocked_until_wall_ms.get(by), by) {
                 (Some(until), _) => PlacementRemedy::At(*until),
                 (None, Blocked::Paused) => PlacementRemedy::Owner(format!("rc-node peers resume {}", word())),

@@ -8,6 +8,7 @@ use core::fmt::{self, Display};
 
 /// The unit `gb` in `min_memory_gb` and `min_storage_gb`: 2^30 bytes, as in system monitors.
 pub const GB_BYTES: u64 = 1 << 30;
+const HELD_BY_SERVICES: &str = "no room beside its services: ";
 
 /// An unmet requirement of the task or rule of the device's owner. An `actual` of `None` is unknown.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -132,6 +133,21 @@ impl UnmetRequirement {
         (left_out, lacks, unmet.contains(&Self::Unreachable), unmet.len())
     }
 
+    /// The services on a device hold what the task needs (rule 26b). Released programs match all variants of this type,
+    /// so this cannot have its own.
+    pub(super) fn held_by_services(has: &Capacity) -> Self {
+        let mut names: Vec<_> = crate::service::listed_replicas(has).map(|(replica, _)| replica.service).collect();
+        names.dedup();
+        Self::Blocked { by: Blocked::Policy, why: HELD_BY_SERVICES.to_string() + &names.join(", ") }
+    }
+
+    /// The names of the services that hold what the task needs.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn services_in_the_way(&self) -> Option<&str> {
+        if let Self::Blocked { why, .. } = self { why.strip_prefix(HELD_BY_SERVICES) } else { None }
+    }
+
     /// Whether the device may fit later without any change to what it offers.
     pub(super) fn passes(&self) -> bool {
         *self == Self::Unreachable || self.reason() != Reason::NoEligibleDevice
@@ -160,6 +176,7 @@ impl UnmetRequirement {
     #[must_use]
     pub fn reason(&self) -> Reason {
         match self {
+            _ if self.services_in_the_way().is_some() => Reason::NoEligibleDevice,
             Self::Blocked { by: Blocked::Paused | Blocked::Policy, .. } => Reason::DevicePaused,
             Self::Blocked { by: Blocked::Draining, .. } => Reason::Draining,
             Self::QueueFull { .. } => Reason::QueueFull,
@@ -185,6 +202,7 @@ impl Display for UnmetRequirement {
             Self::Unreachable => f.write_str("not reachable"),
             Self::Refused => f.write_str("gave this task back"),
             Self::MayNotRun => f.write_str("its role lets it submit tasks, not run them"),
+            Self::Blocked { why, .. } if self.services_in_the_way().is_some() => f.write_str(why),
             Self::Blocked { by, why } => blocked(f, *by, why),
             Self::QueueFull { limit, queued } => write!(f, "queue full: {queued} of {limit} wait"),
             Self::TaskType { needed, why } => {

@@ -1,6 +1,7 @@
 //! Classes of tasks: tasks of one class look the same to every filter.
 
 use crate::id::DeviceId;
+use crate::reservation::Reservation;
 use crate::service::ReplicaId;
 use crate::task::{Priority, TaskSpec};
 use core::num::NonZeroU64;
@@ -50,6 +51,9 @@ impl TaskClass {
         hasher.update(spec.task_type.as_bytes());
         let written = ciborium::into_writer(&(&spec.requirements, &spec.required_permissions), HashWriter(&mut hasher));
         debug_assert!(written.is_ok(), "hashing cannot fail");
+        if let cores @ 1.. = Reservation::of(spec).cores_milli {
+            hasher.update(&cores.to_le_bytes());
+        }
         if let Some(replica) = ReplicaId::of(spec) {
             hasher.update(replica.service.as_bytes()).update(&replica.revision.to_le_bytes());
         }

@@ -100,6 +100,12 @@ impl RunTimes {
         }
     }
 
+    /// Forgets how long tasks of a type take. The paces of devices stay.
+    pub(crate) fn forget(&mut self, task_type: &str) {
+        self.types.remove(task_type);
+        self.tries.remove(task_type);
+    }
+
     /// The mean run time of a type; zero if none has run.
     pub(crate) fn mean(&self, task_type: &str) -> TimeSpan {
         self.types.get(task_type).map_or(TimeSpan::ZERO, |runs| runs.mean)

@@ -6,6 +6,7 @@
 
 use super::AttemptOutcome;
 use crate::id::DeviceId;
+use crate::reservation::leading_number;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -34,7 +35,34 @@ const OWN_LIMIT: &[u8] = b"\"own_limit\":true}";
 /// The name of the field that lists devices in one string, separated by commas.
 const DATA_ON: &str = "\"data_on\":";
 
+/// The name of the field before the mark of a kill, with the bytes that the task needs.
+const MEMORY_NEED: &str = "\"memory_need\":";
+
 impl AttemptOutcome {
+    /// The beginning of the error of an attempt that its device had too little memory for (rule 24g).
+    #[doc(hidden)]
+    pub const OUT_OF_MEMORY: &'static str = "the command ran out of memory";
+
+    /// Whether the driver says that memory was short.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        self.error.as_ref().is_some_and(|(_, message)| message.starts_with(Self::OUT_OF_MEMORY))
+            && self.device_fault() == Some(DeviceFault::Killed)
+    }
+
+    /// The memory that the task needs, in the judgement of the holder on which it has run out of it.
+    pub(crate) fn memory_need(&self) -> Option<u64> {
+        let fields = self.body.strip_suffix(DeviceFault::Killed.mark()).filter(|_| self.is_out_of_memory())?;
+        let (name, value) = fields.split_at(fields.iter().rposition(|byte| *byte == b':')? + 1);
+        name.ends_with(MEMORY_NEED.as_bytes()).then(|| leading_number(value))
+    }
+
+    /// The same kill, with the memory that the task needs.
+    pub(crate) fn with_memory_need(self, bytes: u64) -> Self {
+        let mark = DeviceFault::Killed.mark();
+        let Some(fields) = self.body.strip_suffix(mark) else { return self };
+        Self { body: [fields, format!("{MEMORY_NEED}{bytes},").as_bytes(), mark].concat().into(), ..self }
+    }
+
     /// Whether the device failed the task, and how.
     #[must_use]
     pub fn device_fault(&self) -> Option<DeviceFault> {
@@ -91,7 +119,7 @@ impl AttemptOutcome {
     pub(crate) fn without_body(&self) -> Self {
         let short = Self { error: self.error.clone(), body: b"{}".as_slice().into(), ..*self };
         match self.device_fault() {
-            Some(fault) => short.with_device_fault(fault),
+            Some(fault) => self.memory_need().into_iter().fold(short.with_device_fault(fault), Self::with_memory_need),
             None if self.is_over_own_limit() => short.with_own_limit(),
             None if self.waits_for_data() => short.with_data_on(&self.data_on().collect::<Vec<_>>()),
             None => short,

@@ -92,7 +92,10 @@ impl<'a> ReplicaState<'a> {
     /// Whether this replica cannot start on a device until one of the replicas there has ended.
     fn is_kept_from(&self, record: &DeviceRecord) -> bool {
         let (has, needs) = (&record.capacity, &self.spec.requirements);
-        let is_taken = |unmet: &_| matches!(unmet, UnmetRequirement::Refused | UnmetRequirement::MinMemory { .. });
+        let is_taken = |unmet: &_| {
+            matches!(unmet, UnmetRequirement::Refused | UnmetRequirement::MinMemory { .. })
+                || unmet.services_in_the_way().is_some()
+        };
         let held = listed_replicas(has).filter(|(other, _)| *other != self.id).count();
         let is_full = held >= has.max_concurrent_tasks as usize || needs.exclusive || needs.requires_gpu;
         let has_own = listed_replicas(has).any(|(other, _)| other != self.id && other.service == self.id.service);

@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// A task with less data than this, in bytes, is placed as if it had none.
-pub const LARGE_DATA_BYTES: u64 = 4 << 20;
+pub const LARGE_DATA_BYTES: u64 = 128 << 10;
 
 /// The lengths of blobs in bytes, by [`BlobHash::short`](crate::BlobHash::short). A directory is its root, with the
 /// length of all its files.
@@ -25,6 +25,18 @@ pub struct DataReader {
     /// The key of the warm process that could serve a task, from its specification and its payload. Records and outcomes
     /// name such a process as they name a blob.
     pub warm: fn(&TaskSpec, &[u8]) -> Option<u32>,
+    /// The place of a task in a job whose client submits it bit by bit, as `map` does.
+    pub job: fn(&TaskSpec) -> Option<JobPlace>,
+}
+
+/// The place of a task in a job that is no batch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct JobPlace {
+    /// The same for all tasks of the job.
+    pub job: u64,
+    /// The number of tasks after this one, as far as the client knows.
+    pub following: u64,
 }
 
 impl Default for DataReader {
@@ -34,6 +46,7 @@ impl Default for DataReader {
             inputs: |spec, _, _| spec.all_blobs().map(|blob| (blob.hash.short(), blob.bytes)).collect(),
             results: |_| BlobSizes::new(),
             warm: |_, _| None,
+            job: |_| None,
         }
     }
 }

@@ -9,6 +9,7 @@ pub mod a_device_never_exceeds_its_slots;
 pub mod a_device_runs_one_replica_of_a_revision;
 pub mod a_device_that_failed_a_task_gets_it_last;
 pub mod a_free_slot_goes_to_the_urgent_task;
+pub mod a_hungry_job_learns;
 pub mod a_lease_is_started_once;
 pub mod a_missing_program_fails_no_task_that_another_device_can_run;
 pub mod a_paused_schedule_submits_nothing;
@@ -50,6 +51,7 @@ pub mod news_does_not_go_from_all_to_all;
 pub mod no_acked_task_is_lost_while_a_disk_that_stored_it_lives;
 pub mod no_due_time_is_forgotten;
 pub mod no_due_time_runs_twice_without_a_split;
+pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
 pub mod nothing_runs_long_after_its_end;
 pub mod one_fault_at_a_time_never_two_holders_at_once;
@@ -57,6 +59,7 @@ pub mod only_real_crashes_fail_a_task;
 pub mod only_reported_tasks_are_purged;
 pub mod reclaiming_devices_changes_no_result;
 pub mod reports_name_disks_that_have_the_task;
+pub mod reservations_never_exceed_the_device;
 pub mod roles_bind_whatever_a_device_says;
 pub mod runs_of_a_schedule_do_not_overlap;
 pub mod same_seed_same_trace;
@@ -131,6 +134,7 @@ pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: 
 /// Checks after a device's attempts changed.
 pub(crate) fn after_attempt(world: &mut SimWorld, device: usize) {
     require!(world, a_device_never_exceeds_its_slots, device);
+    require!(world, reservations_never_exceed_the_device, device);
 }
 
 /// Checks a fact that a device of a certified cluster writes.

@@ -30,6 +30,7 @@ mod facts;
 mod flows;
 mod hearing;
 pub mod hunt;
+mod jobs;
 pub mod measured;
 mod model;
 mod neighbours;
@@ -109,6 +110,7 @@ pub fn all() -> Vec<SourceMutation> {
         neighbours::ALL,
         data::ALL,
         speed::ALL,
+        jobs::ALL,
         services::ALL,
     ]
     .concat()

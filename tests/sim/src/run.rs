@@ -144,6 +144,7 @@ fn live(world: &mut SimWorld) {
     );
     require(world, "batch_reports_are_true", invariants::batch_reports_are_true::answers);
     require(world, "reclaiming_devices_changes_no_result", invariants::reclaiming_devices_changes_no_result::check);
+    require(world, "a_hungry_job_learns", invariants::a_hungry_job_learns::check);
     require(world, "waiting_for_data_costs_nothing", invariants::waiting_for_data_costs_nothing::check);
     require(world, "without_faults_every_task_starts_once", invariants::without_faults_every_task_starts_once::check);
     require(
@@ -179,6 +180,7 @@ fn advance(world: &mut SimWorld, until: TrueMicros) {
             invariants::a_reclaimed_device_lets_go_of_its_work::check,
         );
         require(world, "an_overloaded_device_starts_nothing", invariants::an_overloaded_device_starts_nothing::check);
+        require(world, "no_lease_waits_for_a_replica", invariants::no_lease_waits_for_a_replica::check);
         require(
             world,
             "no_lease_waits_long_while_another_device_is_free",

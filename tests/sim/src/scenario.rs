@@ -70,6 +70,9 @@ pub struct MachineSetup {
     /// The makers of its GPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
+    /// Its free memory, if that is not the usual. It has twice as much in total.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub free_bytes: Option<u64>,
     /// The devices that it knows as members.
     pub knows: Vec<usize>,
 }
@@ -122,6 +125,12 @@ pub(crate) mod wish {
         exclusive: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         gpu: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        memory: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cores_milli: Option<u32>,
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        extra: String,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         tags: Vec<String>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -155,6 +164,9 @@ pub(crate) mod wish {
             timeout: spec.timeout.0,
             exclusive: spec.requirements.exclusive,
             gpu: spec.requirements.requires_gpu,
+            memory: spec.requirements.min_memory_bytes,
+            cores_milli: spec.requirements.min_cpu_cores_milli,
+            extra: String::from_utf8_lossy(&spec.extra).into_owned(),
             tags: spec.requirements.required_tags.iter().cloned().collect(),
             side_effects: spec.side_effects,
             speculative: spec.speculative,
@@ -181,6 +193,8 @@ pub(crate) mod wish {
             requirements: Requirements {
                 exclusive: wish.exclusive,
                 requires_gpu: wish.gpu,
+                min_memory_bytes: wish.memory,
+                min_cpu_cores_milli: wish.cores_milli,
                 required_tags: wish.tags.into_iter().collect(),
                 only_devices: wish.only.into_iter().map(|name| name.0).collect(),
                 exclude_devices: wish.never.into_iter().map(|name| name.0).collect(),
@@ -195,6 +209,7 @@ pub(crate) mod wish {
                 crash_limit: wish.crashes,
             },
             task_type: wish.kind,
+            extra: wish.extra.into_bytes().into(),
             side_effects: wish.side_effects,
             speculative: wish.speculative,
             idempotency_key: wish.key,

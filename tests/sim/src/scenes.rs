@@ -4,6 +4,7 @@ mod crashes;
 mod data;
 mod faults;
 mod flows;
+mod jobs;
 mod large;
 mod long;
 mod losses;
@@ -138,6 +139,14 @@ pub const ALL: &[Scene] = &[
         draw: room::exclusive_tasks,
     },
     Scene { name: "few-gpus", about: "more tasks want a GPU than the devices have", draw: room::few_gpus },
+    Scene { name: "mixed-sizes", about: "tasks reserve cores and memory of unequal devices", draw: jobs::mixed_sizes },
+    Scene { name: "one-large-task", about: "a task needs all memory, among small ones", draw: jobs::one_large_task },
+    Scene { name: "a-large-service", about: "tasks have no room beside a service", draw: services::large },
+    Scene { name: "a-hungry-job", about: "tasks use much memory without asking for it", draw: jobs::hungry },
+    Scene { name: "large-files", about: "sending a file takes longer than the whole job", draw: jobs::large_files },
+    Scene { name: "a-very-slow-link", about: "transfers take far longer than expected", draw: jobs::slow_link },
+    Scene { name: "fetching-ahead", about: "a device fetches the file of each command", draw: jobs::fetch_ahead },
+    Scene { name: "a-busy-card", about: "the only other device has a slow disk", draw: jobs::busy_card },
     Scene {
         name: "two-submitters",
         about: "one submitter has many tasks waiting when another one submits a few; one device may fail",

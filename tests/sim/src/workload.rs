@@ -66,6 +66,9 @@ pub struct TaskScript {
     /// The device that cannot run it and reports that this is its own fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unable_on: Option<usize>,
+    /// The memory that its attempts use without having asked for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hunger_bytes: Option<u64>,
     /// The only device that has its data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_on: Option<usize>,
@@ -136,10 +139,13 @@ pub fn batch_of(first: usize) -> BatchId {
     BatchId::default().with_part(first as u16 + 1)
 }
 
-/// A gigabyte of data.
+/// The first number of a [`large_blob`] that has only 4 MiB.
+pub const PHOTO: u8 = 128;
+
+/// A gigabyte of data, or a photo.
 #[must_use]
 pub const fn large_blob(number: u8) -> BlobRef {
-    BlobRef { hash: BlobHash([number; 32]), bytes: 1 << 30 }
+    BlobRef { hash: BlobHash([number; 32]), bytes: if number < PHOTO { 1 << 30 } else { 4 << 20 } }
 }
 
 /// The word in its payload by which a task asks for a warm process.

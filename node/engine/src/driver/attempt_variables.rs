@@ -1,10 +1,11 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::conventions::{GPU_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
+use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
 use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
+use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
 
@@ -20,15 +21,19 @@ pub(super) fn variables(
         return Vec::new();
     }
     // The first task of a batch starts before the others have arrived.
-    let slots = has.max_concurrent_tasks;
+    let reserved = Reservation::of(&start.spec);
+    let slots = reserved.slots_on(has);
     let attempts = if start.spec.batch.is_some() { slots } else { view.running().take(slots as usize).count() as u32 };
     let sensors: Vec<_> = start.spec.requirements.requires_sensors.iter().map(String::as_str).collect();
     let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
+    let cores = cores(&start.spec, cpu_percent, has, attempts).to_string();
     let all = [
         (SCOPE_VARIABLE, affinity_key(&start.spec, payload).and_then(|key| warm_scope(key, start, view))),
         (REPLICA_VARIABLE, ReplicaId::of(&start.spec).map(|replica| replica.to_string())),
         ("RC_DEVICE", Some(has.name.clone())),
-        ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
+        ("OMP_NUM_THREADS", (reserved.cores_milli > 0).then(|| cores.clone())),
+        ("RC_CORES", Some(cores)),
+        (MEMORY_VARIABLE, (reserved.memory_bytes > 0).then(|| reserved.memory_bytes.to_string())),
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
@@ -48,6 +53,9 @@ fn warm_scope(key: u32, start: &StartAttempt, view: SchedulerView<'_>) -> Option
 
 /// The number of cores that one of so many attempts should use.
 fn cores(spec: &TaskSpec, cpu_percent: Option<f64>, has: &Capacity, attempts: u32) -> u32 {
+    if let reserved @ 1.. = Reservation::of(spec).cores_milli {
+        return reserved.div_ceil(1_000) as u32;
+    }
     let all = has.cpu_cores_milli.unwrap_or(0) / 1_000;
     let share = if spec.requirements.exclusive { all } else { all / attempts.max(1) };
     let asked = spec.requirements.min_cpu_cores_milli.unwrap_or(0).div_ceil(1_000);

@@ -89,6 +89,15 @@ pub fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
     with_fields(blobs, body)
 }
 
+/// The part of a long body that stays in the record, for `show`.
+pub(super) fn only_usage(body: &[u8]) -> Vec<u8> {
+    #[derive(Default, Serialize, serde::Deserialize)]
+    struct UsageField {
+        resource_usage: serde_json::Value,
+    }
+    serde_json::to_vec(&serde_json::from_slice::<UsageField>(body).unwrap_or_default()).unwrap_or_default()
+}
+
 /// Adds the fields of an object to the beginning of a body.
 pub(super) fn with_fields(object: &impl Serialize, body: &[u8]) -> Bytes {
     let mut text = serde_json::to_vec(object).unwrap_or_default();

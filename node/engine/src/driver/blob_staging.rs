@@ -319,7 +319,7 @@ async fn stored(
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
     }
     outcome.body = if refs.body.is_some() {
-        serde_json::to_vec(&refs).unwrap_or_default().into()
+        attempts::with_blobs(&refs, &attempts::only_usage(&outcome.body))
     } else {
         attempts::with_blobs(&refs, &outcome.body)
     };

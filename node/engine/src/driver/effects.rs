@@ -18,6 +18,7 @@ impl Driver {
         while let Some(effect) = self.core.poll() {
             self.carry_out(effect);
         }
+        self.attempts.fetch_ahead(self.core.view());
     }
 
     fn carry_out(&mut self, effect: Effect) {

@@ -1,6 +1,7 @@
 //! The attempts on this device, from the scheduler's order to start one until the input that reports its end.
 
 use super::blob_staging::{BlobStaging, StagedAttempt, StagingEvent, failed, without_data};
+use super::fetch_ahead::FetchesAhead;
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
@@ -36,6 +37,7 @@ pub(crate) struct LocalAttempts {
     /// The start times of the attempts whose ends the scheduler has not been told.
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
     long_runs: LongRuns,
+    ahead: FetchesAhead,
     /// An attempt has started since the last turn.
     has_started: bool,
 }
@@ -44,7 +46,16 @@ impl LocalAttempts {
     /// Starts without attempts.
     pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService, warm: WarmState) -> Self {
         let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
-        Self { executor, staging, live, warm, started_at, long_runs, has_started: false }
+        Self {
+            executor,
+            staging,
+            live,
+            warm,
+            started_at,
+            long_runs,
+            ahead: FetchesAhead::default(),
+            has_started: false,
+        }
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
@@ -108,6 +119,11 @@ impl LocalAttempts {
         } else {
             self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);
         }
+    }
+
+    /// Lets the data of waiting leases travel.
+    pub(super) fn fetch_ahead(&mut self, view: SchedulerView<'_>) {
+        self.ahead.follow(view, self.staging.blobs());
     }
 
     /// Fails an attempt that must not start on any device.

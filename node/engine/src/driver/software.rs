@@ -6,6 +6,7 @@ use crate::software::PLATFORM_NOTE;
 use crate::software::planner::{FittingDevice, SoftwareDemand};
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
+use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::{is_replica, keeper_turn};
 use rc_scheduler::{
     Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskSpec, UnmetRequirement,
@@ -57,8 +58,13 @@ impl NodeHandle {
     }
 }
 
+/// The latest record of any device, this one included.
+pub(super) fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_scheduler::DeviceRecord> {
+    (device == view.me()).then(|| view.own()).or_else(|| view.device(device))
+}
+
 fn capacity_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&Capacity> {
-    (device == view.me()).then(|| view.own()).or_else(|| view.device(device)).map(|record| &record.capacity)
+    record_of(view, device).map(|record| &record.capacity)
 }
 
 /// Adds to each row what its device says about the task's software.
@@ -130,7 +136,7 @@ fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<Fi
     let fits = |row: ExplanationRow| {
         let is_busy = |unmet: &UnmetRequirement| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
         let has = capacity_of(view, row.device).filter(|has| has.notes.contains_key(PLATFORM_NOTE))?;
-        let slots = if needs_all { 1 } else { row.max_concurrent_tasks };
+        let slots = if needs_all { 1 } else { Reservation::of(spec).slots_on(has) };
         row.unmet.iter().all(is_busy).then(|| FittingDevice {
             id: row.device,
             free_slots: if row.unmet.is_empty() { slots.saturating_sub(row.active_tasks) as usize } else { 0 },

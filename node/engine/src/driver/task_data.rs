@@ -4,7 +4,7 @@
 use rc_node_base::text::mentions;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::interpolate::{fill, used_names};
-use rc_node_model::task_data::{input_sizes, note_input_sizes};
+use rc_node_model::task_data::{input_sizes, job_place, note_input_sizes};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobService, BodyBlobs};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
-pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm: affinity_key };
+pub(super) const DATA_READER: DataReader = DataReader { inputs, results, warm: affinity_key, job: job_place };
 
 fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()
@@ -71,8 +71,10 @@ pub(super) fn note_sizes(blobs: &BlobService, task: &mut NewTask) {
     }
     // A long payload becomes a blob, which a coordinator does not read.
     let stated = input_sizes(&task.spec, if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] });
-    // A directory's archives are a little longer than its files.
-    if here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2)) {
+    // A directory's archives are a little longer than its files. The summary of a batch sees no specification.
+    if task.spec.batch.is_some()
+        || here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2))
+    {
         note_input_sizes(&mut task.spec, &here);
     }
 }

@@ -101,6 +101,11 @@ pub struct UsageView {
 }
 
 impl UsageView {
+    /// The usage of an attempt that has ended; `None` if nothing is known.
+    pub(super) fn of_outcome(outcome: &AttemptOutcome) -> Option<Self> {
+        body(outcome).resource_usage.filter(|usage| usage.cpu_seconds.or(usage.max_memory_mb).is_some())
+    }
+
     /// The usage of a running attempt; `None` if nothing is known.
     pub(super) fn of(state: &AttemptProgress) -> Option<Self> {
         let cpu_seconds = state.cpu_micros.map(|us| us as f64 / 1e6);

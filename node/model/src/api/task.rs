@@ -311,7 +311,7 @@ impl TaskDetail {
         let spec = report.spec.as_ref();
         let requirements = spec.map(|spec| {
             let name = |device| names.name(device);
-            RequirementsRequest::describe(&spec.requirements, spec.timeout, &name)
+            RequirementsRequest::describe(spec, &name)
         });
         Self {
             task_id: report.id.to_string(),
@@ -329,7 +329,7 @@ impl TaskDetail {
             progress: report.progress,
             progress_text: report.progress_text.clone(),
             checkpoint: None,
-            resource_usage: None,
+            resource_usage: report.outcome.as_ref().and_then(UsageView::of_outcome),
             disks: report.disks,
             submitted_at: submitted_at(report),
             trace_id: trace_id(report),

@@ -55,6 +55,11 @@ reasons! {
     PreparingSoftware "preparing_software" { device: String, step: String } => format!("{device} is {step}"),
     SoftwareUnavailable "software_unavailable" { device: String, message: String } =>
         format!("no device can get the software; {device}: {message}"),
+    WaitsForRoom "waits_for_room"
+        { device: String, resource: String, reserved: String, total: String, task_count: u64 } =>
+        format!("{device}: waits for {resource}; {reserved} of {total} are reserved by {task_count} task")
+            + plural(*task_count as usize),
+    WaitsToBeAlone "waits_to_be_alone" { device: String } => format!("waits for the other tasks on {device} to end"),
     WaitsForRetry "waits_for_retry" => "waits before the next attempt",
     RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
         format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),
@@ -76,6 +81,8 @@ reasons! {
     Offline "offline" => "not online",
     NeverSeen "never_seen" => "offline since this device started",
     GaveTaskBack "gave_task_back" => "gave this task back",
+    HeldByServices "held_by_services" { services: String } =>
+        format!("has no room for the task beside its services ({})", escaped(services)),
     SubmitOnly "submit_only" => "its role lets it submit tasks, not run them",
     QueueFull "queue_full" { queued: u32, limit: u32 } => format!("queue full: {queued} of {limit} wait"),
     TypeUnknown "type_unknown" { task_type: String } => of_type(task_type, "is unknown to the device"),
@@ -123,6 +130,7 @@ reasons! {
     WhenStateChanges "when_state_changes" => "when its state changes",
     WhenQueueHasRoom "when_queue_has_room" => "when its queue has room",
     WhenSlotIsFree "when_slot_is_free" => "when a task there has ended",
+    WhenServiceEnds "when_service_ends" => "when a service there has ended",
     WhenPolicyAllows "when_policy_allows" => "when its owner's policy allows work",
     WhenDiskIsHealthy "when_disk_is_healthy" => "when its disk accepts new records",
     WhenInstalled "when_installed" => "when it has installed the software",

@@ -89,6 +89,7 @@ fn capabilities(missing: &[String]) -> Vec<String> {
 /// The event that ends an obstacle which passes by itself.
 fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
     match unmet {
+        _ if unmet.services_in_the_way().is_some() => ReasonKind::WhenServiceEnds,
         UnmetRequirement::Unreachable => ReasonKind::WhenOnline,
         UnmetRequirement::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
         UnmetRequirement::Blocked { by: Blocked::Draining, .. } => ReasonKind::WhenRestarted,
@@ -130,7 +131,10 @@ impl From<&UnmetRequirement> for CodedReason {
             UnmetRequirement::Unreachable => ReasonKind::Offline,
             UnmetRequirement::Refused => ReasonKind::GaveTaskBack,
             UnmetRequirement::MayNotRun => ReasonKind::SubmitOnly,
-            UnmetRequirement::Blocked { by, why } => blocked(by, why),
+            UnmetRequirement::Blocked { by, why } => match unmet.services_in_the_way() {
+                Some(services) => ReasonKind::HeldByServices { services: services.to_owned() },
+                None => blocked(by, why),
+            },
             UnmetRequirement::QueueFull { limit, queued } => ReasonKind::QueueFull { queued, limit },
             UnmetRequirement::TaskType { needed: task_type, why } => match why {
                 None => ReasonKind::TypeUnknown { task_type },

@@ -6,7 +6,8 @@ use crate::conventions::NO_TIMEOUT;
 use crate::quantity::QuantityKind;
 use rc_node_base::suggest::nearest;
 use rc_node_base::units::{UnitError, parse_number, parse_percent, parse_size_in};
-use rc_scheduler::{DeviceId, Requirements, Role, TimeSpan};
+use rc_scheduler::reservation::Reservation;
+use rc_scheduler::{DeviceId, Requirements, Role, TaskSpec, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -79,6 +80,7 @@ pub const REQUIREMENT_FIELDS: &[RequirementField] = {
     }
     &[
         field("min_cpu_cores", Quantity(Number), Some("")),
+        field("cores", Quantity(Number), Some("CPU cores to reserve")),
         field("min_memory_gb", Quantity(Gigabytes), Some("")),
         field("min_storage_gb", Quantity(Gigabytes), Some("")),
         field("min_cpu_available", Quantity(Percent), None),
@@ -115,9 +117,15 @@ pub struct RequirementsRequest {
     #[arg(help_heading = HEADING, help = "Minimum number of CPU cores")]
     #[cfg_attr(test, schemars(range(min = 0, max = CORES_MAX)))]
     min_cpu_cores: Option<f64>,
+    /// CPU cores that are reserved for the task.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_alias = "min-memory", value_name = "SIZE", value_parser = gigabytes)]
-    #[arg(help_heading = HEADING, help = "Minimum free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes")]
+    #[arg(long, value_name = "N", value_parser = parse_number)]
+    #[arg(help_heading = HEADING, help = "Reserve N CPU cores; RC_CORES and OMP_NUM_THREADS tell the command")]
+    #[cfg_attr(test, schemars(range(min = 0, max = CORES_MAX)))]
+    cores: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_aliases = ["memory", "min-memory"], value_name = "SIZE", value_parser = gigabytes)]
+    #[arg(help_heading = HEADING, help = "Reserve this much of the free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes")]
     #[cfg_attr(test, schemars(range(min = 0, max = GB_MAX)))]
     min_memory_gb: Option<f64>,
     /// Free storage, in GiB.
@@ -234,11 +242,17 @@ impl RequirementsRequest {
         Ok(given.unwrap_or(NO_TIMEOUT))
     }
 
+    /// The cores that the task reserves, in thousandths.
+    pub(crate) fn cores_milli(&self) -> Result<Option<u32>, InvalidRequest> {
+        Ok(scaled_u32("requirements.cores", self.cores, CORES_MAX, 1_000.0)?.filter(|milli| *milli > 0))
+    }
+
     /// Converts the requirements for the scheduler; `device` finds a device by name.
     pub(crate) fn resolve(
         self,
         device: &dyn Fn(&str) -> Result<DeviceId, String>,
     ) -> Result<Requirements, InvalidRequest> {
+        let cores = self.cores_milli()?;
         let gb = |field, value| scaled(field, value, GB_MAX, GB_BYTES);
         let percent = |field, value| scaled_u32(field, value, 100.0, PPM_OF_PERCENT);
         let role = |role: String| {
@@ -259,7 +273,8 @@ impl RequirementsRequest {
         let maker = maker.transpose()?.map(|maker| format!("{}{maker}", rc_scheduler::Capacity::GPU_MAKER_TAG));
         let requires_gpu = self.requires_gpu || self.gpu_required == Some(true) || maker.is_some();
         Ok(Requirements {
-            min_cpu_cores_milli: scaled_u32("requirements.min_cpu_cores", self.min_cpu_cores, CORES_MAX, 1_000.0)?,
+            min_cpu_cores_milli: scaled_u32("requirements.min_cpu_cores", self.min_cpu_cores, CORES_MAX, 1_000.0)?
+                .max(cores),
             min_memory_bytes: gb("requirements.min_memory_gb", self.min_memory_gb)?,
             min_storage_bytes: gb("requirements.min_storage_gb", self.min_storage_gb)?,
             min_cpu_available_ppm: percent("requirements.min_cpu_available", self.min_cpu_available)?,
@@ -281,13 +296,18 @@ impl RequirementsRequest {
     }
 
     /// Converts the scheduler's requirements back into the form of a request.
-    pub(crate) fn describe(requirements: &Requirements, timeout: TimeSpan, name: &dyn Fn(DeviceId) -> String) -> Self {
+    pub(crate) fn describe(spec: &TaskSpec, name: &dyn Fn(DeviceId) -> String) -> Self {
+        let (requirements, timeout, reserved) = (&spec.requirements, spec.timeout, Reservation::of(spec).cores_milli);
         let percent = |ppm: u32| f64::from(ppm) / PPM_OF_PERCENT;
         let gb = |bytes: u64| bytes as f64 / GB_BYTES;
         let list = |words: &BTreeSet<String>| words.iter().cloned().collect();
         let devices = |ids: &BTreeSet<DeviceId>| ids.iter().map(|id| name(*id)).collect();
         Self {
-            min_cpu_cores: requirements.min_cpu_cores_milli.map(|milli| f64::from(milli) / 1_000.0),
+            cores: (reserved > 0).then(|| reserved as f64 / 1_000.0),
+            min_cpu_cores: requirements
+                .min_cpu_cores_milli
+                .filter(|milli| reserved == 0 || u64::from(*milli) > reserved)
+                .map(|milli| f64::from(milli) / 1_000.0),
             min_memory_gb: requirements.min_memory_bytes.map(gb),
             min_storage_gb: requirements.min_storage_bytes.map(gb),
             min_cpu_available: requirements.min_cpu_available_ppm.map(percent),

@@ -35,13 +35,14 @@ impl Scheduler {
 impl LeaseWindow<'_> {
     /// The number of leases that this device accepts in total.
     pub(in crate::holder) fn size(&self) -> u32 {
-        if self.holder.exclusive || !self.is_open {
+        if self.holder.starts_nothing() || !self.is_open {
             return 0;
         }
         let slots = self.devices.own().capacity.max_concurrent_tasks;
-        let most = slots.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
+        let least = if self.holder.fetches_ahead { slots.saturating_mul(2) } else { slots };
+        let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
         // The held tasks may take longer than those completed recently.
-        if most > slots && self.backlog() > self.env.config().window { slots } else { most }
+        if most > least && self.backlog() > self.env.config().window { least } else { most }
     }
 
     /// How long the last lease in the queue will wait, estimated by how long tasks of these types took.

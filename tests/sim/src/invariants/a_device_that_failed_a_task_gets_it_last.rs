@@ -16,6 +16,10 @@ const LEASES_KEPT: usize = 8;
 pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     let Some(view) = world.devices[granter].core.as_ref().map(|core| core.view()) else { return Ok(()) };
     let (Some(record), Some(script)) = (view.record(task), world.names.script(task)) else { return Ok(()) };
+    // The size of a device counts more (rule 24g).
+    if world.scripts[script].hunger_bytes.is_some() {
+        return Ok(());
+    }
     // A full record has forgotten earlier holders.
     if record.facts().filter(|fact| matches!(fact, Fact::Leased(_))).count() >= LEASES_KEPT {
         return Ok(());

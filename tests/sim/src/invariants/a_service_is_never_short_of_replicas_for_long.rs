@@ -17,11 +17,13 @@ pub fn check(world: &mut SimWorld) -> CheckResult {
     };
     let counts = world.definitions().map(|(script, it)| if world.is_removed(script) { 0 } else { it.replicas });
     let Some(count) = counts.min() else { return Ok(()) };
-    let writes = world.scripts.iter().any(|script| script.spec.required_permissions.contains("write_files"));
+    let cannot_share = world.scripts.iter().any(|script| {
+        script.spec.required_permissions.contains("write_files") || script.spec.requirements.min_memory_bytes.is_some()
+    });
     let ready = (0..world.n()).flat_map(|device| world.ready_revisions(device)).count();
     match world.service.complete_at {
         _ if ready >= count => world.service.complete_at = Some(world.now),
-        _ if writes && ready + 1 == count => {}
+        _ if cannot_share && ready + 1 == count => {}
         Some(at) if world.now > at + allowed => {
             return Err(format!("only {ready} of {count} replicas are ready since {at}"));
         }

@@ -30,7 +30,10 @@ pub fn check(world: &SimWorld) -> CheckResult {
                 let id = world.devices[device].id;
                 let has_been = starts.is_some_and(|starts| starts.iter().any(|start| start.device == device));
                 let named = needs.only_devices.is_empty() || needs.only_devices.contains(&id);
-                named && !needs.exclude_devices.contains(&id) && !has_been
+                named
+                    && !needs.exclude_devices.contains(&id)
+                    && !has_been
+                    && needs.min_memory_bytes <= world.devices[device].capacity.memory_available_bytes
             };
             if let Some(device) = free.iter().copied().find(|device| may(*device)) {
                 let name = world.names.t(*task);

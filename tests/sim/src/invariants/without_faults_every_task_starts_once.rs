@@ -34,7 +34,10 @@ pub fn check(world: &SimWorld) -> CheckResult {
             }
             continue;
         }
-        if starts != script.attempts() as usize && script.fails_on.or(script.unable_on).is_none() {
+        // A lease may be recalled while its data travels.
+        let may_move =
+            script.hunger_bytes.or(script.transfer).is_some() && script.spec.task_type == crate::workload::COMMAND;
+        if starts != script.attempts() as usize && script.fails_on.or(script.unable_on).is_none() && !may_move {
             return Err(format!("{name} has {} attempts but was started {starts} times", script.attempts()));
         }
         let end = told(task);

@@ -38,7 +38,7 @@ mutations! {
     }
 
     "one disk is enough for a decision to be reported" breaks "25" in Class(None) => {
-        "coordinator/next_action.rs": "if copies == 0 && !self.is_alone" => "if copies == 0 && !MUTANT && !self.is_alone";
+        "coordinator/next_action.rs": "&& !self.is_alone()" => "&& !MUTANT && !self.is_alone()";
     }
 
     "an ask is answered before the facts learned are on disk" breaks "20" in Scene("failing-link") => {

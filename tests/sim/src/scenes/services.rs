@@ -158,3 +158,20 @@ pub(super) fn a_split(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// The only device has a service with most of its memory, which is updated while tasks wait that cannot run beside it.
+pub(super) fn large(seed: u64) -> Scenario {
+    const MOST: Option<u64> = Some(1_200 << 20);
+    let (mut scenario, _) = service(seed, FaultClass::None, 1, 1, 3);
+    let replicas = scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica));
+    replicas.for_each(|script| script.spec.requirements.min_memory_bytes = MOST);
+    define(&mut scenario, step(1), 0, 2, 1);
+
+    let mut task =
+        TaskScript { at: step(1) - 3 * SECOND, length: SECOND, cancel_after: Some(STEP), ..TaskScript::default() };
+    "sleep".clone_into(&mut task.spec.task_type);
+    let needs = &mut task.spec.requirements;
+    (needs.exclusive, needs.min_memory_bytes) = if seed.is_multiple_of(2) { (true, None) } else { (false, MOST) };
+    scenario.scripts.insert(scenario.scripts.len(), task);
+    scenario
+}

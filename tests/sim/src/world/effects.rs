@@ -281,7 +281,11 @@ impl SimWorld {
         }
         // A replica never ends otherwise.
         let cannot_start = self.scripts[script].in_service.is_some() && self.scripts[script].fails_on == Some(device);
-        if is_unable || away.is_some() || cannot_start {
+        let neighbours = self.devices[device].executor.runs.values().filter(|run| run.outcome.is_ok());
+        let used: u64 = neighbours.filter_map(|run| self.scripts[run.script].hunger_bytes).sum();
+        let is_starved = self.scripts[script].hunger_bytes.map(|own| own + used)
+            > self.devices[device].capacity.memory_available_bytes;
+        if is_unable || away.is_some() || cannot_start || is_starved {
             length = MS;
         }
         let overrun = self.scripts[script].plot == AttemptPattern::Overrun;
@@ -299,7 +303,13 @@ impl SimWorld {
         let stamp = self.stamp();
         let mut at = self.now + self.dice.exec.skewed(100, 30 * MS);
         if let Some(transfer) = self.scripts[script].transfer.filter(|_| source.is_some() && away.is_none()) {
-            at += transfer;
+            // The data of a command travels while its lease waits.
+            let leased = self
+                .oracle
+                .leases
+                .get(&(start.task, start.epoch))
+                .filter(|_| crate::workload::is_bulk_command(&start.spec));
+            at += transfer.saturating_sub(leased.map_or(0, |lease| self.now - lease.at));
             let report = SimEvent::Progress { device, task: start.task, epoch: start.epoch, stamp };
             self.queue.push(self.now + TRANSFER_REPORT, report);
         }
@@ -321,6 +331,10 @@ impl SimWorld {
             outcome: match away {
                 Some(source) => outcome.with_data_on(&[self.devices[source].id]),
                 None if is_unable => outcome.with_device_fault(DeviceFault::Unable),
+                None if is_starved => {
+                    let error = Some((ErrorClass::Task, AttemptOutcome::OUT_OF_MEMORY.to_owned()));
+                    AttemptOutcome { error, ..outcome }.with_device_fault(DeviceFault::Killed)
+                }
                 None => outcome,
             },
             exclusive: start.spec.requirements.exclusive,

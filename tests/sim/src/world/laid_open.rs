@@ -40,6 +40,10 @@ impl SimWorld {
                 device.capacity.enforces = ["network", "filesystem"].map(str::to_owned).into();
             }
             device.capacity.gpus.clone_from(&machine.gpus);
+            if let Some(free) = machine.free_bytes {
+                (device.capacity.memory_available_bytes, device.capacity.memory_total_bytes) =
+                    (Some(free), Some(2 * free));
+            }
             device.capacity.tags.extend(machine.gpus.iter().map(|maker| format!("gpu:{maker}")));
         }
         world.older = scenario.devices.iter().map(|machine| machine.older).collect();
@@ -77,6 +81,7 @@ impl SimWorld {
                 speed_permille: device.capacity.speed_permille,
                 confines: !device.capacity.enforces.is_empty(),
                 gpus: device.capacity.gpus.clone(),
+                free_bytes: None,
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),
             })
             .collect();

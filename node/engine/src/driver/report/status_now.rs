@@ -1,9 +1,11 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
-use crate::driver::software::with_notes;
+use crate::driver::software::{record_of, with_notes};
+use rc_node_base::units::show_size;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::software_notes::software_wait;
+use rc_scheduler::reservation::{Reservation, ReservationNote};
 use rc_scheduler::{
     Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
     Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
@@ -79,7 +81,11 @@ pub(super) fn by_facts(
     let for_a_device = || {
         let Some(spec) = spec else { return StatusNow::plain(status) };
         let rows = rows(spec);
+        let mut fitting = rows.iter().filter(|row| may_wait_there(row)).map(|row| lack_of_room(view, spec, row.device));
+        let lack =
+            fitting.next().flatten().filter(|_| fitting.all(|lack| lack.is_some()) && status != Status::Retrying);
         all_left(view, spec, &rows)
+            .or_else(|| Some(StatusNow::waits(Status::Queued, Reason::Resources, lack?)))
             .unwrap_or_else(|| gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows)))
     };
     match status {
@@ -92,10 +98,42 @@ pub(super) fn by_facts(
         Status::Assigned => {
             let live = live.filter(|live| is_current(&state, live));
             let status = if live.is_some_and(|live| live.started_wall_ms.is_some()) { Status::Running } else { status };
-            StatusNow::plain(status).or_note(|| Some(ReasonKind::Transfer { message: live?.transfer()?.to_owned() }))
+            StatusNow::plain(status)
+                .or_note(|| Some(ReasonKind::Transfer { message: live?.transfer()?.to_owned() }))
+                .or_note(|| {
+                    let waits_at =
+                        |device: &DeviceId| record_of(view, *device).is_some_and(|record| record.queued_tasks > 0);
+                    lack_of_room(
+                        view,
+                        spec.filter(|_| status == Status::Assigned)?,
+                        Some(state.lease?.to).filter(waits_at)?,
+                    )
+                })
         }
         status => StatusNow::plain(status),
     }
+}
+
+/// The reservations that keep a task from starting on a device.
+fn lack_of_room(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId) -> Option<ReasonKind> {
+    let rc_scheduler::DeviceRecord { capacity: has, active_tasks, queued_tasks, .. } = record_of(view, device)?;
+    if spec.requirements.exclusive && *active_tasks.min(queued_tasks) > 0 {
+        return Some(ReasonKind::WaitsToBeAlone { device: has.name.clone() });
+    }
+    let (note, wanted) = (ReservationNote::of(has)?, Reservation::of(spec));
+    let lack = |resource: &str, (wanted, reserved, total): (u64, u64, u64), show: fn(u64) -> String| {
+        (wanted.min(reserved) > 0 && wanted.saturating_add(reserved) > total).then(|| ReasonKind::WaitsForRoom {
+            device: has.name.clone(),
+            resource: resource.to_owned(),
+            reserved: show(reserved),
+            total: show(total),
+            task_count: note.tasks,
+        })
+    };
+    lack("memory", (wanted.memory_bytes, note.all.memory_bytes, note.budget_bytes), show_size).or_else(|| {
+        let cores = (wanted.cores_milli, note.all.cores_milli, has.cpu_cores_milli?.into());
+        lack("cores", cores, |milli| (milli as f64 / 1_000.0).to_string())
+    })
 }
 
 /// The status of a task that waits for its dependencies.

@@ -1,0 +1,139 @@
+//! Counts the cores and the memory that the attempts on this device reserve (rule 26b).
+
+use super::{LeaseHolder, LeasePhase};
+use crate::core::Scheduler;
+use crate::device::Capacity;
+use crate::id::TaskId;
+use crate::record::AttemptOutcome;
+use crate::reservation::{RESERVED_NOTE, Reservation, ReservationNote};
+use crate::service::is_replica;
+use crate::task::TaskSpec;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
+use alloc::collections::BTreeMap;
+
+/// For this long after an attempt has ended, the latest reading may still count its memory as used.
+const READING_AGE_MAX: TimeSpan = TimeSpan::from_secs(10);
+
+/// The reservations of the attempts that have started and not ended.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReservationLedger {
+    /// The tasks that reserve something, other than replicas.
+    tasks: BTreeMap<TaskId, Reservation>,
+    /// All replicas.
+    replicas: BTreeMap<TaskId, Reservation>,
+    /// The free memory when none was last reserved.
+    free_before: u64,
+    budget: u64,
+    /// The end of the time in which readings may count memory that was given back.
+    doubted_until: Option<MonoTime>,
+    is_unpublished: bool,
+}
+
+impl ReservationLedger {
+    pub(super) fn add(&mut self, task: TaskId, spec: &TaskSpec, wanted: Reservation) {
+        self.is_unpublished |= !wanted.is_empty();
+        if is_replica(spec) {
+            self.replicas.insert(task, wanted);
+        } else if !wanted.is_empty() {
+            self.tasks.insert(task, wanted);
+        }
+    }
+
+    pub(super) fn remove(&mut self, task: TaskId, now: MonoTime) {
+        let Some(held) = self.tasks.remove(&task).or_else(|| self.replicas.remove(&task)) else { return };
+        self.is_unpublished = true;
+        if held.memory_bytes > 0 {
+            self.doubted_until = Some(now + READING_AGE_MAX);
+        }
+    }
+
+    fn of_replicas(&self) -> Reservation {
+        self.replicas.values().copied().sum()
+    }
+
+    fn all(&self) -> impl Iterator<Item = Reservation> {
+        self.tasks.values().chain(self.replicas.values()).copied()
+    }
+}
+
+impl LeaseHolder {
+    /// The number of attempts that will end by themselves.
+    pub(super) fn active_tasks(&self) -> u32 {
+        self.active - self.reserved.replicas.len() as u32
+    }
+
+    /// Whether a task can start beside the attempts here.
+    pub(super) fn has_room_for(&self, wanted: Reservation, has: &Capacity) -> bool {
+        // Every task counts one byte, so that a task that needs all memory runs alone.
+        let bytes = |learned_bytes| Reservation { learned_bytes, ..Reservation::default() };
+        let taken = self.reserved.all().sum::<Reservation>() + bytes(self.active_tasks().into());
+        (wanted + bytes(1)).fits_beside(taken, Reservation::limit_of(has))
+    }
+
+    /// Whether a task could not start even after all attempts but the replicas have ended.
+    pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, has: &Capacity) -> bool {
+        let replicas = &self.reserved.replicas;
+        !replicas.is_empty()
+            && (spec.requirements.exclusive
+                || !Reservation::of(spec).fits_beside(self.reserved.of_replicas(), Reservation::limit_of(has))
+                || self.free_gpu(spec, has, |task| replicas.contains_key(&task)).is_err())
+    }
+
+    /// Updates the budget from the reading in a capacity, and writes the reservations into it.
+    pub(crate) fn note_reservations(&mut self, now: MonoTime, capacity: &mut Capacity) {
+        let ledger = &mut self.reserved;
+        let free = capacity.memory_available_bytes.unwrap_or(0);
+        let (all, replicas): (Reservation, _) = (ledger.all().sum(), ledger.of_replicas());
+        ledger.doubted_until.take_if(|until| now >= *until);
+        ledger.is_unpublished = false;
+
+        if all.memory_bytes == replicas.memory_bytes && ledger.doubted_until.is_none() {
+            if all.memory_bytes == 0 {
+                ledger.free_before = free;
+            }
+            // A replica runs for months, in which other programs grow.
+            ledger.budget = ledger.free_before.min(free.saturating_add(replicas.memory_bytes));
+        }
+        ledger.budget = ledger.budget.max(free);
+
+        if all.is_empty() && ledger.budget == free {
+            capacity.notes.remove(RESERVED_NOTE);
+        } else {
+            let tasks = ledger.all().filter(|held| !held.is_empty()).count() as u64;
+            let note = ReservationNote { budget_bytes: ledger.budget, tasks, all, replicas };
+            capacity.notes.insert(RESERVED_NOTE.into(), note.encode());
+        }
+    }
+}
+
+impl Scheduler {
+    /// Brings the reservations in this device's record up to date.
+    pub(crate) fn publish_reservations(&mut self) {
+        let ledger = &self.holder.reserved;
+        if ledger.is_unpublished || ledger.doubted_until.is_some_and(|until| self.env.now() >= until) {
+            self.handle_capacity(self.devices.own().capacity.clone());
+        }
+        if let Some(until) = self.holder.reserved.doubted_until {
+            self.agenda.set_earlier(TimerKind::Recall, until);
+        }
+    }
+
+    /// Adds to an outcome without enough memory how much its task needs (rule 24g): enough that one task fewer fits
+    /// here, or, if it was alone, more than a device like this one has.
+    pub(super) fn with_memory_need(&self, outcome: AttemptOutcome, was_alone: bool) -> AttemptOutcome {
+        let Some(total) = self.devices.own().capacity.memory_total_bytes else { return outcome };
+        let tasks = u64::from(self.holder.active_tasks() + 1).max(2);
+        outcome.with_memory_need(if was_alone { total.saturating_add(total / 8) } else { total / tasks + 1 })
+    }
+
+    /// Applies what was learned about memory to the attempts that run already.
+    pub(super) fn reserve_again(&mut self) {
+        let LeaseHolder { runs, reserved, .. } = &mut self.holder;
+        for (task, _) in runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting) {
+            if let Some(entry) = self.store.get(task) {
+                reserved.add(task, entry.spec(), self.coordinator.reservation(&self.env, entry));
+            }
+        }
+    }
+}

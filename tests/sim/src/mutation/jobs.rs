@@ -1,0 +1,43 @@
+//! Mutations of the rules for jobs that memory, cores, a link or a disk limit.
+
+use super::HuntTarget::Scene;
+use super::mutations;
+
+mutations! {
+    "a holder starts a task without room for it" breaks "26b" in Scene("mixed-sizes") => {
+        "holder/run.rs": "if !self.holder.has_room_for(" => "if !MUTANT && !self.holder.has_room_for(";
+    }
+
+    "small tasks take the room for which a large one waits" breaks "26b" in Scene("one-large-task") => {
+        "reservation.rs": "if own >= other {" => "if MUTANT || own >= other {";
+    }
+
+    "a lease waits for the room of a service" breaks "26b" in Scene("a-large-service") => {
+        "holder/reserved.rs": "!replicas.is_empty()" => "!MUTANT && !replicas.is_empty()";
+        "placement/filter.rs": "else if is_crowded_out(" => "else if !MUTANT && is_crowded_out(";
+    }
+
+    "a lack of memory counts like any kill" breaks "24g" in Scene("a-hungry-job") => {
+        "holder/run.rs": "outcome.is_out_of_memory()" => "!MUTANT && outcome.is_out_of_memory()";
+    }
+
+    "each task finds out about memory for itself" breaks "24g" in Scene("a-hungry-job") => {
+        "coordinator/faults.rs": "self.jobs.learn(env, entry, outcome);" => "if !MUTANT { self.jobs.learn(env, entry, outcome); }";
+    }
+
+    "a file is sent although the job ends before it arrives" breaks "22c" in Scene("large-files") => {
+        "coordinator/slow_devices.rs": "slots.wait.max(backlog.0 + fetch)" => "if MUTANT { slots.wait } else { slots.wait.max(backlog.0 + fetch) }";
+    }
+
+    "a lease stays where its file has not arrived" breaks "28f" in Scene("a-very-slow-link") => {
+        "holder/hand_back.rs": "if back.to == granter &&" => "if !MUTANT && back.to == granter &&";
+    }
+
+    "a file leaves only when a slot is free" breaks "28f" in Scene("fetching-ahead") => {
+        "holder/credit/window.rs": "if self.holder.fetches_ahead {" => "if !MUTANT && self.holder.fetches_ahead {";
+    }
+
+    "an end waits for a busy disk without a limit" breaks "25" in Scene("a-busy-card") => {
+        "coordinator/next_action.rs": "if verdict.epoch().is_none()" => "if MUTANT || verdict.epoch().is_none()";
+    }
+}

@@ -1,0 +1,127 @@
+//! Draws runs in which memory, cores, a link or a disk limit a job. The first device accepts all tasks.
+
+use super::{put, stage};
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::rng::SimRng;
+use crate::scenario::Scenario;
+use crate::workload::{COMMAND, PHOTO, TaskScript};
+use rc_scheduler::TaskSpec;
+use rc_scheduler::reservation::CORES_FIELD;
+
+const GIB: u64 = 1 << 30;
+const BEGIN: TrueMicros = CALM_BEFORE + 2 * SECOND;
+
+/// Equal devices, and commands of a second each that come together.
+fn job(seed: u64, devices: usize, slots: u32, tasks: usize) -> (Scenario, SimRng) {
+    let (mut scenario, rng) = stage(seed, FaultClass::None, devices, 120);
+    for device in &mut scenario.devices {
+        (device.slots, device.speed_permille, device.knows) = (slots, Some(1_000), (0..devices).collect());
+    }
+    let spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::default() };
+    let script = TaskScript { at: BEGIN, spec, length: SECOND, ..TaskScript::default() };
+    scenario.scripts = (0..tasks).map(|number| (number, script.clone())).collect();
+    (scenario, rng)
+}
+
+fn reserve(script: &mut TaskScript, cores: u32, bytes: u64) {
+    script.spec.requirements.min_memory_bytes = Some(bytes);
+    script.spec.requirements.min_cpu_cores_milli = Some(1_000 * cores);
+    script.spec.extra = format!("{CORES_FIELD}{cores}000}}").into_bytes().into();
+}
+
+/// Tasks of many sizes on unequal devices end within 1.3 times the time of a central schedule.
+pub(super) fn mixed_sizes(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = job(seed, 3, 4, 40);
+    let sizes = [2 * GIB, 4 * GIB, 8 * GIB];
+    scenario.devices.iter_mut().zip(sizes).for_each(|(device, free)| device.free_bytes = Some(free));
+    let mut waiting = Vec::new();
+    for script in scenario.scripts.values_mut() {
+        let (cores, bytes) = (rng.pick(&[1, 1, 2, 3]), rng.pick(&[GIB / 2, GIB, 2 * GIB, 3 * GIB]));
+        reserve(script, cores, bytes);
+        script.length = 5 * SECOND;
+        waiting.push((cores, bytes));
+    }
+
+    // First fit: in each round, every task that has room somewhere starts.
+    let mut rounds = 0;
+    while !waiting.is_empty() {
+        let mut free = sizes.map(|bytes| (4, bytes));
+        waiting.retain(|(cores, bytes)| {
+            let room = free.iter_mut().find(|room| room.0 >= *cores && room.1 >= *bytes);
+            room.map(|room| *room = (room.0 - cores, room.1 - bytes)).is_none()
+        });
+        rounds += 1;
+    }
+    scenario.told_by = Some(BEGIN + rounds * 6_500 * MS);
+    scenario
+}
+
+/// Small tasks keep coming, and one that needs all memory must not wait for the last of them.
+pub(super) fn one_large_task(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 1, 4, 40);
+    for (number, script) in &mut scenario.scripts {
+        let is_large = *number == 2;
+        reserve(script, 1, if is_large { 2 * GIB } else { GIB / 2 });
+        // The later ones take too long to count for `told_by`.
+        (script.at, script.length) =
+            (BEGIN + *number as u64 * 200 * MS, if *number <= 2 { SECOND } else { 12 * SECOND });
+    }
+    scenario.told_by = Some(BEGIN + 6 * SECOND);
+    scenario
+}
+
+/// The tasks ask for nothing, and one or two of them fill the largest device. Another device may be too small for any.
+pub(super) fn hungry(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = job(seed, 1 + seed as usize % 3, 5, 60);
+    let (small, hunger) = (rng.index(2), rng.pick(&[GIB * 4 / 5, GIB * 6 / 5]));
+    if scenario.devices.len() > 1 {
+        scenario.devices[small].free_bytes = Some(GIB / 4);
+    }
+    scenario.scripts.values_mut().for_each(|script| script.hunger_bytes = Some(hunger));
+    scenario
+}
+
+/// Each of 24 commands reads a file of its own from the first device, which has two slots.
+fn with_files(seed: u64, devices: usize, first_blob: u8, transfer: TrueMicros) -> Scenario {
+    let (mut scenario, _) = job(seed, devices, 2, 24);
+    for (number, script) in &mut scenario.scripts {
+        (script.large_blob, script.data_on, script.transfer) =
+            (Some(first_blob + *number as u8), Some(0), Some(transfer));
+    }
+    // The first device alone takes up to 12 s.
+    scenario.told_by = Some(BEGIN + 13_800 * MS);
+    scenario
+}
+
+/// The other devices are faster, so nothing would be recalled from them.
+pub(super) fn large_files(seed: u64) -> Scenario {
+    let mut scenario = with_files(seed, 3, 0, 200 * SECOND);
+    scenario.devices.iter_mut().skip(1).for_each(|device| device.speed_permille = Some(2_000));
+    scenario
+}
+
+pub(super) fn slow_link(seed: u64) -> Scenario {
+    with_files(seed, 3, PHOTO, 60 * SECOND)
+}
+
+/// The first device runs nothing. Without overlap, the other one would take 12 times 2.6 s.
+pub(super) fn fetch_ahead(seed: u64) -> Scenario {
+    let mut scenario = with_files(seed, 2, PHOTO, 800 * MS);
+    let first = scenario.devices[0].id.0;
+    for script in scenario.scripts.values_mut() {
+        (script.length, script.spec.requirements.exclude_devices) = (2 * SECOND, [first].into());
+    }
+    scenario.told_by = Some(BEGIN + 28 * SECOND);
+    scenario
+}
+
+/// The disk of the second device takes many seconds, but too few to count as broken.
+pub(super) fn busy_card(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 2, 2, 2);
+    (scenario.class, scenario.devices[1].speed_permille) = (FaultClass::SlowDisk, None);
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Disk(1, 9 * SECOND));
+    scenario.told_by = Some(BEGIN + 3_500 * MS);
+    scenario
+}
