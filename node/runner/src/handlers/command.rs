@@ -26,6 +26,7 @@ mod files;
 mod hardware;
 mod home;
 mod launch_error;
+mod memory;
 mod missing;
 mod output;
 mod output_spill;
@@ -338,13 +339,13 @@ impl TaskHandler for CommandHandler {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
-        // A checkpoint may hold state that the program keeps in its home directory.
-        let layout = if payload.checkpoint.is_some() { TaskDirs::single } else { TaskDirs::nested };
-        let dir = WorkDir::create(&self.work_root, user, layout).await?;
+        let dir = WorkDir::create(&self.work_root, user, TaskDirs::nested).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
         let placements = data.placements(&self.shelter);
-        let done = match files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await {
+        let mut inputs = files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await;
+        let large_files = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.large_files)).unwrap_or_default();
+        let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
                 None => self.run(&ctx, payload, inputs, &data, &environment).await,
@@ -352,6 +353,9 @@ impl TaskHandler for CommandHandler {
             Err(error) => Err(error),
         };
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
+        if !large_files.is_empty() {
+            tokio::task::spawn_blocking(move || drop(large_files));
+        }
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
 }
@@ -423,6 +427,7 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         let mut session = self.accept_terminal(ctx, &payload).await?;
         let (runs_once, mut checkpoints) = (session.is_some(), self.restore(ctx, &payload, &inputs).await?);
+        let kills = memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
             let access = session.as_ref().map_or(ProgramAccess::Pipes, ProgramAccess::Terminal);
@@ -447,7 +452,7 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
-        let done = conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed).await;
+        let done = conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;
         }

@@ -60,7 +60,7 @@ impl CommandHandler {
         let Some((service, task)) = self.checkpoints.get().zip(ctx.task().parse().ok()) else {
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, "this task runs without checkpoints"));
         };
-        let dir = StateDirectory::new(&inputs.dirs.work, &self.shelter.work_seen(&inputs.dirs.work), &options.dir);
+        let dir = StateDirectory::new(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
         let mut attempt = service.begin(task, ctx.epoch(), dir, options.every);
         if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.service())) {
             // The copy fails if that was not enough.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::files::WorkDirSnapshot;
+use super::memory::{self, SystemKills};
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
 use super::{missing, outputs};
@@ -27,6 +28,7 @@ pub(super) async fn conclude(
     inputs: Arc<WorkDirSnapshot>,
     ended: Result<CommandEnd, TaskError>,
     killed: bool,
+    kills_before: SystemKills,
 ) -> Result<Value, TaskError> {
     let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
     let code = ended.exit.code();
@@ -59,6 +61,18 @@ pub(super) async fn conclude(
             // This device has no room for the files.
             ctx.set_device_fault(Some(DeviceFault::Killed));
         }
+        return Err(error.with_result(result.to_value()));
+    }
+    if matches!(ended.why, CommandEndCause::Exited)
+        && let Some(error) = memory::shortage(
+            ctx,
+            code,
+            &result.output.stderr,
+            kills_before,
+            ended.was_hit && memory::may_hide_kills(&payload.argv),
+        )
+    {
+        ctx.set_device_fault(Some(DeviceFault::Killed));
         return Err(error.with_result(result.to_value()));
     }
     let error = match ended.why {

@@ -23,6 +23,7 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_sandbox::TaskUser;
 use rc_node_sandbox::directory::{FileKind, FileStatus};
+use rc_node_store::blobs::BlobService;
 
 /// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
 /// step a change would leave the same time.
@@ -79,6 +80,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
+    /// While these inputs are open, removing them takes no time; closing them does.
+    pub(super) large_files: Vec<File>,
     bytes: u64,
 }
 
@@ -121,7 +124,8 @@ pub(super) async fn copy_inputs(
         }
         let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
         inputs.make_room(ctx, &blob)?;
-        let copy = move || inputs.copy_in(File::open(blob)?, &file).map(|()| inputs);
+        let store = ctx.blobs().and_then(|blobs| blobs.service()).cloned();
+        let copy = move || inputs.bring_in(&blob, &file, store.as_ref()).map(|()| inputs);
         inputs = tokio::task::spawn_blocking(copy).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
     }
     if let Some(archive) = payload.input_archive {
@@ -185,6 +189,7 @@ impl WorkDirSnapshot {
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
             skips_unchanged: false,
+            large_files: Vec::new(),
             bytes: 0,
         })
     }
@@ -303,9 +308,28 @@ impl WorkDirSnapshot {
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
+    /// Takes the copy of a blob that the store has made ahead, or makes one.
+    fn bring_in(&mut self, blob: &Path, input: &InputFile, store: Option<&BlobService>) -> io::Result<()> {
+        self.make_directories(input.path.parent().unwrap_or(Path::new("")), None)?;
+        let path = self.dirs.work.join(&input.path);
+        // Other commands of that user could swap the file for a link before it is opened.
+        let may_take = cfg!(unix) && self.user.is_none() && path.symlink_metadata().is_err();
+        if !store.is_some_and(|store| may_take && store.take_spare(&input.blob, &path)) {
+            return self.copy_in(File::open(blob)?, input);
+        }
+        let file = File::open(path)?;
+        self.note_input(&file, file.metadata()?.len(), input)?;
+        self.large_files.push(file);
+        Ok(())
+    }
+
     fn copy_in(&mut self, mut content: impl io::Read, input: &InputFile) -> io::Result<()> {
         let mut file = self.create(&input.path)?;
         let bytes = io::copy(&mut content, &mut file)?;
+        self.note_input(&file, bytes, input)
+    }
+
+    fn note_input(&mut self, file: &File, bytes: u64, input: &InputFile) -> io::Result<()> {
         let usual = if input.executable { 0o777 } else { 0o666 } & !self.umask;
         let mode = input.details.mode.unwrap_or(usual) | if input.executable { 0o100 } else { 0 };
         let modified = input.details.modified_ns.map_or_else(|| SystemTime::now() - OLDER, from_nanoseconds);
@@ -313,7 +337,7 @@ impl WorkDirSnapshot {
         // On Windows, it could not be replaced either, and no number of a file is used twice.
         let open =
             (input.details.linked && cfg!(unix)).then(|| File::open(self.dirs.work.join(&input.path))).transpose()?;
-        let copied = self.finish(&input.path, &file, mode, modified)?;
+        let copied = self.finish(&input.path, file, mode, modified)?;
         *copied = CopiedInput {
             blob: input.inline.is_none().then_some(BlobRef { hash: input.blob, bytes }),
             is_inline: input.inline.is_some(),

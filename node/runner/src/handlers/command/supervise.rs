@@ -16,6 +16,8 @@ pub(super) struct CommandEnd {
     pub(super) exit: ProcessExit,
     pub(super) why: CommandEndCause,
     pub(super) whole: OutputSpill,
+    /// The system has probably killed one of its processes for memory.
+    pub(super) was_hit: bool,
 }
 
 /// The reason for the end.
@@ -106,7 +108,8 @@ pub(super) async fn supervise(
         cpu_micros: most(exit.usage.cpu_micros, peak.cpu_micros),
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
-    Ok(CommandEnd { exit, why, whole })
+    peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
+    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit })
 }
 
 /// Environment variables that identify the processes of this attempt.

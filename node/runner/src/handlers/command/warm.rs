@@ -20,13 +20,14 @@ use super::conclusion::conclude;
 use super::data::TaskData;
 use super::hardware::variable;
 use super::home::TaskDirs;
+use super::memory::SystemKills;
 use super::workdir::WorkDir;
 use super::{CommandHandler, files};
 use call::{CallEnd, CallOutcome};
 pub use pool::WarmPool;
 pub(super) use process::TASK_FILE;
 use process::WarmProcess;
-use rc_node_model::conventions::GPU_VARIABLE;
+use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE};
 use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_model::secrets::APPROVAL_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -76,7 +77,7 @@ impl CommandHandler {
         self
     }
 
-    /// Decides whether a command runs warm, and with which others. Also frees the memory of its GPU.
+    /// Decides whether a command runs warm, and with which others. Also frees the memory that it reserves.
     pub(super) fn warm_task(
         &self,
         ctx: &TaskContext,
@@ -101,6 +102,9 @@ impl CommandHandler {
             let shared = format!("{:?}", (fields, env, ctx.hidden_values(), limits, paths, &settings.own_program));
             WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
         });
+        if variable(ctx, MEMORY_VARIABLE).is_some() {
+            settings.pool.free_memory(task.as_ref().map(|task| task.key));
+        }
         if let Some(gpu) = variable(ctx, GPU_VARIABLE) {
             settings.pool.free_gpu(gpu, task.as_ref().map(|task| task.key));
         }
@@ -115,7 +119,7 @@ impl CommandHandler {
         payload: CheckedCommand,
         umask: u32,
     ) -> Result<Value, TaskError> {
-        let pool = &task.settings.pool;
+        let (pool, kills) = (&task.settings.pool, SystemKills::now());
         let (process, outcome) = loop {
             let input = open_input(ctx, payload.stdin.as_ref()).await?;
             let idle = pool.take(task.key).await;
@@ -146,7 +150,7 @@ impl CommandHandler {
             stays = false;
         }
         let (globs, killed) = (payload.output_globs.clone(), process.memory_kills.count() > 0);
-        let done = conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed).await;
+        let done = conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed, kills).await;
         if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
             pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
         } else {

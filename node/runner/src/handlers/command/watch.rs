@@ -65,6 +65,7 @@ pub(super) enum ExceededLimit {
 pub(super) struct PeakUsage {
     pub(super) memory_bytes: u64,
     pub(super) cpu_micros: u64,
+    pub(super) kills: super::memory::KillWatch,
 }
 
 /// Measures until a limit is exceeded, and returns which one. Otherwise it never returns. `report` receives each
@@ -88,6 +89,7 @@ pub(super) async fn watch(
         if let Some(usage) = seen.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
+            peak.kills.measured(usage.memory_bytes);
             report(peak);
         }
         if let Some(excess) = seen.excess {

@@ -99,6 +99,11 @@ impl WarmPool {
         idle.drain(..surplus);
     }
 
+    /// Ends the idle processes, which have no reservation, unless the task that reserves memory can use them.
+    pub(super) fn free_memory(&self, key: Option<blake3::Hash>) {
+        self.idle().retain(|process| Some(process.key) == key);
+    }
+
     /// Ends the idle processes that may hold memory of a GPU which a task needs, unless the task can use them.
     pub(super) fn free_gpu(&self, gpu: &str, key: Option<blake3::Hash>) {
         self.idle().retain(|process| process.gpu.as_deref() != Some(gpu) || Some(process.key) == key);

@@ -1,0 +1,158 @@
+//! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
+//! has killed for that reason, but not which.
+
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::TaskError;
+use rc_scheduler::AttemptOutcome;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The exit code of a process that got `SIGKILL`.
+const KILLED_CODE: i32 = 128 + 9;
+/// The system kills large processes, so a smaller command was ended by something else.
+const VICTIM_BYTES_MIN: u64 = 12 << 20;
+/// Words with which shells, `make`, `xargs` and process pools report a killed child.
+const CHILD_KILLED: [&str; 4] = ["Killed", "SIGKILL", "signal 9", "terminated abruptly"];
+/// Words with which programs end when they get no more memory, in lower case. Python has `MemoryError`.
+const ALLOCATION_FAILED: [&str; 7] = [
+    "out of memory",
+    "outofmemoryerror",
+    "cannot allocate memory",
+    "cannot allocate vector",
+    "std::bad_alloc",
+    "memory exhausted",
+    "memory allocation of",
+];
+/// The lines at the end of the standard error in which those count.
+const LAST_LINES: usize = 3;
+
+/// The number of processes that the system has killed for lack of memory; `None` where it does not say, as on Android.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SystemKills(Option<u64>);
+
+impl SystemKills {
+    /// The number within the last moments: reading it for each command would slow down short ones.
+    pub(super) fn now() -> Self {
+        static LAST: Mutex<Option<(Instant, SystemKills)>> = Mutex::new(None);
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|(read, _)| read.elapsed() > Duration::from_millis(100));
+        last.get_or_insert_with(|| (Instant::now(), Self::read())).1
+    }
+
+    fn read() -> Self {
+        let counters = std::fs::read_to_string("/proc/vmstat").unwrap_or_default();
+        Self(counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()))
+    }
+}
+
+/// Notices when the memory of a command falls at the moment of a kill. Bash says nothing about a killed program in the
+/// middle of a pipeline, which then succeeds with a part of its output.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KillWatch {
+    /// At the last two measurements, because a killed process takes a moment to go.
+    kills: [SystemKills; 2],
+    bytes: u64,
+    /// The command has probably lost a process.
+    pub(super) was_hit: bool,
+}
+
+impl Default for KillWatch {
+    fn default() -> Self {
+        // A kill may come before the first measurement.
+        Self { kills: [SystemKills::now(); 2], bytes: 0, was_hit: false }
+    }
+}
+
+impl KillWatch {
+    /// Notes the memory that the command has now.
+    pub(super) fn measured(&mut self, bytes: u64) {
+        self.note(bytes, SystemKills::read());
+    }
+
+    /// Notes the end of a command that has had this much at most.
+    pub(super) fn ended(&mut self, peak_bytes: u64) {
+        if peak_bytes >= VICTIM_BYTES_MIN {
+            self.bytes = peak_bytes;
+            self.measured(0);
+        }
+    }
+
+    fn note(&mut self, bytes: u64, kills: SystemKills) {
+        self.was_hit |= kills != self.kills[0] && self.bytes >= VICTIM_BYTES_MIN && bytes <= self.bytes / 2;
+        (self.kills, self.bytes) = ([self.kills[1], kills], bytes);
+    }
+}
+
+/// Whether a command may have a pipeline.
+pub(super) fn may_hide_kills(argv: &[String]) -> bool {
+    argv.iter().any(|word| word.contains('|') || word.contains(".sh"))
+}
+
+/// The error of a command that has ended with this code for lack of memory. `before` is from its start, and
+/// `was_hit` from its [`KillWatch`].
+pub(super) fn shortage(
+    ctx: &TaskContext,
+    code: i32,
+    stderr: &str,
+    before: SystemKills,
+    was_hit: bool,
+) -> Option<TaskError> {
+    let peak = ctx.usage().memory_bytes_max.unwrap_or(0);
+    let has_killed = || before.0.map(|_| SystemKills::read() != before);
+    let how = if was_hit || peak >= VICTIM_BYTES_MIN && was_killed(code, stderr, has_killed) {
+        format!("the system killed it at {} MB", peak / 1_000_000)
+    } else if ctx.limits().memory_bytes_max.is_none() && code != 0 && ends_with_failed_allocation(stderr) {
+        format!("it exited with code {code}")
+    } else {
+        return None;
+    };
+    Some(TaskError::task(format!("{}: {how}", AttemptOutcome::OUT_OF_MEMORY)))
+}
+
+/// A shell goes on without a killed child, and may even succeed.
+fn was_killed(code: i32, stderr: &str, has_system_killed: impl Fn() -> Option<bool>) -> bool {
+    let is_killed = code == KILLED_CODE;
+    (is_killed || CHILD_KILLED.iter().any(|word| stderr.contains(word))) && has_system_killed().unwrap_or(is_killed)
+}
+
+fn ends_with_failed_allocation(stderr: &str) -> bool {
+    let mut last = stderr.lines().rev().take(LAST_LINES).map(str::to_lowercase);
+    let is_of_python = |line: &str| line.split([':', ' ']).next().is_some_and(|word| word.ends_with("memoryerror"));
+    last.any(|line| is_of_python(&line) || ALLOCATION_FAILED.iter().any(|word| line.contains(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kill_counts_if_the_system_has_killed_or_does_not_say() {
+        for (code, stderr, expected) in
+            [(137, "", [true, false, true]), (0, "Killed\n", [true, false, false]), (1, "no such file", [false; 3])]
+        {
+            assert_eq!(
+                [Some(true), Some(false), None].map(|system| was_killed(code, stderr, || system)),
+                expected,
+                "{code}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_silent_kill_shows_as_memory_that_falls_at_that_moment() {
+        let was_hit = |samples: &[(u64, u64)]| {
+            let mut watch = KillWatch { kills: [SystemKills(Some(0)); 2], bytes: 0, was_hit: false };
+            samples.iter().for_each(|(mib, kills)| watch.note(mib << 20, SystemKills(Some(*kills))));
+            watch.was_hit
+        };
+        assert!(was_hit(&[(90, 0), (3, 1)]) && was_hit(&[(90, 0), (80, 1), (3, 1)]));
+        assert!(!was_hit(&[(90, 0), (3, 0)]) && !was_hit(&[(90, 1), (90, 1), (90, 1), (0, 1)]));
+    }
+
+    #[test]
+    fn a_failed_allocation_counts_only_as_the_last_word() {
+        assert!(ends_with_failed_allocation("Traceback\nMemoryError\n"));
+        assert!(!ends_with_failed_allocation("test of MemoryError\nok\nok\n1 failed\n"));
+        assert!(!ends_with_failed_allocation("cannot allocate port 80\nFAILED test_MemoryError\n"));
+    }
+}
