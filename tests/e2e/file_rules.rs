@@ -121,6 +121,11 @@ fn a_value_stays_a_value_in_every_verb() {
             assert_eq!(outputs("rc-node flow run flow.json"), names, "{script}");
         }
 
+        let task = serde_json::json!({ "task_type": "command", "each": [names[1]], "payload": { "command": "printf %s {{item}}" } });
+        std::fs::write(place.here.join("flow.json"), serde_json::json!({ "tasks": { "a": task } }).to_string())
+            .expect("room");
+        assert_eq!(outputs("rc-node flow run flow.json"), [names[1]]);
+
         assert_eq!(outputs("echo 'echo a | tr a b' | rc-node batch submit --each-line -- sh -c {}"), ["b"]);
         assert_eq!(outputs("echo d/a.b | rc-node batch submit --each-line -- echo {/.}"), ["a"]);
         assert_eq!(place.ok("rc-node map --env 'STEM={.}' 'printenv STEM; : {}' my*"), "my photo\n");
@@ -316,5 +321,22 @@ fn a_script_can_move_its_data() {
     on_node(|place| {
         place.ok("echo 1 > a; echo 'mv a b && cat b' > job.sh");
         assert_eq!(place.ok("rc-node exec --in job.sh --data a -- sh job.sh"), "1\n");
+    });
+}
+
+#[test]
+fn large_inputs_of_map_stay_safe_from_a_command_that_changes_its_copy() {
+    on_node(|place| {
+        place.ok("for n in 1 2 3 4 5 6; do head -c 5000000 /dev/urandom > $n.in; done; cksum *.in > ../sums");
+        let seen = place.ok("rc-node map -k --exclusive 'cksum {}; sleep 0.2; : > {}; rm {}' *.in");
+        assert_eq!([seen, place.ok("cksum *.in")], [(); 2].map(|()| place.ok("cat ../sums")));
+    });
+}
+
+#[test]
+fn a_command_with_checkpoints_keeps_its_caches_out_of_the_project() {
+    on_node(|place| {
+        place.ok("rc-node exec --checkpoint state --in . --out . -- sh -c 'mkdir ~/.npm; touch ~/.npm/a ~/state/b'");
+        assert_eq!(place.ok("find . -type f"), "./state/b\n");
     });
 }

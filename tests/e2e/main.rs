@@ -55,6 +55,7 @@ mod programs;
 mod queue;
 mod removal;
 mod rename;
+mod resources;
 mod retire_cluster;
 mod sandbox;
 mod schedule;

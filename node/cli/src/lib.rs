@@ -10,6 +10,7 @@ mod command;
 mod command_files;
 mod dialog;
 mod error;
+mod gain;
 mod input;
 mod interrupt;
 mod key_values;

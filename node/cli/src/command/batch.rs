@@ -4,6 +4,7 @@ mod files;
 mod results;
 mod spool;
 mod stall;
+mod usage;
 
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
 use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
@@ -11,6 +12,7 @@ use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
 use crate::files::{InlineShare, InputStager, inline_room};
+use crate::gain::JobTally;
 use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
@@ -20,6 +22,7 @@ use crate::software;
 use crate::stored::SendOptions;
 use crate::watch::NoFitReason;
 use files::fetch;
+use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
 use rc_node_model::endpoint::{ApiCall, ApiEndpoint};
 use rc_node_model::routes::{
@@ -63,7 +66,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
                 Some(timeout) => wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await,
                 None => {
                     let view = look(&mut session, &id, tasks, limit).await?;
-                    print(&mut output, &view)?;
+                    print(&mut session, &mut output, &view).await?;
                     Ok(ExitKind::Ok.code())
                 }
             }
@@ -152,7 +155,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         return input.print(&files);
     }
 
-    let mut session = NodeSession::daemon(place).await?;
+    let (mut session, began) = (NodeSession::daemon(place).await?, Instant::now());
     if !files.is_empty() {
         if key.is_none() {
             files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
@@ -185,6 +188,14 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
             let is_over = [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code);
             if is_over && !args.files.outs.is_empty() {
                 fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
+            }
+            if is_over && ProgressReporter::stderr().is_terminal() {
+                let took = began.elapsed();
+                let view = look(&mut session, id, TaskSelection::None, 1).await?;
+                let mut tally = usage::tally(&mut session, &view).await;
+                tally.jobs = args.jobs.map(usize::from);
+                let gain = tally.gain(&mut session.client, took).await;
+                ProgressReporter::stderr().notice(&format!("rc-node: the batch took {}{gain}", show_duration(took)));
             }
             Ok(code)
         }
@@ -268,7 +279,11 @@ async fn look(session: &mut NodeSession, id: &str, tasks: TaskSelection, limit: 
 }
 
 /// Prints the batch and the requested tasks.
-fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &BatchView) -> Result<(), CliError> {
+async fn print<W: std::io::Write>(
+    session: &mut NodeSession,
+    output: &mut FormatPrinter<W>,
+    view: &BatchView,
+) -> Result<(), CliError> {
     if view.more {
         ProgressReporter::stderr().notice("there are more tasks; use --limit to show them");
     } else if view.total > BATCH_TASKS_SHOWN_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total
@@ -279,8 +294,14 @@ fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &BatchView) -> 
         let ids: String = view.tasks.iter().map(|task| format!("{}\n", task.task_id)).collect();
         return output.text(&ids);
     }
-    output.one(view)?;
-    if matches!(output.format(), OutputFormat::Table | OutputFormat::Wide) && !view.tasks.is_empty() {
+    let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
+    let tally = if is_for_people && view.completed + view.failed > 0 {
+        usage::tally(session, view).await
+    } else {
+        JobTally::default()
+    };
+    output.one(&usage::BatchSummary(view, &tally))?;
+    if is_for_people && !view.tasks.is_empty() {
         output.text("\n")?;
         output.list(&view.tasks)?;
     }
@@ -309,7 +330,7 @@ async fn wait_for<W: std::io::Write>(
             }
             let view = look(session, &view.batch_id, tasks, limit).await?;
             output.look_at_the_clock();
-            print(output, &view)?;
+            print(session, output, &view).await?;
             if output.format() == OutputFormat::Table && !shows_outputs {
                 ProgressReporter::stderr().notice(&format!("the outputs: rc-node batch results {}", view.batch_id));
             }

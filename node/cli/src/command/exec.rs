@@ -442,6 +442,10 @@ async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Res
         failure(view).print();
         return Ok(ExitKind::ExecTimeout.code());
     }
+    if super::result::lacked_memory(view) {
+        failure(view).print();
+        return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
+    }
     let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
     match code {
         // Success would hide that output is missing.

@@ -6,6 +6,7 @@ mod inputs;
 mod job;
 mod names;
 mod preview;
+mod redo;
 mod report;
 mod resume;
 mod submitter;
@@ -117,6 +118,8 @@ impl MapRun<'_> {
         self.work.uploads.release_common(&mut session.client).await;
         match ended {
             Ok(true) => {
+                self.report.tally.jobs = self.jobs;
+                self.report.estimate_gain(&mut session.client).await;
                 let code = self.report.end();
                 if code == 0 {
                     // The files are done, whether the node knows the route or not.
@@ -171,6 +174,7 @@ impl MapRun<'_> {
                     ((number, turn), files, bytes, finished, client)
                 });
             }
+            work.redo.under_way.set(running.len());
             let mut printed = Vec::new();
             tokio::select! {
                 biased;
@@ -178,6 +182,7 @@ impl MapRun<'_> {
                 () = &mut software => {}
                 Some((place, files, bytes, finished, client)) = running.next(), if !running.is_empty() => {
                     room.note_end(bytes);
+                    report.tally.bytes += bytes;
                     clients.push(client);
                     stuck = MapStallDetector { since: Instant::now(), said: false };
                     printed = report.add(&mut session.client, place, &files, finished?).await?;
@@ -192,6 +197,11 @@ impl MapRun<'_> {
                     };
                     let Some(files) = complete else { continue };
                     number += 1;
+                    // With --resume, the files ahead are as likely to be done already as those so far.
+                    let size = work.command.template.group_size().max(1);
+                    let ahead = (names.total().0.div_ceil(size) as u64).saturating_sub(number);
+                    let begun = number.saturating_sub((report.skipped / size) as u64);
+                    work.total.set(number + ahead.saturating_mul(begun) / number);
                     let client = &mut session.client;
                     let plan = resume::plan(work, client, report, (number, files), *resumes).await;
                     for finished in plan.skipped {
@@ -208,6 +218,9 @@ impl MapRun<'_> {
                     if let Ok(peers) = session.client.call(PEERS.call()).await {
                         room.usual = slots(&peers);
                         note_outages(&peers, &mut online, report);
+                        if work.command.may_run_again_here() {
+                            work.redo.peers.replace(peers);
+                        }
                     }
                     work.inline_room.set(inline_room(&mut session.client).await);
                     let task = work.tasks.borrow().values().next().cloned();

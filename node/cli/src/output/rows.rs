@@ -34,9 +34,10 @@ fn done(percent: Option<u8>, text: Option<&String>) -> Option<String> {
     }
 }
 
-fn uses(usage: &UsageView) -> String {
+/// The CPU time and the peak memory in words.
+pub(crate) fn uses(usage: &UsageView) -> String {
     let cpu = usage.cpu_seconds.map(|seconds| format!("{seconds:.2} s CPU time"));
-    let memory = usage.max_memory_mb.map(|mb| format!("{mb:.1} MB memory"));
+    let memory = usage.max_memory_mb.map(|mb| format!("{mb:.1} MB peak memory"));
     cpu.into_iter().chain(memory).collect::<Vec<_>>().join(", ")
 }
 

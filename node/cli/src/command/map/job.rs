@@ -11,11 +11,12 @@ use super::submitter::{SubmitFailure, SubmittedTask};
 use super::template::FileAccess;
 use super::trees::JobInputs;
 use super::turns::CommitTurn;
-use super::work::MapContext;
+use super::work::{JobFiles, MapContext};
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output};
 use crate::error::{CliError, ExitKind};
 use crate::files::{OutputFiles, device_path};
+use crate::gain::TaskRun;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::progress::ProgressReporter;
 use crate::system::{has_other_names, path_bytes};
@@ -70,6 +71,8 @@ pub(super) struct JobOutcome {
     pub(super) when_printed: Option<JournalEntry>,
     /// Its results wait with its task, because their directory is away.
     pub(super) is_postponed: bool,
+    /// Its run, and the length of its results.
+    pub(super) run: Option<(TaskRun, u64)>,
 }
 
 impl JobOutcome {
@@ -101,6 +104,8 @@ enum RunEnd {
     Finished(Box<JobOutcome>),
     /// It has to run again; if it may not, this is the reason for the failure.
     Again(String),
+    /// It is done sooner here than its results arrive.
+    AgainHere,
     /// No device has the task or its results any more.
     Lost(String),
 }
@@ -145,15 +150,16 @@ impl MapContext {
         let mut job =
             MapJob { work: self, client, number, name, layout, marks, turn, given, inputs, held: Vec::new(), notices };
         job.note_differences(typed);
-        let mut again = 0;
+        let (mut again, mut runs_here) = (0, false);
         let mut finished = loop {
             job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
-            let end = job.run_once().await;
+            let end = job.run_once(runs_here).await;
             self.tasks.borrow_mut().remove(&number);
             self.uploads.put_back(job.client, job.held.drain(..)).await;
             job.given.clear();
             match end? {
                 RunEnd::Finished(finished) => break *finished,
+                RunEnd::AgainHere => runs_here = true,
                 // With its key, `watch` would only get the same task again.
                 RunEnd::Lost(why) if self.command.watches => break JobOutcome::failed(why),
                 RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break JobOutcome::failed(why),
@@ -209,10 +215,14 @@ impl MapJob<'_> {
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
 
-    async fn run_once(&mut self) -> Result<RunEnd, CliError> {
+    async fn run_once(&mut self, runs_here: bool) -> Result<RunEnd, CliError> {
         let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
         let body = match self.give_all().await? {
-            Ok(files) => work.command.request(&self.layout, &self.name, &files),
+            Ok(files) => work.command.request(
+                &self.layout,
+                &self.name,
+                &JobFiles { device: work.redo.device(runs_here), ..files },
+            ),
             Err(why) => return failed(why),
         };
         let body = match body {
@@ -275,7 +285,14 @@ impl MapJob<'_> {
             failure.is_none(),
         );
         let away = self.marks.away();
-        let fetched = commit.fetch(&left, &away).await;
+        let times = [view.started_at.as_ref(), view.finished_at.as_ref()];
+        let run =
+            view.device_id.as_ref().and_then(|device| TaskRun::new(&task, device, times, view.resource_usage.clone()));
+        let good_run = run.as_ref().filter(|_| failure.is_none());
+        let Some(fetched) = work.redo.fetch(work.client(), good_run, &left, commit.fetch(&left, &away)).await else {
+            work.unsynced.add([], left.stored_blobs().map(str::to_owned));
+            return Ok(RunEnd::AgainHere);
+        };
         match &fetched {
             Err(error) if error.exit == ExitKind::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
             Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
@@ -338,7 +355,9 @@ impl MapJob<'_> {
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        Ok(RunEnd::Finished(Box::new(JobOutcome { task, output, failure, notices, when_printed, is_postponed: false })))
+        let run = run.map(|run| (run, super::redo::result_bytes(&left)));
+        let outcome = JobOutcome { task, output, failure, notices, when_printed, is_postponed: false, run };
+        Ok(RunEnd::Finished(Box::new(outcome)))
     }
 }
 

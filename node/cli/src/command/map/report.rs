@@ -6,6 +6,7 @@ use super::shown;
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
+use crate::gain::JobTally;
 use crate::notices::{NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
@@ -35,6 +36,9 @@ enum HeldOutput {
 /// The state of all files.
 pub(super) struct MapReport {
     pub(super) progress: ProgressReporter,
+    pub(super) tally: JobTally,
+    /// The end of the last line, after a complete run on a terminal.
+    gain: String,
     notices: NoticeLog,
     output: FormatPrinter<Stdout>,
     began: Instant,
@@ -47,7 +51,7 @@ pub(super) struct MapReport {
     held_bytes: usize,
     completed: usize,
     failed: usize,
-    skipped: usize,
+    pub(super) skipped: usize,
     /// The first failed files.
     named: Vec<String>,
     /// The numbers of the first commands that have failed for some file.
@@ -60,6 +64,8 @@ impl MapReport {
     pub(super) fn new(keep_order: bool) -> Self {
         Self {
             progress: ProgressReporter::stderr(),
+            tally: JobTally::default(),
+            gain: String::new(),
             notices: NoticeLog::default(),
             output: FormatPrinter::stdout(OutputFormat::Table),
             began: Instant::now(),
@@ -136,7 +142,11 @@ impl MapReport {
         names: &[OsString],
         finished: JobOutcome,
     ) -> Result<Vec<JournalEntry>, CliError> {
-        let JobOutcome { task, output, failure, notices, when_printed: done, .. } = finished;
+        let JobOutcome { task, output, failure, notices, when_printed: done, run, .. } = finished;
+        if let Some((run, bytes)) = run {
+            self.tally.add(run, 1.0);
+            self.tally.bytes = self.tally.bytes.saturating_add(bytes);
+        }
         notices.into_iter().for_each(|notice| self.notice(notice));
         match failure {
             None => self.completed += names.len(),
@@ -214,6 +224,13 @@ impl MapReport {
         Ok(())
     }
 
+    /// Estimates what the other devices have saved, if a person is watching.
+    pub(super) async fn estimate_gain(&mut self, client: &mut ApiClient) {
+        if self.progress.is_terminal() && self.completed > 0 {
+            self.gain = self.tally.gain(client, self.began.elapsed()).await;
+        }
+    }
+
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
         self.notices.end(&self.progress);
@@ -231,7 +248,7 @@ impl MapReport {
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             text.push_str(&format!(", {} failed: {}{more}", self.failed, self.named.join(", ")));
         }
-        self.progress.notice(&text);
+        self.progress.notice(&(text + &self.gain));
         u8::try_from(self.failed_commands.len()).unwrap_or(u8::MAX)
     }
 }

@@ -3,7 +3,7 @@
 use super::journal::ShortHash;
 use crate::client::{ApiClient, TransferError};
 use crate::session::NodePaths;
-use crate::stored::{NodeBlobs, store};
+use crate::stored::{NodeBlobs, store, store_transient};
 use rc_node_model::routes::RELEASE_BLOB;
 use rc_node_tree::BlobSink;
 use std::cell::RefCell;
@@ -11,6 +11,9 @@ use std::collections::HashMap;
 use std::fs::{File, Metadata};
 use std::path::{Path, PathBuf};
 use tokio::sync::Mutex;
+
+/// From this length on, storing a file takes longer than the requests around it.
+const LARGE_BYTES: u64 = 1 << 20;
 
 /// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
 /// slowly to tell two writers apart.
@@ -23,6 +26,7 @@ pub(super) struct UploadTracker {
     users: RefCell<HashMap<String, usize>>,
     /// The files that all commands name. Each counts as a user of its blob.
     common: Mutex<HashMap<PathBuf, (FileSnapshot, String)>>,
+    turn: Mutex<()>,
 }
 
 impl UploadTracker {
@@ -41,6 +45,18 @@ impl UploadTracker {
         about: &Metadata,
     ) -> Result<String, TransferError> {
         Ok(self.hold(&store(place, path, file, about).await?.blob))
+    }
+
+    /// The same for a task that ends with this program. Large files take turns, so that the first commands start early.
+    pub(super) async fn store_transient(
+        &self,
+        place: &NodePaths,
+        path: &Path,
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        let _turn = if about.len() >= LARGE_BYTES { Some(self.turn.lock().await) } else { None };
+        Ok(self.hold(&store_transient(place, path, file, about).await?.blob))
     }
 
     /// The same for a file that all commands name: it is stored once for each of its states.

@@ -3,6 +3,7 @@
 use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
 use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
+use super::redo::LocalRedo;
 use super::submitter::TaskSubmitter;
 use super::sync::UnsyncedResults;
 use super::template::CommandTemplate;
@@ -22,7 +23,7 @@ use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::conventions::MAP_LABEL;
+use rc_node_model::conventions::{FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use std::cell::{Cell, RefCell};
@@ -75,6 +76,10 @@ pub(super) struct JobFiles {
     pub(super) bytes: u64,
     /// The paths at which the command must not find the file that a directory brings.
     pub(super) hidden: Vec<PathBuf>,
+    /// The number of commands after this one, as far as it is known.
+    pub(super) following: u64,
+    /// The id of the only device that may run it.
+    pub(super) device: Option<String>,
 }
 
 /// A run of the command for many files.
@@ -93,6 +98,9 @@ pub(super) struct MapContext {
     pub(super) tasks: RefCell<BTreeMap<u64, String>>,
     /// The outage of the node was reported already.
     pub(super) waits: Cell<bool>,
+    /// The number of commands that are known so far. Slow devices get work only while enough of it is left.
+    pub(super) total: Cell<u64>,
+    pub(super) redo: LocalRedo,
 }
 
 impl MapContext {
@@ -101,8 +109,22 @@ impl MapContext {
         client.set_trace(request::trace_of(command.task_flags.traceparent));
         client.set_takes_inline(true);
         let (place, journal, submitter) = (place.clone(), RefCell::new(journal), TaskSubmitter::start(client));
-        let (turns, uploads, unsynced, inline_room, tasks, waits) = Default::default();
-        Self { place, command, journal, turns, uploads, unsynced, inputs, submitter, inline_room, tasks, waits }
+        let (turns, uploads, unsynced, inline_room, tasks, waits, total, redo) = Default::default();
+        Self {
+            place,
+            command,
+            journal,
+            turns,
+            uploads,
+            unsynced,
+            inputs,
+            submitter,
+            inline_room,
+            tasks,
+            waits,
+            total,
+            redo,
+        }
     }
 
     /// A client for one command at a time.
@@ -290,6 +312,11 @@ impl FileCommand {
         flags.idempotent || (flags.allow_network != Some(true) && flags.required_permissions.is_empty())
     }
 
+    /// Whether this device may repeat a command that has succeeded elsewhere.
+    pub(super) fn may_run_again_here(&self) -> bool {
+        self.may_repeat() && self.task_flags.requirements.only_devices.is_empty()
+    }
+
     /// The request for one command.
     pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<Vec<u8>, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
@@ -323,10 +350,12 @@ impl FileCommand {
         task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
         // They are there twice, as blobs and in the work directory, and the results need room, too.
         task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
+        task.requirements.only_devices.extend(files.device.clone());
         // Only `watch` needs the cluster to keep the files: `map` has them, and fetches the results at once.
         task.keep_files = (!self.watches).then_some(false);
         // The tasks of `watch` have keys, and must stay the same in every version.
         task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
+        task.labels.extend((files.following > 0).then(|| (FOLLOWING_LABEL.to_owned(), files.following.to_string())));
         let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.

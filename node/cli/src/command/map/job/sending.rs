@@ -71,6 +71,7 @@ impl MapJob<'_> {
         let hidden = self.layout.dirs.iter().flat_map(|dir| dir.ancestors()).chain(unsent);
         files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();
         self.inputs.hidden.clone_from(&files.hidden);
+        files.following = self.work.total.get().saturating_sub(self.number);
         Ok(Ok(files))
     }
 
@@ -144,7 +145,8 @@ impl MapJob<'_> {
                 Ok(()) if is_common => {
                     work.uploads.store_common((&work.place, self.client), (source, given.before), file, about).await
                 }
-                Ok(()) => work.uploads.store(&work.place, source, file, about).await,
+                Ok(()) if work.command.watches => work.uploads.store(&work.place, source, file, about).await,
+                Ok(()) => work.uploads.store_transient(&work.place, source, file, about).await,
             };
             match stored {
                 Ok(blob) => break blob,

@@ -1,0 +1,78 @@
+//! Adds up what the tasks of a batch have used.
+
+use super::look;
+use crate::args::TaskSelection;
+use crate::gain::{JobTally, TaskRun};
+use crate::output::{DetailCard, OutputStyle, StyledCell, uses};
+use crate::session::NodeSession;
+use futures_util::stream::{self, StreamExt};
+use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail};
+use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_node_model::task_data::input_sizes;
+use rc_scheduler::TaskSpec;
+use serde::Serialize;
+
+/// Each task costs a request, so these first ones stand for all.
+const READ_MAX: u32 = 500;
+const CONNECTIONS: usize = 4;
+
+/// The runs of the tasks that have ended. Tasks that cannot be read are left out.
+pub(super) async fn tally(session: &mut NodeSession, view: &BatchView) -> JobTally {
+    let listed =
+        look(session, &view.batch_id, TaskSelection::All, READ_MAX).await.map(|view| view.tasks).unwrap_or_default();
+    let read = |tasks: Vec<BatchTaskView>| {
+        let mut client = session.client.another();
+        async move {
+            let mut runs = Vec::new();
+            for task in tasks {
+                runs.extend(client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await.ok().and_then(run_of));
+            }
+            runs
+        }
+    };
+    let parts = listed.chunks(listed.len().div_ceil(CONNECTIONS).max(1)).map(<[_]>::to_vec);
+    let runs = stream::iter(parts).map(read).buffer_unordered(CONNECTIONS).concat().await;
+
+    let weight =
+        if view.total > listed.len() { (view.completed + view.failed) as f64 / runs.len() as f64 } else { 1.0 };
+    let mut tally = JobTally::default();
+    for (run, bytes) in runs {
+        tally.bytes = tally.bytes.saturating_add((bytes * weight) as u64);
+        tally.add(run, weight);
+    }
+    tally
+}
+
+/// The run that counts, and the length of the task's files.
+fn run_of(task: TaskDetail) -> Option<(TaskRun, f64)> {
+    let attempt = task.attempts.iter().rfind(|attempt| Some(&attempt.device_id) == task.device_id.as_ref())?;
+    let times = [attempt.started_at.as_ref(), attempt.finished_at.as_ref()];
+    let run = TaskRun::new(&task.task_id, &attempt.device_id, times, task.resource_usage)?;
+
+    let [extra, payload] =
+        [&task.extra, &task.payload].map(|json| json.as_ref().map_or("", |json| json.get()).as_bytes());
+    let spec = TaskSpec { task_type: task.task_type?, extra: extra.into(), ..TaskSpec::default() };
+    Some((run, input_sizes(&spec, payload).values().map(|bytes| *bytes as f64).sum()))
+}
+
+/// A batch with the usage of its tasks.
+#[derive(Serialize)]
+#[serde(transparent)]
+pub(super) struct BatchSummary<'a>(pub(super) &'a BatchView, #[serde(skip)] pub(super) &'a JobTally);
+
+impl DetailCard for BatchSummary<'_> {
+    fn id(&self) -> String {
+        self.0.batch_id.clone()
+    }
+
+    fn lines(&self, is_wide: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let sample = if self.0.total > READ_MAX as usize {
+            format!(" (judged by the first {READ_MAX} tasks)")
+        } else {
+            String::new()
+        };
+        let mut lines = self.0.lines(is_wide, style);
+        lines.extend(self.1.usage().map(|usage| ("resources", StyledCell::new(uses(&usage) + &sample))));
+        lines
+    }
+}

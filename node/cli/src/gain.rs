@@ -1,0 +1,226 @@
+//! Adds up the runs of a job, and estimates from them what the other devices have saved and what has limited the job.
+
+use crate::client::ApiClient;
+use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_base::units::show_duration;
+use rc_node_model::api::{GB_BYTES, PeerView, UsageView};
+use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
+use rc_node_model::states::DeviceState;
+use rc_scheduler::LARGE_DATA_BYTES;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// From this many runs on each of two devices, their means say more than the speeds that the devices advertise.
+const COMPARED_MIN: f64 = 4.0;
+/// A task or a device counts as having filled the time from this share on.
+const MOST: f64 = 0.7;
+/// A shorter task costs about as much around it as in it, in seconds.
+const SHORT_SECONDS: f64 = 0.05;
+
+/// The last attempt of a task.
+#[derive(Clone, Debug)]
+pub(crate) struct TaskRun {
+    task: String,
+    pub(crate) device: String,
+    pub(crate) seconds: f64,
+    usage: Option<UsageView>,
+}
+
+impl TaskRun {
+    /// `None` for a task that has not run to an end.
+    pub(crate) fn new(task: &str, device: &str, times: [Option<&String>; 2], usage: Option<UsageView>) -> Option<Self> {
+        let [start, end] = times.map(|time| parse_rfc3339(time?));
+        let seconds = end?.saturating_sub(start?).max(1) as f64 / 1e3;
+        Some(Self { task: task.to_owned(), device: device.to_owned(), seconds, usage })
+    }
+}
+
+/// The runs on one device; times are seconds.
+#[derive(Clone, Copy, Debug, Default)]
+struct DeviceTally {
+    runs: f64,
+    busy: f64,
+    cpu: f64,
+    longest: f64,
+}
+
+/// The requirements that limit how many tasks of the job run at once.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct JobDemands {
+    cores: f64,
+    min_memory_gb: f64,
+    exclusive: bool,
+    only_devices: Vec<String>,
+    exclude_devices: Vec<String>,
+}
+
+/// A device with its part in the job.
+#[derive(Clone, Copy, Debug)]
+struct JobDevice {
+    tally: DeviceTally,
+    is_here: bool,
+    speed: f64,
+    cores: f64,
+    /// The tasks of this job that it runs at once.
+    slots: f64,
+    /// With more memory, these would be more.
+    lacks_memory: bool,
+}
+
+/// The runs of a job.
+#[derive(Debug, Default)]
+pub(crate) struct JobTally {
+    devices: BTreeMap<String, DeviceTally>,
+    peak_mb: Option<f64>,
+    /// Any one of its tasks.
+    task: String,
+    /// The length of the files of all runs.
+    pub(crate) bytes: u64,
+    /// `--jobs`.
+    pub(crate) jobs: Option<usize>,
+}
+
+impl JobTally {
+    /// Adds a run that stands for `weight` tasks.
+    pub(crate) fn add(&mut self, run: TaskRun, weight: f64) {
+        let (cpu, memory) = run.usage.map_or((None, None), |usage| (usage.cpu_seconds, usage.max_memory_mb));
+        let tally = self.devices.entry(run.device).or_default();
+        tally.runs += weight;
+        tally.busy += weight * run.seconds;
+        tally.cpu += weight * cpu.unwrap_or(0.0);
+        tally.longest = tally.longest.max(run.seconds);
+        self.peak_mb = self.peak_mb.into_iter().chain(memory).reduce(f64::max);
+        self.task = run.task;
+    }
+
+    /// The CPU time of all runs, and the most memory of one.
+    pub(crate) fn usage(&self) -> Option<UsageView> {
+        let cpu_seconds = Some(self.devices.values().map(|tally| tally.cpu).sum());
+        self.peak_mb.map(|peak| UsageView { cpu_seconds, max_memory_mb: Some(peak) })
+    }
+
+    /// The words that follow the job's time; empty if nothing has run or the node does not answer.
+    pub(crate) async fn gain(&self, client: &mut ApiClient, took: Duration) -> String {
+        let Some((here, all)) = self.job_devices(client).await else { return String::new() };
+        let alone = Duration::try_from_secs_f64(self.alone(here, &all, took.as_secs_f64())).unwrap_or(took);
+        format!(
+            "; about {} on this device alone; limited by {}",
+            show_duration(alone),
+            self.limit(&all, took.as_secs_f64())
+        )
+    }
+
+    /// This device, and those that have or could have taken part.
+    async fn job_devices(&self, client: &mut ApiClient) -> Option<(JobDevice, Vec<JobDevice>)> {
+        self.devices.first_key_value()?;
+        let task = client.call(TASK.of(&self.task).query(&NOT_LIVE)).await.ok()?;
+        let (peers, demands) =
+            (client.call(PEERS.call()).await.ok()?, JobDemands::deserialize(&task.requirements).ok()?);
+        let could_run = |peer: &PeerView| {
+            matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working))
+                && task.task_type.iter().all(|needed| peer.task_types.contains(needed))
+                && (demands.only_devices.is_empty() || demands.only_devices.contains(&peer.name))
+                && !demands.exclude_devices.contains(&peer.name)
+        };
+        let all = peers.iter().filter(|peer| self.devices.contains_key(&peer.id) || could_run(peer));
+        Some((
+            self.device(peers.iter().find(|peer| peer.me)?, &demands),
+            all.map(|peer| self.device(peer, &demands)).collect(),
+        ))
+    }
+
+    fn device(&self, peer: &PeerView, demands: &JobDemands) -> JobDevice {
+        let slots = f64::from(if demands.exclusive { 1 } else { peer.max_concurrent_tasks.unwrap_or(1) });
+        let cores = peer.cpu_cores.unwrap_or(slots);
+        let slots = slots.min((cores / demands.cores).floor());
+        // The latest reading may still count the last task.
+        let peak_gb = self.peak_mb.unwrap_or(0.0) * 1e6 / GB_BYTES;
+        let free = peer.memory_available_gb.zip(peer.memory_total_gb).map(|(free, total)| total.min(free + peak_gb));
+        let fitting = free.map_or(slots, |free| (free / demands.min_memory_gb.max(peak_gb)).floor());
+        JobDevice {
+            tally: self.devices.get(&peer.id).copied().unwrap_or_default(),
+            is_here: peer.me,
+            speed: peer.speed.unwrap_or(100).max(1).into(),
+            cores,
+            slots: slots.min(fitting).max(1.0),
+            lacks_memory: fitting < slots,
+        }
+    }
+
+    fn at_once(&self, slots: f64) -> f64 {
+        self.jobs.map_or(slots, |jobs| slots.min(jobs as f64))
+    }
+
+    /// The seconds that all runs would have taken here.
+    fn alone(&self, here: JobDevice, all: &[JobDevice], took: f64) -> f64 {
+        if all.iter().all(|device| device.is_here) {
+            return took;
+        }
+        let (mut busy, mut cpu, mut longest) = (0.0, 0.0, 0.0_f64);
+        for JobDevice { tally, speed, .. } in all {
+            let mean = |tally: &DeviceTally| tally.busy / tally.runs;
+            let is_even = |tally: &DeviceTally| tally.runs >= COMPARED_MIN && tally.longest < 3.0 * mean(tally);
+            let factor = if is_even(tally) && is_even(&here.tally) {
+                mean(&here.tally) / mean(tally)
+            } else {
+                speed / here.speed
+            };
+            busy += factor * tally.busy;
+            cpu += factor.min(speed / here.speed) * tally.cpu;
+            longest = longest.max(factor * tally.longest);
+        }
+        (busy / self.at_once(here.slots)).max(cpu / here.cores).max(longest)
+    }
+
+    fn limit(&self, all: &[JobDevice], took: f64) -> &'static str {
+        let sum = |of: fn(&JobDevice) -> f64| all.iter().map(of).sum::<f64>();
+        let (runs, busy, slots) = (sum(|it| it.tally.runs), sum(|it| it.tally.busy), sum(|it| it.slots));
+        let longest = all.iter().map(|it| it.tally.longest).fold(0.0, f64::max);
+        let has_waited = |it: &JobDevice| it.tally.busy < MOST * it.slots.min(it.cores) * took;
+        let fastest_other = all.iter().filter(|it| !it.is_here).max_by(|a, b| a.speed.total_cmp(&b.speed));
+
+        if longest >= MOST * took && all.iter().any(has_waited) {
+            "one long task"
+        } else if self.at_once(slots) < slots {
+            "--jobs"
+        } else if sum(|it| if it.lacks_memory { it.speed } else { -it.speed }) >= 0.0 {
+            "memory"
+        } else if self.bytes as f64 >= runs * LARGE_DATA_BYTES as f64 && fastest_other.is_some_and(has_waited) {
+            "the link"
+        } else if busy < runs * SHORT_SECONDS {
+            "the start of each task"
+        } else if all.iter().all(has_waited) {
+            "waiting for devices"
+        } else {
+            "the speed of the devices"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn device(speed: f64, runs: f64, seconds: f64) -> JobDevice {
+        let tally = DeviceTally { runs, busy: runs * seconds, cpu: 0.0, longest: seconds };
+        JobDevice { tally, is_here: speed > 99.0, speed, cores: 2.0, slots: 2.0, lacks_memory: false }
+    }
+
+    #[test]
+    fn the_runs_show_the_time_alone_and_the_limit() {
+        let hungry = JobDevice { slots: 1.0, lacks_memory: true, ..device(100.0, 10.0, 1.0) };
+        for (all, megabytes, took, expected) in [
+            ([device(100.0, 20.0, 1.0), device(50.0, 10.0, 2.0)], 90, 10.0, "15 the speed of the devices"),
+            ([device(100.0, 20.0, 1.0), device(50.0, 20.0, 1.0)], 0, 10.0, "20 the speed of the devices"),
+            ([device(100.0, 20.0, 1.0), device(50.0, 2.0, 2.0)], 900, 10.0, "11 the link"),
+            ([device(100.0, 4.0, 1.0), device(50.0, 1.0, 20.0)], 0, 21.0, "10 one long task"),
+            ([hungry, device(50.0, 0.0, 0.0)], 0, 11.0, "10 memory"),
+            ([device(100.0, 500.0, 0.004), device(50.0, 500.0, 0.004)], 0, 3.0, "2 the start of each task"),
+        ] {
+            let tally = JobTally { bytes: megabytes << 20, ..JobTally::default() };
+            assert_eq!(format!("{:.0} {}", tally.alone(all[0], &all, took), tally.limit(&all, took)), expected);
+        }
+    }
+}
