@@ -23,6 +23,7 @@ mod rig;
 mod round_trips;
 mod sandbox;
 mod shell;
+mod speedup;
 mod state;
 mod swarm;
 mod sweep;
@@ -52,6 +53,7 @@ fn main() -> ExitCode {
         "idle" => idle::run(args),
         "map" => map::run(args),
         "watch" => watch::run(args),
+        "speedup" => speedup::run(args),
         "state" => state::run(args),
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
@@ -66,7 +68,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };

@@ -147,7 +147,8 @@ impl Net {
         net
     }
 
-    fn switch(&self) -> String {
+    /// The namespace of the switch.
+    pub fn switch(&self) -> String {
         format!("{}-sw", self.tag)
     }
 
