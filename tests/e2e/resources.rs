@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 fn node() -> (TempDir, Device) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("a directory");
     let mut node = device(&dir, "attic", &["--allow=command,serve", "--max-concurrent-tasks=5"]);
     node.start();
     (dir, node)
@@ -16,7 +16,7 @@ fn node() -> (TempDir, Device) {
 
 /// A share of the free memory, as the value of `--memory`.
 fn memory(node: &Device, share: f64) -> String {
-    format!("{:.3}", node.json(&["peers"])[0]["memory_available_gb"].as_f64().unwrap() * share)
+    format!("{:.3}", node.json(&["peers"])[0]["memory_available_gb"].as_f64().expect("a reading") * share)
 }
 
 /// Starts a command that runs until it is cancelled.
