@@ -63,8 +63,12 @@ impl PageStep {
         // Whether and when `map` notices the killed device depends on the time of its next look at the peers.
         let outage = Regex::new(r"(?s)rc-node: (barn|cellar) does not answer\. If.*?stay *\n").expect("valid");
         let output = outage.replace(output, "");
+        // The estimate and the limit at the end of a job differ from run to run, and so does the place where they wrap.
+        let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices)";
+        let gain = Regex::new(&gain.replace(' ', r"\s+")).expect("valid");
+        let (page, output) = (gain.replace_all(&self.output, ""), gain.replace_all(&output, ""));
         let normalise = |line: &str| varying.replace_all(line, " * ").split_whitespace().collect::<Vec<_>>().join(" ");
-        self.output.lines().map(normalise).eq(output.lines().map(normalise))
+        page.lines().map(normalise).eq(output.lines().map(normalise))
     }
 }
 
@@ -72,6 +76,8 @@ impl PageStep {
 fn only_varying_output_may_differ_from_the_page() {
     let step = PageStep { command: String::new(), output: "12 files done in 1m 3s on barn\n".to_owned() };
     assert!(step.matches("12 files  done in 9.5 s on cellar\n", None));
+    let gain = "; about 2m 5s on this device\n  alone; limited by the speed of the devices";
+    assert!(step.matches(&format!("12 files done in 9 s on barn{gain}\n"), None));
     for other in
         ["", "11 files done in 3s on barn", "12 files done in 3s on attic", "12 files done in 3s on barn\n1 failed"]
     {
