@@ -62,8 +62,9 @@ async fn data_has_its_name_and_mode_and_is_made_once() {
         let tier = rig.cell.tier;
         let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat $TMPDIR/a; stat -Lc %a bin/a.sh";
         assert_eq!(rig.run("bin/a.sh", line).await.unwrap(), "ran\na.sh\nkept\n555\n", "{tier:?}");
-        // Without a mount, `stat` would get a copy.
-        let identity = if tier == SandboxTier::Namespaces { "stat -c %d:%i:%w c.sh" } else { "realpath c.sh" };
+        // In place of a symbolic link, `stat` would get a copy.
+        let is_real = tier == SandboxTier::Namespaces || rig.cell.shelter.other_user().is_some();
+        let identity = if is_real { "stat -c %d:%i:%w c.sh" } else { "realpath c.sh" };
         let below = format!("cd d; {identity}");
         let (place, other) = tokio::join!(rig.run("c.sh", identity), rig.run("d/c.sh", &below));
         let place = place.unwrap();
@@ -114,6 +115,42 @@ async fn data_is_no_link_for_programs_that_would_notice() {
         for path in ["a", "d/a"] {
             let seen = rig.run(path, "find . -type f; tar cf - . | tar xOf -").await.unwrap();
             assert_eq!(seen, format!("./{path}\n{PROGRAM}"), "{:?}", rig.cell.tier);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_directory_is_real_for_any_program_and_is_copied_once() {
+    rc_rig::needs!(Python);
+    let source = tempfile::tempdir().unwrap();
+    std::fs::create_dir(source.path().join("may")).unwrap();
+    std::fs::write(source.path().join("may/a"), "photo").unwrap();
+    let tar = std::process::Command::new("tar").args(["cf", "-", "may"]).current_dir(&source).output().unwrap().stdout;
+
+    for rig in DataRig::all().await {
+        let tier = rig.cell.tier;
+        let tree = rc_node_tree::store_tar(&rig.blobs, &tar[..], source.path()).await.unwrap();
+        let run = async |line: &str| {
+            let ctx = rig.cell.ctx(quick()).with_blobs(Some(Arc::new(rig.blobs.clone())));
+            let data = json!([{"path": "d/album", "blob": tree.root.hash, "directory": true}]);
+            let done = rig.cell.handler.execute(ctx, json!({"command": line, "data": data})).await;
+            done.map(|done| done["stdout"].as_str().expect("output").to_owned())
+        };
+
+        // Neither follows a link, and the line names no program that is known for that.
+        let walk = "grep -r photo .; /usr/bin/python3 -c \"import os; print([*os.walk('.')][-1])\"";
+        let expected = "./d/album/may/a:photo\n('./d/album/may', [], ['a'])\n";
+        let (one, other) = tokio::join!(run(walk), run(walk));
+        assert_eq!([one.unwrap(), other.unwrap()], [expected; 2], "{tier:?}");
+
+        let identity = "stat -c %i:%w d/album/may/a";
+        assert_eq!(run(identity).await.unwrap(), run(identity).await.unwrap(), "{tier:?}");
+        for _ in 0..2 {
+            drop(
+                run("f=d/album/may/a; touch -r $f ~/t; chmod u+w $f; printf other > $f; touch -r ~/t $f; chmod u-w $f")
+                    .await,
+            );
+            assert_eq!(run("cat d/album/may/a").await.unwrap(), "photo", "{tier:?}");
         }
     }
 }

@@ -344,7 +344,7 @@ impl TaskHandler for CommandHandler {
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
         let placements = data.placements(&self.shelter);
         let mut inputs = files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await;
-        let large_files = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.large_files)).unwrap_or_default();
+        let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
@@ -352,10 +352,10 @@ impl TaskHandler for CommandHandler {
             },
             Err(error) => Err(error),
         };
+
+        borrowed.give_back().await;
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
-        if !large_files.is_empty() {
-            tokio::task::spawn_blocking(move || drop(large_files));
-        }
+        borrowed.close();
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
 }

@@ -5,6 +5,7 @@
 //! No view outlives the node's process, so an unfinished one is never used, and each start checks the blobs again.
 
 mod changes;
+pub(super) mod copies;
 pub(super) mod placement;
 mod view;
 
@@ -210,14 +211,14 @@ impl TaskData {
 
     /// The way of each file or directory into the work directory.
     pub(super) fn placements(&self, sandbox: &Sandbox) -> Vec<DataPlacement> {
-        let placement = |path: &PathBuf, view: &DataView| {
+        let placement = |path: &PathBuf, view: &Arc<DataView>| {
             let method = match sandbox.tier() {
                 SandboxTier::Namespaces => DataMethod::Mount,
                 _ if cfg!(windows) || sandbox.other_user().is_some_and(|user| user.uid != 0) => DataMethod::HardLinks,
                 _ => DataMethod::Copy,
             };
             let seen = sandbox.read_seen(view.dir()).join(&view.name);
-            DataPlacement { path: path.clone(), source: view.dir().join(&view.name), seen, method }
+            DataPlacement { path: path.clone(), seen, method, view: Arc::clone(view), copy: None }
         };
         self.views.iter().map(|(path, view)| placement(path, view)).collect()
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use rc_scheduler::BlobRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
+use super::data::copies::LentCopy;
 use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
 use super::home::{self, TaskDirs};
 use super::system;
@@ -57,7 +58,6 @@ impl CopiedInput {
 }
 
 /// A work directory as the command found it. Paths are below it.
-#[derive(Debug)]
 pub(super) struct WorkDirSnapshot {
     pub(super) dirs: TaskDirs,
     pub(super) user: Option<TaskUser>,
@@ -80,9 +80,34 @@ pub(super) struct WorkDirSnapshot {
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
-    /// While these inputs are open, removing them takes no time; closing them does.
-    pub(super) large_files: Vec<File>,
+    pub(super) borrowed: BorrowedInputs,
     bytes: u64,
+}
+
+/// The inputs that need work after the command's end.
+#[derive(Default)]
+pub(super) struct BorrowedInputs {
+    /// While these are open, removing them takes no time; closing them does.
+    large_files: Vec<File>,
+    copies: Vec<LentCopy>,
+}
+
+impl BorrowedInputs {
+    /// Takes the copies of `data` out of the work directory.
+    pub(super) async fn give_back(&mut self) {
+        let copies = std::mem::take(&mut self.copies);
+        if !copies.is_empty() {
+            // An error means that the runtime is shutting down.
+            let _ = tokio::task::spawn_blocking(move || copies.into_iter().for_each(LentCopy::give_back)).await;
+        }
+    }
+
+    /// Closes the large files in the background. Call it after the work directory is removed.
+    pub(super) fn close(self) {
+        if !self.large_files.is_empty() {
+            tokio::task::spawn_blocking(move || drop(self));
+        }
+    }
 }
 
 pub(super) fn not_copied(error: io::Error) -> TaskError {
@@ -149,16 +174,7 @@ pub(super) async fn copy_inputs(
     }
 
     if !data.is_empty() {
-        let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
-        let text = command_text(payload, work, is_input);
-        let data: Vec<_> = data.into_iter().filter_map(|data| data.for_command(&text)).collect();
-        let mounted = data.iter().filter(|data| data.method == DataMethod::Mount);
-        inputs.data_mounts = mounted.map(|data| (data.seen.clone(), data.path.clone())).collect();
-
-        let complete = move || {
-            data.iter().try_for_each(|data| data.complete(&inputs.dirs.work, &mut inputs.data_usage)).map(|()| inputs)
-        };
-        inputs = tokio::task::spawn_blocking(complete).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
+        inputs = complete_data(ctx, payload, data, inputs).await?;
     }
     // Symbolic links need a privilege on Windows.
     if dirs.is_nested() && cfg!(unix) {
@@ -169,6 +185,32 @@ pub(super) async fn copy_inputs(
     inputs.secret_files.iter().for_each(|path| drop(inputs.files.remove(path)));
     system::hand_over(work, locked).map_err(not_copied)?;
     Ok(inputs)
+}
+
+/// Replaces the links that keep the places of `data`.
+async fn complete_data(
+    ctx: &TaskContext,
+    payload: &CheckedCommand,
+    data: Vec<DataPlacement>,
+    mut inputs: WorkDirSnapshot,
+) -> Result<WorkDirSnapshot, TaskError> {
+    let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
+    let text = command_text(payload, &inputs.dirs.work, is_input);
+    let mut placements = Vec::new();
+    for placement in data {
+        placements.extend(placement.for_command(ctx, &inputs.dirs.work, &text).await);
+    }
+
+    let complete = move || {
+        for placement in placements {
+            if placement.method == DataMethod::Mount {
+                inputs.data_mounts.push((placement.seen.clone(), placement.path.clone()));
+            }
+            inputs.borrowed.copies.extend(placement.complete(&inputs.dirs.work, &mut inputs.data_usage)?);
+        }
+        Ok(inputs)
+    };
+    tokio::task::spawn_blocking(complete).await.map_err(io::Error::other).flatten().map_err(not_copied)
 }
 
 impl WorkDirSnapshot {
@@ -189,7 +231,7 @@ impl WorkDirSnapshot {
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
             skips_unchanged: false,
-            large_files: Vec::new(),
+            borrowed: BorrowedInputs::default(),
             bytes: 0,
         })
     }
@@ -319,7 +361,7 @@ impl WorkDirSnapshot {
         }
         let file = File::open(path)?;
         self.note_input(&file, file.metadata()?.len(), input)?;
-        self.large_files.push(file);
+        self.borrowed.large_files.push(file);
         Ok(())
     }
 

@@ -63,3 +63,9 @@ pub(super) fn thread_time() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
+
+/// Whether files can be moved and linked between two directories.
+pub(super) fn is_on_one_file_system(one: &Path, other: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    device(one) == device(other)
+}

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::system::MetadataExt;
 use super::DataExposure;
+use super::placement::DataUsage;
 
 /// Most files that are looked at for each task, if the kernel reports changes.
 const LOOKS_MAX: usize = 128;
@@ -26,12 +27,22 @@ pub(super) enum ViewState {
 
 /// The properties of files as two sums of hashes, which do not depend on the order of the files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct FileDigest {
+pub(super) struct FileDigest {
     content: u64,
     details: u64,
 }
 
 impl FileDigest {
+    /// The digest of a directory whose files have no other names. Moving the directory does not change it.
+    pub(super) fn below(top: &Path) -> io::Result<Self> {
+        let mut digest = Self::default();
+        walk(top, |path, about| {
+            let exposure = if path == top { DataExposure::Details } else { DataExposure::Writable };
+            digest.add(path.strip_prefix(top).unwrap_or(path), about, exposure);
+        })?;
+        Ok(digest)
+    }
+
     fn add(&mut self, path: &Path, about: &Metadata, exposure: DataExposure) {
         fn hash(value: impl Hash) -> u64 {
             let mut hasher = DefaultHasher::new();
@@ -77,6 +88,7 @@ pub(super) struct ChangeDetector {
     all: FileDigest,
     entries: usize,
     directories: usize,
+    all_bytes: u64,
     own_bytes: u64,
     /// The top, and the first hard links: the kernel does not report what is written under their other names.
     sample: (Vec<PathBuf>, FileDigest),
@@ -88,7 +100,8 @@ pub(super) struct ChangeDetector {
 impl ChangeDetector {
     pub(super) fn new(dir: &Path, exposure: DataExposure) -> io::Result<Self> {
         let (all, sample, state) = (FileDigest::default(), Default::default(), ViewState::Intact);
-        let mut made = Self { exposure, all, entries: 0, directories: 0, own_bytes: 0, sample, watch: None, state };
+        let mut made =
+            Self { exposure, all, entries: 0, directories: 0, all_bytes: 0, own_bytes: 0, sample, watch: None, state };
         walk(dir, |path, about| {
             let is_link = about.is_file() && about.nlink() > 1;
             if (is_link || path == dir) && made.sample.0.len() < LOOKS_MAX {
@@ -98,6 +111,7 @@ impl ChangeDetector {
             made.all.add(path, about, exposure);
             made.entries += 1;
             made.directories += usize::from(about.is_dir());
+            made.all_bytes += about.blocks() * 512;
             made.own_bytes += if is_link { 0 } else { about.blocks() * 512 };
         })?;
         if made.is_large() {
@@ -113,6 +127,11 @@ impl ChangeDetector {
 
     pub(super) const fn is_small(&self) -> bool {
         self.entries <= QUICK_LOOKS_MAX
+    }
+
+    /// The room that a copy takes.
+    pub(super) const fn size(&self) -> DataUsage {
+        DataUsage { files: self.entries as u64, bytes: self.all_bytes }
     }
 
     /// The disk space of all but the hard links.

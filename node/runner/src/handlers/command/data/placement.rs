@@ -3,10 +3,15 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::super::system;
+use super::copies::LentCopy;
+use super::view::DataView;
 use rc_node_base::windows_names::path_bytes;
+use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_model::task_types::data::DataKind;
 
 /// Programs and functions that act on a symbolic link itself, and not on its target.
 const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
@@ -23,19 +28,19 @@ pub(crate) enum DataMethod {
     Mount,
     /// Each file gets a hard link, which the command cannot write to, or only as it can write to the view.
     HardLinks,
-    /// Landlock would let the command write to a hard link, so each file is copied.
+    /// Landlock would let the command write to a hard link, so it gets a copy.
     Copy,
 }
 
 /// A file or directory of `data` for one command.
-#[derive(Clone, Debug)]
 pub(crate) struct DataPlacement {
     /// Below the work directory.
     pub(crate) path: PathBuf,
-    pub(crate) source: PathBuf,
-    /// The source as the command sees it.
+    /// The view's file or directory as the command sees it.
     pub(crate) seen: PathBuf,
     pub(crate) method: DataMethod,
+    pub(super) view: Arc<DataView>,
+    pub(super) copy: Option<LentCopy>,
 }
 
 /// The entries and the bytes that data takes in a work directory.
@@ -85,48 +90,77 @@ impl DataPlacement {
         if cfg!(windows) { File::create_new(path).map(drop) } else { system::symlink(&path_bytes(&self.seen), &path) }
     }
 
-    /// The placement for a command with this [text](command_text); `None` if the link will do. Without a mount, real
-    /// files cost each task time in proportion to the data.
-    pub(crate) fn for_command(mut self, text: &str) -> Option<Self> {
-        if self.method == DataMethod::Mount && is_moved(&self.path, text) {
-            self.method = DataMethod::Copy;
+    /// The placement for a command with this [text](command_text); `None` if the link stays.
+    pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
+        let needs_files = cfg!(windows) || notices_links(text);
+        let is_near = system::is_on_one_file_system(self.view.dir(), work);
+        match (self.method, is_moved(&self.path, text)) {
+            (_, true) if !needs_files => return None,
+            (DataMethod::Mount, true) => return Some(Self { method: DataMethod::Copy, ..self }),
+            (DataMethod::Mount, false) => return Some(self),
+            (DataMethod::HardLinks, _) if is_near => return Some(self),
+            _ => {}
         }
-        (self.method == DataMethod::Mount || cfg!(windows) || notices_links(text)).then_some(self)
+
+        // A link to a file reads as the file does, and all commands share the memory of a model.
+        let store = ctx.blobs().and_then(|blobs| blobs.service());
+        let (DataKind::Directory, Some(store)) = (self.view.kind, store) else { return needs_files.then_some(self) };
+        let copy = match is_near {
+            true => LentCopy::of(&self.view, store).await.map_err(|error| error.message),
+            false => Err("the work directories are on another file system than the data".to_owned()),
+        };
+        match copy {
+            Ok(copy) => self.copy = Some(copy),
+            Err(_) if needs_files => {}
+            Err(why) => {
+                let notice = format!("rc-node: {} is a symbolic link: {why}\n", self.path.display());
+                ctx.output(OutputStream::Stderr, notice.as_bytes());
+                return None;
+            }
+        }
+        Some(self)
     }
 
     /// Replaces the link with files or a mount point. Call it after the directories of `in` are copied, which would
     /// otherwise add their files to it.
-    pub(crate) fn complete(&self, work: &Path, usage: &mut DataUsage) -> io::Result<()> {
+    pub(crate) fn complete(mut self, work: &Path, usage: &mut DataUsage) -> io::Result<Option<LentCopy>> {
         let path = work.join(&self.path);
         fs::remove_file(&path)?;
-        match self.method {
-            DataMethod::Mount if self.source.is_dir() => system::directory_builder(0o555).create(&path),
-            DataMethod::Mount => File::create_new(&path).and_then(|_| system::set_mode(&path, 0o444)),
-            _ => self.replicate(&self.source, &path, usage),
+        if self.method != DataMethod::Mount {
+            usage.files += self.view.size.files;
+            usage.bytes += self.view.size.bytes;
         }
-    }
 
-    fn replicate(&self, from: &Path, to: &Path, usage: &mut DataUsage) -> io::Result<()> {
-        let metadata = fs::symlink_metadata(from)?;
-        usage.files += 1;
-        usage.bytes += system::MetadataExt::blocks(&metadata) * 512;
-
-        if metadata.is_symlink() {
-            return system::symlink(&path_bytes(&fs::read_link(from)?), to);
-        } else if metadata.is_dir() {
-            fs::create_dir(to)?;
-            for entry in fs::read_dir(from)? {
-                let name = entry?.file_name();
-                self.replicate(&from.join(&name), &to.join(name), usage)?;
+        match (self.method, &mut self.copy) {
+            (_, Some(copy)) => copy.move_to(&path)?,
+            (DataMethod::Mount, _) if self.view.kind == DataKind::Directory => {
+                system::directory_builder(0o555).create(&path)?;
             }
-            fs::set_permissions(to, metadata.permissions())?;
-        } else if self.method == DataMethod::HardLinks && fs::hard_link(from, to).is_ok() {
-            return Ok(());
-        } else {
-            fs::copy(from, to)?;
+            (DataMethod::Mount, _) => File::create_new(&path).and_then(|_| system::set_mode(&path, 0o444))?,
+            (method, _) => replicate(&self.view.path(), &path, method)?,
         }
-        // Some file systems keep no dates.
-        drop(File::open(to).and_then(|copy| copy.set_modified(metadata.modified()?)));
-        Ok(())
+        Ok(self.copy)
     }
+}
+
+/// Makes a second file or directory, with the modes and dates of the first.
+pub(super) fn replicate(from: &Path, to: &Path, method: DataMethod) -> io::Result<()> {
+    let metadata = fs::symlink_metadata(from)?;
+    if metadata.is_symlink() {
+        return system::symlink(&path_bytes(&fs::read_link(from)?), to);
+    } else if metadata.is_dir() {
+        fs::create_dir(to)?;
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            replicate(&from.join(&name), &to.join(name), method)?;
+        }
+        fs::set_permissions(to, metadata.permissions())?;
+    } else if method == DataMethod::HardLinks && fs::hard_link(from, to).is_ok() {
+        return Ok(());
+    } else {
+        fs::copy(from, to)?;
+    }
+    // Some file systems keep no dates.
+    drop(File::open(to).and_then(|copy| copy.set_modified(metadata.modified()?)));
+    Ok(())
 }

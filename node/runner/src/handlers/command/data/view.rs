@@ -14,6 +14,8 @@ use rc_scheduler::{BlobHash, BlobRef};
 use super::super::system::{MetadataExt, directory_builder, set_mode};
 use super::super::trees::not_unpacked;
 use super::changes::{ChangeDetector, ViewState};
+use super::copies::ViewCopies;
+use super::placement::DataUsage;
 use super::{DataExposure, blocking, locked, not_ready};
 use crate::handlers::removal::remove_path;
 use rc_node_base::file_details::from_nanoseconds;
@@ -26,12 +28,12 @@ use rc_node_tree::{BlobSource, TreeRoot, UnpackOptions, find_entries, unpack};
 /// The mode of a file. Commands may run as another user.
 const READABLE: u32 = 0o444;
 /// The mode of a program, and of a directory.
-const RUNNABLE: u32 = 0o555;
+pub(super) const RUNNABLE: u32 = 0o555;
 /// The mode of the directories above a view: commands pass through them, but cannot list them.
 const PASSABLE: u32 = 0o711;
 
 /// A directory that is removed when this is dropped, which blocks.
-struct OwnedDirectory(PathBuf);
+pub(super) struct OwnedDirectory(pub(super) PathBuf);
 
 impl Drop for OwnedDirectory {
     fn drop(&mut self) {
@@ -43,10 +45,16 @@ impl Drop for OwnedDirectory {
 
 /// A directory whose only entry is a blob under a name.
 pub(super) struct DataView {
+    /// The directory of all views.
+    pub(super) root: PathBuf,
+    pub(super) hash: BlobHash,
     pub(super) kind: DataKind,
     pub(super) name: OsString,
     /// The disk space that it takes besides the store's files.
     pub(super) bytes: u64,
+    /// The room that a copy takes.
+    pub(super) size: DataUsage,
+    pub(super) copies: ViewCopies,
     is_large: bool,
     is_small: bool,
     changes: Mutex<ChangeDetector>,
@@ -56,6 +64,11 @@ pub(super) struct DataView {
 impl DataView {
     pub(super) fn dir(&self) -> &Path {
         &self.dir.0
+    }
+
+    /// The path of its file or directory.
+    pub(super) fn path(&self) -> PathBuf {
+        self.dir().join(&self.name)
     }
 
     /// Whether it has so many files that its changes are watched.
@@ -126,12 +139,25 @@ impl ViewOrder<'_> {
             DataKind::Program => self.place(blob, RUNNABLE, path).await?,
             DataKind::File => self.place(blob, READABLE, path).await?,
         }
-        let (kind, name, exposure) = (self.kind, self.name.clone(), self.exposure);
+
+        let Self { hash, kind, exposure, .. } = *self;
+        let (root, name) = (self.root.to_owned(), self.name.clone());
         let view = blocking(move || {
             set_mode(&dir.0, RUNNABLE)?;
             let changes = ChangeDetector::new(&dir.0, exposure)?;
-            let (bytes, is_large, is_small) = (changes.own_bytes(), changes.is_large(), changes.is_small());
-            Ok(DataView { kind, name, bytes, is_large, is_small, changes: Mutex::new(changes), dir })
+            Ok(DataView {
+                root,
+                hash,
+                kind,
+                name,
+                bytes: changes.own_bytes(),
+                size: changes.size(),
+                copies: ViewCopies::default(),
+                is_large: changes.is_large(),
+                is_small: changes.is_small(),
+                changes: Mutex::new(changes),
+                dir,
+            })
         });
         let view = view.await?;
         self.reserve(view.bytes).await?;
@@ -180,7 +206,7 @@ impl ViewOrder<'_> {
 }
 
 /// Creates a directory with a random name in `parent`.
-fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
+pub(super) fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
     directory_builder(PASSABLE).recursive(true).create(parent)?;
     for dir in parent.ancestors().take(2) {
         // The umask may have taken rights away.

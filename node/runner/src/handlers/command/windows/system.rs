@@ -92,3 +92,8 @@ pub(super) fn thread_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     START.elapsed() / 10
 }
+
+/// Both are below the data directory.
+pub(super) const fn is_on_one_file_system(_: &Path, _: &Path) -> bool {
+    true
+}
