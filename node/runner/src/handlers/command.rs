@@ -409,6 +409,7 @@ impl CommandHandler {
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,
+            sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
             work: dirs.top.clone(),
             kept: self.kept.clone(),
             may_rest: replica::key_of(ctx).is_some(),

@@ -64,13 +64,7 @@ pub(super) async fn conclude(
         return Err(error.with_result(result.to_value()));
     }
     if matches!(ended.why, CommandEndCause::Exited)
-        && let Some(error) = memory::shortage(
-            ctx,
-            code,
-            &result.output.stderr,
-            kills_before,
-            ended.was_hit && memory::may_hide_kills(&payload.argv),
-        )
+        && let Some(error) = memory::shortage(ctx, code, &result.output.stderr, kills_before, ended.was_hit)
     {
         ctx.set_device_fault(Some(DeviceFault::Killed));
         return Err(error.with_result(result.to_value()));

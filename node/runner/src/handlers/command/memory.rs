@@ -52,6 +52,8 @@ pub(super) struct KillWatch {
     /// At the last two measurements, because a killed process takes a moment to go.
     kills: [SystemKills; 2],
     bytes: u64,
+    /// The kill of a command's only process shows in its exit code.
+    has_had_children: bool,
     /// The command has probably lost a process.
     pub(super) was_hit: bool,
 }
@@ -59,13 +61,14 @@ pub(super) struct KillWatch {
 impl Default for KillWatch {
     fn default() -> Self {
         // A kill may come before the first measurement.
-        Self { kills: [SystemKills::now(); 2], bytes: 0, was_hit: false }
+        Self { kills: [SystemKills::now(); 2], bytes: 0, has_had_children: false, was_hit: false }
     }
 }
 
 impl KillWatch {
-    /// Notes the memory that the command has now.
-    pub(super) fn measured(&mut self, bytes: u64) {
+    /// Notes the processes and the memory that the command has now.
+    pub(super) fn measured(&mut self, processes: u32, bytes: u64) {
+        self.has_had_children |= processes > 1;
         self.note(bytes, SystemKills::read());
     }
 
@@ -73,19 +76,15 @@ impl KillWatch {
     pub(super) fn ended(&mut self, peak_bytes: u64) {
         if peak_bytes >= VICTIM_BYTES_MIN {
             self.bytes = peak_bytes;
-            self.measured(0);
+            self.note(0, SystemKills::read());
         }
     }
 
     fn note(&mut self, bytes: u64, kills: SystemKills) {
-        self.was_hit |= kills != self.kills[0] && self.bytes >= VICTIM_BYTES_MIN && bytes <= self.bytes / 2;
+        let has_fallen = self.bytes >= VICTIM_BYTES_MIN && bytes <= self.bytes / 2;
+        self.was_hit |= self.has_had_children && has_fallen && kills != self.kills[0];
         (self.kills, self.bytes) = ([self.kills[1], kills], bytes);
     }
-}
-
-/// Whether a command may have a pipeline.
-pub(super) fn may_hide_kills(argv: &[String]) -> bool {
-    argv.iter().any(|word| word.contains('|') || word.contains(".sh"))
 }
 
 /// The error of a command that has ended with this code for lack of memory. `before` is from its start, and
@@ -141,7 +140,8 @@ mod tests {
     #[test]
     fn a_silent_kill_shows_as_memory_that_falls_at_that_moment() {
         let was_hit = |samples: &[(u64, u64)]| {
-            let mut watch = KillWatch { kills: [SystemKills(Some(0)); 2], bytes: 0, was_hit: false };
+            let mut watch =
+                KillWatch { kills: [SystemKills(Some(0)); 2], has_had_children: true, ..KillWatch::default() };
             samples.iter().for_each(|(mib, kills)| watch.note(mib << 20, SystemKills(Some(*kills))));
             watch.was_hit
         };

@@ -32,6 +32,8 @@ pub(super) struct UsageLimits {
     pub(super) disk_bytes: u64,
     /// The files and directories that went with the program.
     pub(super) files_given: u64,
+    /// The measured processes that are not the program's.
+    pub(super) sandbox_processes: u32,
     pub(super) work: PathBuf,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,
@@ -77,6 +79,7 @@ pub(super) async fn watch(
     report: impl Fn(&PeakUsage),
 ) -> ExceededLimit {
     let (mut pause, may_rest, mut cpu_micros) = (FIRST, bounds.may_rest, 0);
+    let sandbox_processes = bounds.sandbox_processes;
     loop {
         tokio::time::sleep(pause).await;
         let (sample, bounds) = (measure(), bounds.clone());
@@ -89,7 +92,7 @@ pub(super) async fn watch(
         if let Some(usage) = seen.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
-            peak.kills.measured(usage.memory_bytes);
+            peak.kills.measured(usage.processes.saturating_sub(sandbox_processes), usage.memory_bytes);
             report(peak);
         }
         if let Some(excess) = seen.excess {
