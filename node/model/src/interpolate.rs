@@ -4,10 +4,11 @@
 //! parts of the JSON text stay unchanged, byte for byte, so that no number loses digits.
 
 use super::placeholder::{
-    MalformedPlaceholder, PathStep, ResultReference, StringPart, escaped, original, parts, portable,
+    MalformedPlaceholder, PathStep, ResultReference, StringPart, escaped, original, parts, portable, protected_word,
 };
 use crate::task_metadata::TaskMetadata;
 use rc_node_base::pairs::spliced;
+use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordUse, uses};
 use rc_scheduler::TaskSpec;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -135,6 +136,35 @@ pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Re
     }
     out.push_str(&json[done..]);
     if out.len() > bytes_max { Err(InterpolationError::TooLong(bytes_max)) } else { Ok(out) }
+}
+
+/// A command's payload in whose scripts the results are filled that a shell would run a part of; `None` if there are none.
+///
+/// # Errors
+/// Such a result stands where nothing protects it.
+#[doc(hidden)]
+pub fn with_protected_results(json: &str, left: &BTreeMap<String, String>) -> Result<Option<String>, UnsafeValue> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
+    let words = match (fields.get("command"), fields.get("argv")) {
+        (Some(line), _) if line.get() != "null" => vec![(*line, WordUse::Script)],
+        (_, argv) => {
+            let words: Vec<&RawValue> = argv.and_then(|argv| serde_json::from_str(argv.get()).ok()).unwrap_or_default();
+            let texts: Vec<_> = words.iter().map(|word| text(word.get()).unwrap_or_default()).collect();
+            words.into_iter().zip(uses(&texts)).collect()
+        }
+    };
+    // `fill` names the results that are missing.
+    let result = |part: &StringPart| match part {
+        StringPart::Result(reference) => value(reference, left).and_then(as_text).ok(),
+        _ => None,
+    };
+
+    let mut edits = Vec::new();
+    for (word, usage) in words {
+        let protected = protected_word(&text(word.get()).unwrap_or_default(), usage, ValueSource::Results, result)?;
+        edits.extend(protected.map(|new| (word.get(), serde_json::Value::from(new).to_string())));
+    }
+    Ok(spliced(json, edits))
 }
 
 /// A payload whose placeholders name their tasks as [`portable`] does; `None` if it has no valid ones.

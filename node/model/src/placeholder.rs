@@ -3,6 +3,7 @@
 
 use data_encoding::BASE64URL_NOPAD;
 use rc_node_base::names;
+use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordUse, edited, protect};
 use std::fmt;
 
 /// Longest name of a variable or task, characters.
@@ -103,6 +104,35 @@ pub fn parts(text: &str) -> Result<Vec<StringPart>, MalformedPlaceholder> {
 #[must_use]
 pub fn escaped(text: &str) -> String {
     text.replace(OPEN, "{{{{")
+}
+
+/// A word of a command in which the placeholders that have a `value` are filled so that no shell runs a part of it; `None`
+/// if filling them as text is safe. The other placeholders stay.
+pub(crate) fn protected_word(
+    text: &str,
+    usage: WordUse,
+    source: ValueSource,
+    value: impl Fn(&StringPart) -> Option<String>,
+) -> Result<Option<String>, UnsafeValue> {
+    let mut values = Vec::new();
+    let mut done = 0;
+    while usage != WordUse::Argument
+        && let Some(start) = text[done..].find(OPEN).map(|at| done + at)
+    {
+        let inside = &text[start + OPEN.len()..];
+        if inside.starts_with(OPEN) {
+            done = start + 2 * OPEN.len();
+            continue;
+        }
+        let Some(length) = inside.find(CLOSE) else { break };
+        done = start + OPEN.len() + length + CLOSE.len();
+        let found = placeholder(inside[..length].trim()).ok().and_then(|part| value(&part));
+        values.extend(found.map(|found| (start..done, found)));
+    }
+
+    let assignments = protect(text, usage, &mut values, source)?;
+    values.iter_mut().for_each(|(_, value)| *value = escaped(value));
+    Ok((!assignments.is_empty()).then(|| escaped(&assignments) + &edited(text, values)))
 }
 
 /// Whether a text is a valid name for a variable or task.

@@ -1,7 +1,7 @@
 //! Puts values into a command so that no shell runs anything that they contain: in the script of `sh -c SCRIPT`, a value
 //! that is not a plain word is assigned to a variable. Does not know the syntax of placeholders.
 
-use super::{ShellLine, ShellQuoting, WordPiece, WordRole, takes_line};
+use super::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use std::ops::Range;
 
 /// Shells with other rules for variables and quotes.
@@ -35,6 +35,26 @@ pub enum ValueSource {
     /// Lines or names. One that the quotes around it protect stands in the script itself, and so does one that is a
     /// whole command, as in `sh -c {}`.
     Lines,
+    /// Variables of a flow, which may be several words with quotes, or the command itself. Any other is one word.
+    Words,
+    /// Results of tasks, which are split into words as those of `$(…)` are, or are the command itself.
+    Results,
+}
+
+impl ValueSource {
+    /// The beginning of its variables' names. One script may get values of several sources.
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::Cells | Self::Lines => "rc_cell",
+            Self::Words => "rc_value",
+            Self::Results => "rc_result",
+        }
+    }
+
+    /// Whether its values were text of the script up to 0.2.0, and still are where they run nothing.
+    const fn is_text(self) -> bool {
+        matches!(self, Self::Words | Self::Results)
+    }
 }
 
 /// A value that a shell could run where its placeholder stands.
@@ -102,6 +122,23 @@ fn is_inert(value: &str, quoting: ShellQuoting) -> bool {
     }
 }
 
+/// Whether a value between these quotes adds nothing but words to its command.
+fn is_words(value: &str, quoting: ShellQuoting) -> bool {
+    let quote = match quoting {
+        ShellQuoting::Bare => "",
+        ShellQuoting::Single => "'",
+        ShellQuoting::Double | ShellQuoting::Document => "\"",
+    };
+    let line = ShellLine::plain(&format!("first {quote}{value}{quote} last"));
+    line.operators.is_empty()
+        && line.words.iter().all(|word| word.command == 0)
+        && line.words.last().is_some_and(|word| word.text() == Some("last"))
+}
+
+fn has_substitution(value: &str) -> bool {
+    value.contains("$(") || value.contains('`')
+}
+
 /// The text that stands for the value of a variable as a part of one word, between these quotes.
 pub fn reference(variable: &str, quoting: ShellQuoting) -> String {
     match quoting {
@@ -132,9 +169,99 @@ pub fn protect(
 ) -> Result<String, UnsafeValue> {
     match (usage, values.iter().find(|(_, value)| !is_plain(value))) {
         (WordUse::Argument, _) | (_, None) => Ok(String::new()),
-        (_, Some((range, _))) if source == ValueSource::Lines && range.len() == word.trim().len() => Ok(String::new()),
+        (_, Some((range, _))) if source != ValueSource::Cells && range.len() == word.trim().len() => Ok(String::new()),
         (WordUse::Script, Some(_)) => protect_script(word, values, source),
+        (WordUse::OtherScript, _) if source.is_text() && values.iter().all(|(_, value)| !has_substitution(value)) => {
+            Ok(String::new())
+        }
         (WordUse::OtherScript, Some((_, value))) => Err(UnsafeValue(value.clone())),
+    }
+}
+
+/// The place of a value in a script.
+struct ValuePlace<'a> {
+    line: &'a ShellLine<usize>,
+    index: usize,
+    /// The script before it.
+    before: &'a str,
+}
+
+impl ValuePlace<'_> {
+    fn word(&self) -> Option<&ShellWord<usize>> {
+        self.line.words.iter().find(|word| word.pieces.contains(&WordPiece::Placeholder(self.index)))
+    }
+
+    /// The earlier words of its command.
+    fn earlier_words(&self) -> Vec<String> {
+        let Some(own) = self.word() else { return Vec::new() };
+        let earlier = self.line.words.iter().take_while(|word| *word != own).filter(|word| word.command == own.command);
+        earlier.map(|word| word.text().unwrap_or_default().to_owned()).collect()
+    }
+
+    fn is_whole_word(&self) -> bool {
+        self.word().is_some_and(|word| word.pieces == [WordPiece::Placeholder(self.index)])
+    }
+
+    fn is_program(&self) -> bool {
+        self.is_whole_word() && self.word().is_some_and(|word| word.role == WordRole::Program)
+    }
+
+    fn is_whole_command(&self) -> bool {
+        let command = self.word().map(|word| word.command);
+        self.is_program()
+            && self.line.words.iter().all(|word| Some(word.command) != command || word.role != WordRole::Argument)
+    }
+
+    /// Whether it is the line of a further shell, or a part of that.
+    fn is_in_line(&self) -> bool {
+        uses(&[self.earlier_words(), vec![String::new()]].concat()).last() != Some(&WordUse::Argument)
+    }
+
+    /// Whether the script runs it on purpose, as `eval VALUE` does.
+    fn is_whole_line(&self) -> bool {
+        self.is_whole_word() && (self.is_in_line() || self.earlier_words() == ["eval"])
+    }
+
+    /// The quotes around it; `None` if a variable would not protect it.
+    fn quoting(&self) -> Option<ShellQuoting> {
+        // Arithmetic in bash runs commands in the value of a variable.
+        let is_arithmetic = ARITHMETIC.into_iter().any(|opening| is_open(self.before, opening));
+        let evaluates = self.earlier_words().iter().any(|text| EVALUATORS.contains(&program(text)));
+        let found = self.line.placeholders.iter().find(|found| found.value == self.index)?;
+        (!is_arithmetic && !evaluates && !self.is_in_line()).then_some(found.quoting)
+    }
+
+    /// The word that ends its here-document, if quotes keep the shell from expanding anything there.
+    fn quoted_delimiter(&self) -> Option<&str> {
+        let word = self.before.rsplit("<<").next()?.trim_start_matches(['-', ' ']);
+        word.strip_prefix(['\'', '"', '\\'])?.split(['\'', '"', ' ', '\n']).next()
+    }
+
+    /// The text that refers to `variable` here; `None` if the value itself may stand here.
+    fn reference(&self, variable: &str, value: &str, source: ValueSource) -> Result<Option<String>, UnsafeValue> {
+        let quoting = self.quoting();
+        let may_stay = match (source, quoting) {
+            (ValueSource::Cells, _) => false,
+            (ValueSource::Lines, Some(ShellQuoting::Bare)) if self.is_whole_command() => true,
+            (ValueSource::Lines, _) => is_inert(value, quoting.unwrap_or(ShellQuoting::Bare)),
+            (_, Some(ShellQuoting::Bare)) if self.is_program() => true,
+            (_, None) => self.is_whole_line() || !has_substitution(value),
+            (_, Some(ShellQuoting::Document)) if let Some(end) = self.quoted_delimiter() => {
+                value.lines().all(|line| line.trim() != end)
+            }
+            (ValueSource::Words, Some(quoting)) if quoting != ShellQuoting::Document => is_words(value, quoting),
+            (_, Some(quoting)) => is_inert(value, quoting),
+        };
+
+        match quoting {
+            _ if may_stay => Ok(None),
+            Some(ShellQuoting::Bare) if source == ValueSource::Results => Ok(Some(format!("${{{variable}}}"))),
+            Some(ShellQuoting::Document) if !source.is_text() || self.quoted_delimiter().is_some() => {
+                Err(UnsafeValue(value.to_owned()))
+            }
+            Some(quoting) => Ok(Some(reference(variable, quoting))),
+            None => Err(UnsafeValue(value.to_owned())),
+        }
     }
 }
 
@@ -142,39 +269,14 @@ fn protect_script(script: &str, values: &mut [WordEdit], source: ValueSource) ->
     let line = ShellLine::read(script, |at, _| {
         values.iter().position(|(range, _)| range.start == at).map(|index| (index, values[index].0.len()))
     });
-    let is_evaluated = |index: usize| {
-        let own = line.words.iter().find(|word| word.pieces.contains(&WordPiece::Placeholder(index)));
-        let others = line.words.iter().take_while(|word| !word.pieces.contains(&WordPiece::Placeholder(index)));
-        let others = others.filter(|word| own.is_some_and(|own| own.command == word.command));
-        let mut texts: Vec<_> = others.map(|word| word.text().unwrap_or_default().to_owned()).collect();
-        let evaluates = texts.iter().any(|text| EVALUATORS.contains(&program(text)));
-        texts.push(String::new());
-        evaluates || uses(&texts).last() != Some(&WordUse::Argument)
-    };
-    let is_command = |index: usize| {
-        let own = line
-            .words
-            .iter()
-            .find(|word| word.role == WordRole::Program && word.pieces == [WordPiece::Placeholder(index)]);
-        own.is_some_and(|own| {
-            line.words.iter().all(|word| word.command != own.command || word.role != WordRole::Argument)
-        })
-    };
 
     let mut assignments = String::new();
     for (index, (range, value)) in values.iter_mut().enumerate().filter(|(_, (_, value))| !is_plain(value)) {
-        // Arithmetic in bash runs commands in the value of a variable.
-        let is_arithmetic = ARITHMETIC.into_iter().any(|opening| is_open(&script[..range.start], opening));
-        let found = line.placeholders.iter().find(|found| found.value == index);
-        let variable = format!("rc_cell{index}");
-        let reference = match found.filter(|_| !is_arithmetic && !is_evaluated(index)).map(|found| found.quoting) {
-            Some(ShellQuoting::Bare) if source == ValueSource::Lines && is_command(index) => continue,
-            Some(quoting) if source == ValueSource::Lines && is_inert(value, quoting) => continue,
-            None if source == ValueSource::Lines && is_inert(value, ShellQuoting::Bare) => continue,
-            Some(ShellQuoting::Document) | None => return Err(UnsafeValue(value.clone())),
-            Some(quoting) => reference(&variable, quoting),
-        };
-        assignments += &assignment(&variable, std::mem::replace(value, reference).as_bytes());
+        let variable = format!("{}{index}", source.prefix());
+        let place = ValuePlace { line: &line, index, before: &script[..range.start] };
+        if let Some(reference) = place.reference(&variable, value, source)? {
+            assignments += &assignment(&variable, std::mem::replace(value, reference).as_bytes());
+        }
     }
     Ok(assignments)
 }

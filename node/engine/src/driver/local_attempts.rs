@@ -280,6 +280,9 @@ impl LocalAttempts {
                 }
                 let outcome = match error {
                     PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
+                    PayloadError::Unsafe(error) => {
+                        failed(ErrorClass::InvalidPayload, format!("payload: {error}; pass the result in `env`"))
+                    }
                     PayloadError::Approval(ApprovalError::Refused(why)) => {
                         failed(ErrorClass::PermissionDenied, why.to_owned())
                     }

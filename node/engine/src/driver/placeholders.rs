@@ -3,9 +3,11 @@
 //! dependent task keeps it.
 
 use crate::downloads::DownloadError;
+use rc_node_base::shell::values::UnsafeValue;
 use rc_node_base::text::mentions;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
-use rc_node_model::interpolate::{InterpolationError, fill, used_names};
+use rc_node_model::interpolate::{InterpolationError, fill, used_names, with_protected_results};
 use rc_node_model::number_literals::keep_spelling;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
@@ -22,6 +24,8 @@ pub(crate) enum PayloadError {
     Download(DownloadError, Vec<rc_scheduler::DeviceId>),
     /// A placeholder cannot be filled.
     Fill(InterpolationError),
+    /// A shell could run a part of a result.
+    Unsafe(UnsafeValue),
     /// The task does not get its secrets.
     Approval(crate::secrets::ApprovalError),
 }
@@ -58,11 +62,16 @@ pub(super) async fn filled(
         }
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }
-    let text =
+
+    let task_type = &start.spec.task_type;
+    let mut text =
         String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
+    if task_type == CommandPayload::TASK_TYPE {
+        text = with_protected_results(&text, &left).map_err(PayloadError::Unsafe)?.unwrap_or(text);
+    }
+
     let bytes_max = usize::try_from(blobs.payload_bytes_max()).unwrap_or(usize::MAX);
     let filled = fill(&text, &left, bytes_max).map_err(PayloadError::Fill)?;
-    let task_type = &start.spec.task_type;
     let filled = keep_spelling(task_type, &filled).unwrap_or(filled);
     Ok(with_passed_files(task_type, &text, filled, &left).map_err(PayloadError::Fill)?.into_bytes())
 }

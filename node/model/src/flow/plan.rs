@@ -1,8 +1,8 @@
 //! Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
 
 mod dependencies;
-mod file_names;
 mod local_files;
+mod script_values;
 mod value;
 mod variables;
 
@@ -135,6 +135,7 @@ impl FlowPlan {
     ) -> Result<Self, PlanningError> {
         let mut planner = FlowPlanner::new(definition);
         planner.variables.extend(set.iter().map(|(name, node)| (name.clone(), node.clone())));
+        planner.set = set.keys().cloned().collect();
         let plan = planner.plan().map_err(PlanningError::File)?;
         let known = |name: &String| definition.variables.contains_key(name) || planner.used.contains(name);
         if let Some(typo) = set.keys().find(|name| !known(name)) {
@@ -157,6 +158,8 @@ impl FlowPlan {
 struct FlowPlanner<'a> {
     definition: &'a FlowDefinition,
     variables: BTreeMap<String, DocumentNode>,
+    /// The variables whose values come from `--set`.
+    set: BTreeSet<String>,
     used: BTreeSet<String>,
     /// Size of everything filled in so far, bytes.
     bytes: usize,
@@ -183,6 +186,7 @@ impl<'a> FlowPlanner<'a> {
         Self {
             definition,
             variables: given.map(|(name, node)| (name.clone(), node.clone())).collect(),
+            set: BTreeSet::new(),
             used: BTreeSet::new(),
             bytes: 0,
             allows_gaps: false,
@@ -286,8 +290,9 @@ impl<'a> FlowPlanner<'a> {
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
-                let payload =
-                    file_names::protected(&field.value, &own, |name| own.get(name).or(self.variables.get(name)))?;
+                let value_of = |name: &str| own.get(name).or(self.variables.get(name));
+                let is_given = |name: &str| own.contains_key(name) || self.set.contains(name);
+                let payload = script_values::protected(&field.value, value_of, is_given)?;
                 self.value(&payload, &own, !uses.is_empty(), true)?
             } else {
                 let mut value = self.value(&field.value, &own, false, false)?;
