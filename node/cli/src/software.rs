@@ -34,18 +34,19 @@ fn entries(listed: ListedSoftware) -> Vec<String> {
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
-    let all = with_files(values, in_home)?;
+    let all = with_files(values, |file| ListedSoftware::of_file(&in_home(file)))?;
     Ok(SoftwareRequest::parse(all).map_err(|error| invalid("--with", &error))?.entries())
 }
 
-/// The values with the entries of each `@FILE` in its place. `find` gives the path of a file.
-pub(super) fn with_files(values: &[String], find: impl Fn(&str) -> PathBuf) -> Result<Vec<String>, CliError> {
+/// The values with the entries of each `@FILE` in its place.
+pub(super) fn with_files(
+    values: &[String],
+    read: impl Fn(&str) -> Result<ListedSoftware, InvalidSoftware>,
+) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match value.strip_prefix('@') {
-            Some(file) => {
-                all.extend(entries(ListedSoftware::of_file(&find(file)).map_err(|error| invalid("--with", &error))?))
-            }
+            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?)),
             None => all.push(value.clone()),
         }
     }

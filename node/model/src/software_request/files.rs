@@ -4,7 +4,7 @@ use super::{InvalidSoftware, metadata, requirements};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Longest file, in bytes. Requirements with all hashes have some hundred kilobytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -58,6 +58,12 @@ impl ListedSoftware {
     /// The file cannot be read, is of another kind, or has a line that is not valid or names a source of packages.
     pub fn of_file(path: &Path) -> Result<Self, InvalidSoftware> {
         Self::read(path, &LOCAL)
+    }
+
+    /// The same for a user who may read neither variables nor all files. `find` gives the path of an allowed file.
+    #[doc(hidden)]
+    pub fn of_allowed_file(path: &Path, find: impl Fn(&Path) -> io::Result<PathBuf>) -> Result<Self, InvalidSoftware> {
+        Self::read(path, &FileAccess { read: &|path| read_bounded(&find(path)?), variable: &|_| None })
     }
 
     /// Reads the header of a Python script (PEP 723).

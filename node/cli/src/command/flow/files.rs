@@ -9,6 +9,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};
+use rc_node_model::software_request::ListedSoftware;
 use rc_node_tree::TreeSelection;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -61,7 +62,8 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str) -> Result<(),
             }
             let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
             if entries.iter().any(|entry| entry.starts_with('@')) {
-                let all = crate::software::with_files(&entries, |name| directory_of(file).join(name))?;
+                let read = |name: &str| ListedSoftware::of_file(&directory_of(file).join(name));
+                let all = crate::software::with_files(&entries, read)?;
                 *value = DocumentNode::at(value.place, json!(all));
             }
             Ok(())

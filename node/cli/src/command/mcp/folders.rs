@@ -2,7 +2,9 @@
 //! user named, and nowhere without any.
 
 use crate::error::{CliError, ExitKind};
+use rc_node_model::software_request::{InvalidSoftware, ListedSoftware};
 use std::fs::{File, OpenOptions};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// Directories without symbolic links in their paths.
@@ -31,6 +33,14 @@ impl AllowedFolders {
         let name = Path::new(path).file_name().or(whole.file_name()).and_then(|name| name.to_str()).unwrap_or("file");
         let name = if Path::new(path) == Path::new(".") { "." } else { name }.to_owned();
         Ok((whole, name))
+    }
+
+    /// Reads a list of packages. The files that it includes have to be below the directories, too.
+    pub(super) fn software_in(&self, file: &str) -> Result<ListedSoftware, InvalidSoftware> {
+        ListedSoftware::of_allowed_file(Path::new(file), |path| {
+            let found = self.find(&path.to_string_lossy()).map_err(|error| io::Error::other(error.in_one_line()))?;
+            Ok(found.0)
+        })
     }
 
     /// Creates a file below one of the directories, and returns its path.
@@ -95,6 +105,12 @@ mod tests {
             assert!(folders.create(path).is_err(), "{path}");
         }
         assert_eq!(fs::read_to_string(at("secret")).unwrap(), "s");
+
+        fs::write(at("open/sub/all.txt"), "-r ../a.txt").unwrap();
+        fs::write(at("open/sub/out.txt"), "-r ../link").unwrap();
+        assert_eq!(folders.software_in("sub/all.txt").unwrap().entries, ["pip:a"]);
+        assert!(folders.software_in("sub/out.txt").unwrap_err().to_string().contains("not open to this server"));
+
         let none = AllowedFolders::open(&[]).unwrap();
         assert!(none.find("a.txt").is_err() && none.create("b").is_err());
     }

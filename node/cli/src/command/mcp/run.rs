@@ -214,8 +214,7 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
         env: args.env.clone(),
         secrets: args.secrets.clone(),
         checkpoint: args.checkpoint.clone().map(|dir| (dir, None)),
-        // Not `@FILE`, whose `-r` could read a file outside of the allowed directories.
-        with: args.with.clone(),
+        with: crate::software::with_files(&args.with, |file| cluster.folders.software_in(file))?,
         cwd: args.cwd.clone(),
         ..CommandSpec::default()
     };

@@ -140,7 +140,8 @@ fn running() -> [Tool; 3] {
                 "command": text("A line for /bin/sh"),
                 "with": texts(
                     "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, and \
-                     wheels such as pip:pillow>=10. Where a message suggests --with X, add X here"
+                     wheels such as pip:pillow>=10, or @requirements.txt for a local file. Where a message suggests \
+                     --with X, add X here"
                 ),
                 "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),
                 "checkpoint": text("A directory in which a long command saves its state; it is there again after a restart"),
