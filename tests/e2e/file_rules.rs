@@ -2,6 +2,7 @@
 
 use crate::trio::device;
 use rc_rig::shell::Workplace;
+use serde_json::json;
 
 fn on_node(test: impl FnOnce(&Workplace<'_>)) {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -114,16 +115,15 @@ fn a_value_stays_a_value_in_every_verb() {
                 "{script}"
             );
 
-            let payload = serde_json::json!({ "command": script.replace("{}", "{{item}}"), "in": ["{{item}}"] });
-            let flow =
-                serde_json::json!({ "tasks": { "a": { "task_type": "command", "each": names, "payload": payload } } });
+            let payload = json!({ "command": script.replace("{}", "{{item}}"), "in": ["{{item}}"] });
+            let flow = json!({ "tasks": { "a": { "task_type": "command", "each": names, "payload": payload } } });
             std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
             assert_eq!(outputs("rc-node flow run flow.json"), names, "{script}");
         }
 
-        let task = serde_json::json!({ "task_type": "command", "each": [names[1]], "payload": { "command": "printf %s {{item}}" } });
-        std::fs::write(place.here.join("flow.json"), serde_json::json!({ "tasks": { "a": task } }).to_string())
-            .expect("room");
+        let task =
+            json!({ "task_type": "command", "each": [names[1]], "payload": { "command": "printf %s {{item}}" } });
+        std::fs::write(place.here.join("flow.json"), json!({ "tasks": { "a": task } }).to_string()).expect("room");
         assert_eq!(outputs("rc-node flow run flow.json"), [names[1]]);
 
         assert_eq!(outputs("echo 'echo a | tr a b' | rc-node batch submit --each-line -- sh -c {}"), ["b"]);
@@ -139,6 +139,83 @@ fn a_value_stays_a_value_in_every_verb() {
             );
         }
         assert_eq!(outputs("rc-node batch submit --csv table --env rate={rate} -- sh -c 'echo ${rate}'"), ["fast"]);
+    });
+}
+
+#[test]
+fn no_shell_runs_a_variable_or_a_result_of_a_flow() {
+    on_node(|place| {
+        let run = |script: &str, value: &str| {
+            let source = json!({ "payload": { "argv": ["printf", "%s", value] } });
+            let tasks = json!({ "source": source, "user": { "payload": { "command": script } } });
+            let variables = json!({ "v": null, "own": "$(echo own)" });
+            let flow = json!({ "variables": variables, "defaults": { "task_type": "command" }, "tasks": tasks });
+            std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
+            std::fs::write(place.here.join("value"), json!(value).to_string()).expect("room");
+
+            let line =
+                r#"rc-node flow run flow.json --set "v=$(cat value)" >&2; rc-node batch results last --wait -o json"#;
+            place.run(line).json()[1]["output"].as_str().unwrap_or_default().to_owned()
+        };
+
+        // The shell's own variables are the oracle for results.
+        let value = "$(echo RAN); it's `id` \"q\"\nb > c";
+        std::fs::write(place.here.join("text"), value).expect("room");
+        for script in ["printf '<%s>' @", "printf '<%s>' \"@\"", "cat <<END\n@.\nEND"] {
+            let expected = place.ok(&format!("v=$(cat text)\n{}", script.replace('@', "${v}")));
+            assert_eq!(run(&script.replace('@', "{{tasks.source.stdout}}"), value), expected.trim_end(), "{script}");
+        }
+
+        for (script, value, expected) in [
+            ("printf '<%s>' {{v}}", "a (1); echo RAN", "<a (1); echo RAN>"),
+            ("printf '<%s>' '{{v}}' \"{{v}}\"", "it's $(id)", "<it's $(id)><it's $(id)>"),
+            ("cat <<'END'\n{{tasks.source.stdout}}\nEND", "$(id)\nb", "$(id)\nb"),
+            // These worked in 0.2.0.
+            ("printf '<%s>' {{v}} {{own}}", "-f 'a(b) c'", "<-f><a(b) c><own>"),
+            ("cd . && {{v}}", "echo a | tr a b", "b"),
+            ("eval {{tasks.source.stdout}}", "echo $(echo a)", "a"),
+            ("echo n$(({{tasks.source.stdout}} + 1))", "5\n", "n6"),
+        ] {
+            assert_eq!(run(script, value), expected, "{script}");
+        }
+        assert_eq!(run("sh -c 'echo {{tasks.source.stdout}}'", "$(echo RAN)"), "");
+        place.fails("rc-node batch show last --wait >&2", "could run a part");
+    });
+}
+
+#[test]
+fn every_verb_finds_an_input_by_its_absolute_path() {
+    rc_rig::needs!(Python);
+    on_node(|place| {
+        place.ok("mkdir -p ../far/set; echo 1 > ../far/a; echo 2 > ../far/set/b; touch go");
+        let far = place.here.with_file_name("far");
+        let far = far.to_str().expect("text");
+        let line = format!("cat {far}/a {far}/set/b");
+        let flags = format!("--in {far}/a --data {far}/set");
+        let output = ">&2; rc-node batch results last --wait -o json | python3 -c 'import json, sys; print(json.load(sys.stdin)[0][\"output\"])'";
+
+        for (name, top) in [("far.json", far), ("up.json", "../far")] {
+            let payload = json!({ "command": line.replace(far, top), "in": [format!("{top}/a")], "data": [format!("{top}/set")] });
+            let flow = json!({ "tasks": { "a": { "task_type": "command", "payload": payload } } });
+            std::fs::write(place.here.join(name), flow.to_string()).expect("room");
+        }
+        let python = format!(
+            "import rc_node; print(rc_node.Client().run('{line}', files=['{far}/a'], data=['{far}/set']).stdout.decode(), end='')"
+        );
+        for verb in [
+            format!("rc-node exec {flags} -- {line}"),
+            format!("rc-node exec {flags} --in go:d/go --cwd d -- sh -c '{line}'"),
+            format!("rc-node map {flags} '{line} {{}}' go"),
+            format!(
+                "echo {far}/a | rc-node batch submit --each-line --in {{}} --data {far}/set -- cat {{}} {far}/set/b {output}"
+            ),
+            format!("rc-node flow run far.json {output}"),
+            format!("rc-node flow run up.json {output}"),
+            format!("PYTHONPATH={}/python python3 -Bc \"{python}\"", env!("CARGO_MANIFEST_DIR")),
+        ] {
+            let said = place.run(&verb);
+            assert!(said.out == "1\n2\n" && !said.err.contains(far), "{verb}: {said:?}");
+        }
     });
 }
 

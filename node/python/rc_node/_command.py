@@ -79,6 +79,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
     sent, directories, data = [], [], _placed(inputs.data, naming)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
     files = _placed(inputs.files, naming)
+    _redirect(payload, [*files, *data], naming)
     # With a key, the task must be the same in every version.
     room = (yield from _inline_room()) if not is_keyed and (files or payload.get("out")) else 0
     if room and payload.get("out") and not keeps_files:
@@ -111,6 +112,23 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
             entry = {"path": name, "blob": (yield step("put_blob", source))}
         payload.setdefault("data", []).append(entry)
     return _seen(trees, sent)
+
+
+def _redirect(payload: Json, inputs: list[tuple[str, Source]], naming: InputNaming) -> None:
+    """Gives the command the paths at which the device has its inputs."""
+    paths = [source for name, source in inputs if isinstance(source, Path) and source.name == name]
+
+    def redirected(text: Any) -> Any:
+        for path in paths if isinstance(text, str) else []:
+            text = naming.redirected(text, path, payload.get("cwd"))
+        return text
+
+    if "command" in payload:
+        payload["command"] = redirected(payload["command"])
+    if "argv" in payload:
+        payload["argv"] = [redirected(word) for word in payload["argv"]]
+    if "env" in payload:
+        payload["env"] = {name: redirected(value) for name, value in payload["env"].items()}
 
 
 def _placed(files: Files, naming: InputNaming) -> list[tuple[str, Source]]:

@@ -30,6 +30,13 @@ def _typed(path: PurePath, name: str) -> str | None:
     return None if path.anchor or ".." in path.parts or path.as_posix() == name else path.as_posix()
 
 
+def _mentions(path: str) -> re.Pattern[str]:
+    """Finds a path, or a path below it. One that leads outside may follow a flag, as in ``-I../lib``."""
+    start = r"(?<![\w./~}):*-])" if path.startswith("/") else r"(?<![\w./-])(?:\./)?"
+    after_flag = r"|(?<= -[^\W\d_])" if path.startswith(("/", "../")) else ""
+    return re.compile(rf"(?:{start}{after_flag}){re.escape(path)}(?![\w.-])")
+
+
 @dataclass(frozen=True)
 class InputNaming:
     """The facts about a command that the paths of its inputs depend on."""
@@ -41,7 +48,7 @@ class InputNaming:
     is_keyed: bool = False
 
     def _mention(self, path: str) -> int | None:
-        found = re.search(rf"(?<![\w./-])(\./)?{re.escape(path)}(?![\w.-])", self.command)
+        found = _mentions(path).search(self.command)
         return found.start() if found else None
 
     def _use(self, path: str) -> int | None:
@@ -67,6 +74,16 @@ class InputNaming:
         if by_name is None:
             return None
         return "name" if by_path is None and self._mention(top) is None else "both"
+
+    def redirected(self, text: str, path: PurePath, cwd: str | None) -> str:
+        """A word or a script in which an input's absolute path, or one with ``..``, leads to the input on the device.
+        ``tests/cases/moved.json`` has examples."""
+        typed = path.as_posix()
+        depth = len(PurePosixPath(cwd or "").parts)
+        is_outside = typed.startswith("/") or (typed.startswith("../") and depth == 0)
+        if self.is_keyed or not is_outside or path.name in ("", "..") or self._mention(path.name) is not None:
+            return text
+        return _mentions(typed).sub(lambda _: ("../" * depth or "./") + path.name, f" {text}")[1:]
 
     def place(self, inputs: Sequence[tuple[PurePath, str]]) -> list[list[str]]:
         """The names of each input, which is given by its path here and its name without that."""

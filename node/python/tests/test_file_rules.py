@@ -25,6 +25,10 @@ class SharedTables(unittest.TestCase):
             placed = naming.place([(Path(path), Path(path).name) for path in case["inputs"]])
             self.assertEqual([name for names in placed for name in names], case["names"], case)
 
+    def test_moved_inputs(self):
+        for command, path, cwd, expected in json.loads((CASES / "moved.json").read_text()):
+            self.assertEqual(InputNaming(command).redirected(command, Path(path), cwd), expected)
+
 
 class Saving(NodeCase):
     def folder(self):

@@ -11,7 +11,7 @@ use super::number_literals::{is_word, keep_message, to_words};
 use super::order::order;
 use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use dependencies::{FlowGraph, FlowNames};
-pub use local_files::{FILES_FIELD, LocalFileName};
+pub use local_files::{FILES_FIELD, LocalFileName, MOVED_FIELD};
 use rc_scheduler::TaskId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use crate::files::{InputStager, database_log, path_and_name, without_data};
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::flow::plan::FILES_FIELD;
+use rc_node_model::flow::plan::{FILES_FIELD, MOVED_FIELD};
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};
 use rc_node_model::software_request::ListedSoftware;
@@ -27,6 +27,8 @@ struct FlowFile {
     name: String,
     /// The names that are `data` in all tasks that have this file in `in`; `None` if none has.
     data: Option<Vec<String>>,
+    /// Some command has to get `name` in place of the path that the flow has.
+    is_moved: bool,
 }
 
 /// The place of a name in a flow that lies in `base`, if it can be read.
@@ -82,8 +84,9 @@ impl FlowFiles {
             if !all.contains_key(&name.text) {
                 let (path, own) = find(base, &name.text, name.list)
                     .map_err(|error| name.refused(&CliError { hint: String::new(), ..error }.in_one_line()))?;
-                all.insert(name.text.clone(), FlowFile { path, name: own, data: None });
+                all.insert(name.text.clone(), FlowFile { path, name: own, data: None, is_moved: false });
             }
+            all.entry(name.text.clone()).and_modify(|file| file.is_moved |= name.moved_to(&file.name).is_some());
             data.entry(name.task).or_default().extend((name.list == "data").then(|| all[&name.text].name.clone()));
         }
         for name in plan.local_files().filter(|name| name.list == "in") {
@@ -108,7 +111,7 @@ impl FlowFiles {
     /// The table of their entries; `None` without files. Hashes are placeholders until `inputs` is uploaded.
     pub(super) fn table(&self, inputs: &mut InputStager) -> Result<Option<Value>, CliError> {
         let mut table = Map::new();
-        for (text, FlowFile { path, name, data }) in &self.0 {
+        for (text, FlowFile { path, name, data, is_moved }) in &self.0 {
             let selection = data.as_ref().map_or(TreeSelection::Data, |data| without_data(name, data.iter()));
             let (entry, details) = inputs.entry(path, name.clone(), selection)?;
             let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
@@ -118,6 +121,10 @@ impl FlowFiles {
                 if let Some(value) = value {
                     entry[field] = value;
                 }
+            }
+            // In 0.2.0, an absolute path could work on a device without a sandbox.
+            if *is_moved && !(is_keyed && text.starts_with('/')) {
+                entry[MOVED_FIELD] = true.into();
             }
             table.insert(text.clone(), entry);
         }

@@ -155,11 +155,21 @@ fn placed(here: &Path, text: &OsString, flag: &str) -> Result<PlacedInput, CliEr
     Ok(if keeps_path { input } else { PlacedInput { place: here.join(name).components().collect(), ..input } })
 }
 
+/// The line with the paths at which the device has the inputs that it names by absolute ones.
+fn redirected(line: &str, flags: &CommandFlags) -> String {
+    let naming = flags.naming(&[line.to_owned()], false);
+    let inputs = flags.ins.iter().chain(&flags.data).filter_map(|text| input_name(text, "").ok());
+    let moved =
+        inputs.filter(|(path, _)| path.is_absolute()).filter_map(|(path, name)| naming.moved(&path, &name, None));
+    moved.fold(line.to_owned(), |line, moved| moved.redirected(&line))
+}
+
 impl FileCommand {
     /// Checks the command, which gets at most `group_size` files, and its flags; nothing is sent yet.
     pub(super) fn new(line: &str, group_size: usize, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
         let EachFileFlags { delete, files, backup, task } = flags;
-        let template = CommandTemplate::read(line, group_size)?;
+        let redirected = redirected(line, &files);
+        let template = CommandTemplate::read(&redirected, group_size)?;
         if task.idempotency_key.is_some() {
             let hint = "`map --resume` and `watch` skip the files that they have done";
             return Err(CliError::usage("--idempotency-key is for a single task", hint));
@@ -193,7 +203,7 @@ impl FileCommand {
         let unfilled =
             unfilled.iter().map(|text| format!("--env {text}: replacement strings are not filled in beside a \""));
         let differences = template.differences(&sent).into_iter().chain(unfilled);
-        let naming = InputNaming { may_climb: false, ..files.naming(&[line.to_owned()], false) };
+        let naming = InputNaming { may_climb: false, ..files.naming(&[redirected], false) };
         let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
         let (mut file_flags, mut ins) = (FileFlags { outs: patterns(&files.outs), ..FileFlags::default() }, Vec::new());

@@ -6,6 +6,7 @@ use super::{database_log, is_below};
 use crate::error::FilesError;
 use crate::system::{self, path_bytes};
 use rc_node_base::file_details::{BytePath, SINGLE_FILES_MAX, out_matches};
+use rc_node_base::shell::paths::{MovedInput, mentions};
 use rc_node_model::data_entry::DataEntry;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
@@ -109,10 +110,6 @@ impl NamedInput {
     }
 }
 
-fn is_in_name(c: char) -> bool {
-    c.is_alphanumeric() || "_-.".contains(c)
-}
-
 /// Whether an input leaves no room for another one at this path. The directory that has the other one here does.
 fn blocks(input: &NamedInput, path: &str) -> bool {
     let name = Path::new(&input.name);
@@ -131,14 +128,7 @@ impl InputNaming {
 
     /// The first place at which the command has this path, or a path below it.
     pub(super) fn mention(&self, path: &str) -> Option<usize> {
-        self.command.match_indices(path).map(|(at, _)| at).find(|at| {
-            let before = self.command[..*at].strip_suffix("./").unwrap_or(&self.command[..*at]);
-            // As in `-I../lib`.
-            let follows_flag = path.starts_with("../")
-                && before.strip_suffix(char::is_alphabetic).is_some_and(|it| it.ends_with(" -"));
-            (follows_flag || !before.ends_with(|c| is_in_name(c) || c == '/'))
-                && !self.command[at + path.len()..].starts_with(is_in_name)
-        })
+        mentions(&self.command, path).next()
     }
 
     /// The same, but a pattern that matches the path counts, too.
@@ -175,6 +165,12 @@ impl InputNaming {
             (None, Some(_)) if self.mention(top).is_none() => Some(InputPlaces::Name),
             (_, Some(_)) => Some(InputPlaces::Both),
         }
+    }
+
+    /// The redirection for an input here that the command finds as `name`, and knows by another path. A request with a
+    /// key stays as it is, because that path could work in 0.2.0 on a device without a sandbox.
+    pub fn moved(&self, path: &Path, name: &str, cwd: Option<&str>) -> Option<MovedInput> {
+        MovedInput::new(&self.command, path.to_str().filter(|_| !self.is_keyed)?, name, cwd)
     }
 
     /// The inputs under their final names; one may stand twice. A database brings its log along.

@@ -86,7 +86,7 @@ impl CommandSpec {
         let misplaced = self.ins.iter().chain(data()).filter_map(|input| {
             let path = input.source.path()?.to_str()?;
             let is_elsewhere = path.starts_with('/') || path.starts_with("../") && !naming.may_climb;
-            (is_elsewhere && naming.mention(path).is_some())
+            (is_elsewhere && naming.mention(path).is_some() && self.redirected(path) == path)
                 .then(|| format!("the device has no {path}; in the command, write {}", input.name))
         });
         let copied = self.ins.iter().flat_map(|dir| data().filter_map(|data| self.copy_notice(stager, dir, data)));

@@ -7,6 +7,7 @@ use super::without_data;
 use crate::error::FilesError;
 use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
+use rc_node_base::shell::paths::MovedInput;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
@@ -59,6 +60,8 @@ pub struct CommandSpec {
     pub here: PathBuf,
     /// Some results lie above that directory.
     pub saves_above: bool,
+    /// The inputs whose paths in the command are replaced. [`Self::placed`] sets it.
+    pub moved: Vec<MovedInput>,
 }
 
 /// A stored file or directory as an entry of `data`.
@@ -109,6 +112,16 @@ impl CommandSpec {
             placed.next().into_iter().for_each(|input| *data = DataSpec::Local(input));
         }
         self.data.extend(placed.map(DataSpec::Local));
+
+        let inputs = self.ins.iter().chain(self.data.iter().filter_map(DataSpec::local));
+        let moved = |input: &NamedInput| {
+            naming.moved(
+                input.typed.as_deref().map(Path::new).or(input.source.path())?,
+                &input.name,
+                self.cwd.as_deref(),
+            )
+        };
+        self.moved = inputs.filter_map(moved).collect();
         self.nest()
     }
 
@@ -228,9 +241,22 @@ impl CommandSpec {
         self.keys().for_each(|key| stager.staged(&key).inline.apply(payload, false));
     }
 
+    /// A word or a script of the command, with the paths at which the device has the inputs.
+    pub fn redirected(&self, text: &str) -> String {
+        self.moved.iter().fold(text.to_owned(), |text, moved| moved.redirected(&text))
+    }
+
     fn fill_settings(&self, payload: &mut CommandPayload<'_>) {
+        if !self.moved.is_empty() {
+            if let Some(line) = payload.command.clone().read() {
+                payload.command.set(self.redirected(&line));
+            }
+            if let Some(argv) = payload.argv.clone().read() {
+                payload.argv.set(argv.iter().map(|word| self.redirected(word)).collect());
+            }
+        }
         if !self.env.is_empty() {
-            payload.set_env(self.env.clone());
+            payload.set_env(self.env.iter().map(|(name, value)| (name.clone(), self.redirected(value))).collect());
         }
         if let Some(cwd) = &self.cwd {
             payload.cwd.set(cwd.clone());

@@ -1,17 +1,21 @@
 //! Replaces the names in a command's `in` and `data` with entries of a payload. Reads no file: whoever has the files
 //! stores them, and sends their entries in the flow's table `files`.
 
-use super::value::escape_all;
+use super::script_values::words_of;
+use super::value::{as_text, escape_all};
 use super::{FlowPlan, PlannedTask};
 use crate::command_payload::CommandPayload;
 use crate::data_entry::DataEntry;
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
+use rc_node_base::shell::paths::MovedInput;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The field of a flow request that has the entries of its files, by their names in the flow.
 pub const FILES_FIELD: &str = "files";
+/// Marks an entry there whose name in the flow leads nowhere on a device, so that commands get its `path` instead.
+pub const MOVED_FIELD: &str = "is_moved";
 /// The lists of a payload that may name files.
 const LISTS: [&str; 2] = ["in", "data"];
 /// Fields of an entry in [`FILES_FIELD`] that a payload has in [`DETAILS_VARIABLE`].
@@ -27,9 +31,19 @@ pub struct LocalFileName<'a> {
     /// The name of its task.
     pub task: &'a str,
     place: SourcePosition,
+    payload: &'a DocumentNode,
 }
 
 impl LocalFileName<'_> {
+    /// The redirection that its task's command needs, if the device has the file under this name.
+    pub fn moved_to(&self, name: &str) -> Option<MovedInput> {
+        if !self.text.starts_with(['/', '.']) {
+            return None;
+        }
+        let words: Vec<_> = words_of(&mut self.payload.clone()).into_iter().map(|(word, _)| as_text(word)).collect();
+        MovedInput::new(&words.join(" "), &self.text, name, self.payload.get("cwd").map(as_text).as_deref())
+    }
+
     /// An error at its place in the file.
     pub fn refused(&self, why: &str) -> FlowFileError {
         FlowFileError::new(self.place, format!("task `{}`: `{}`: {why}", self.task, self.list))
@@ -69,7 +83,16 @@ impl PlannedTask {
     fn names(&self, list: &'static str) -> impl Iterator<Item = (usize, LocalFileName<'_>)> {
         self.items(list).iter().enumerate().filter_map(move |(at, item)| {
             let text = name_in(item, !self.uses.is_empty())?;
-            Some((at, LocalFileName { text, list, task: &self.name, place: item.place }))
+            Some((
+                at,
+                LocalFileName {
+                    text,
+                    list,
+                    task: &self.name,
+                    place: item.place,
+                    payload: self.request.get("payload")?,
+                },
+            ))
         })
     }
 
@@ -79,6 +102,7 @@ impl PlannedTask {
         }
         let mut items = self.items(list).to_vec();
         let (mut details, mut blobs) = (vec![FileDetails::default(); items.len()], BTreeSet::new());
+        let mut moved = Vec::new();
         for (at, name) in self.names(list) {
             let mut entry = match (DataEntry::is_url(&name.text), table.get(name.text.as_str())) {
                 (true, _) if list == "data" => json!(DataEntry::of_url(&name.text)),
@@ -94,6 +118,9 @@ impl PlannedTask {
             };
             let wrong = || name.refused(&format!("`{FILES_FIELD}` has no valid entry for {:?}", name.text));
             let fields = entry.as_object_mut().ok_or_else(wrong)?;
+            if fields.remove(MOVED_FIELD).is_some() {
+                moved.extend(fields.get("path").and_then(Value::as_str).and_then(|path| name.moved_to(path)));
+            }
             let own = DETAILS.into_iter().filter_map(|field| fields.remove_entry(field)).collect();
             details[at] = serde_json::from_value(Value::Object(own)).map_err(|_| wrong())?;
             blobs.extend(entry["blob"].as_str().map(str::to_owned));
@@ -111,6 +138,11 @@ impl PlannedTask {
         let Some(payload) = field_of(&mut self.request, "payload", Value::Null) else { return Ok(()) };
         if let Some(node) = field_of(payload, list, Value::Null) {
             node.kind = DocumentValue::List(items);
+        }
+        for (word, _) in words_of(payload) {
+            if let DocumentValue::Text(text) = &mut word.kind {
+                moved.iter().for_each(|moved| *text = moved.redirected(text));
+            }
         }
         if list == "in"
             && details.iter().any(|file| *file != FileDetails::default())
