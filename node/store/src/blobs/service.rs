@@ -44,6 +44,14 @@ const PERIOD_MIN: Duration = Duration::from_secs(15);
 /// Bytes read from a source at a time.
 const READ_BYTES: usize = super::tree::GROUP_BYTES;
 
+/// Fills a buffer anew, with fewer bytes only at the end of the source.
+async fn read_part(source: &mut (impl AsyncRead + Unpin), part: &mut Vec<u8>) -> io::Result<()> {
+    part.clear();
+    part.reserve_exact(READ_BYTES);
+    while part.len() < READ_BYTES && source.read_buf(part).await? > 0 {}
+    Ok(())
+}
+
 /// Counters since the start.
 #[derive(Debug, Default)]
 pub(super) struct BlobCounters {
@@ -198,23 +206,21 @@ impl BlobService {
         let store = self.0.store.clone();
         let mut writer = self.blocking(move || store.create(bytes)).await?;
         writer.is_transient = is_transient;
-        let mut buffer = Vec::with_capacity(READ_BYTES);
-        loop {
-            buffer.clear();
-            while buffer.len() < READ_BYTES && source.read_buf(&mut buffer).await? > 0 {}
-            if buffer.is_empty() {
-                return self.blocking(move || writer.finish()).await;
-            }
-            if writer.bytes() + buffer.len() as u64 > limit {
+
+        let (mut part, mut next) = (Vec::new(), Vec::new());
+        read_part(&mut source, &mut part).await?;
+        while !part.is_empty() {
+            if writer.bytes() + part.len() as u64 > limit {
                 return Err(BlobError::TooLong { limit });
             }
-            (writer, buffer) = self
-                .blocking(move || {
-                    writer.write(&buffer)?;
-                    Ok((writer, buffer))
-                })
-                .await?;
+            // The next part arrives while this one is hashed and written.
+            let write = self.blocking(move || writer.write(&part).map(|()| (writer, part)));
+            let (written, read) = tokio::join!(write, read_part(&mut source, &mut next));
+            (writer, part) = written?;
+            read?;
+            std::mem::swap(&mut part, &mut next);
         }
+        self.blocking(move || writer.finish()).await
     }
 
     /// Longest payload or result in bytes; those are held in memory as a whole.

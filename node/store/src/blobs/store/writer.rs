@@ -47,6 +47,12 @@ impl BlobWriter {
 
     /// Adds bytes. Blocks.
     pub(in crate::blobs) fn write(&mut self, mut data: &[u8]) -> Result<(), BlobError> {
+        while self.group.is_empty()
+            && let Some((group, rest)) = data.split_at_checked(GROUP_BYTES)
+        {
+            self.write_group(group)?;
+            data = rest;
+        }
         while !data.is_empty() {
             let take = data.len().min(GROUP_BYTES - self.group.len());
             self.group.extend_from_slice(&data[..take]);
@@ -64,14 +70,21 @@ impl BlobWriter {
     }
 
     fn flush_group(&mut self) -> Result<(), BlobError> {
-        let bytes = self.builder.bytes() + self.group.len() as u64;
+        let mut group = std::mem::take(&mut self.group);
+        self.write_group(&group)?;
+        group.clear();
+        self.group = group;
+        Ok(())
+    }
+
+    fn write_group(&mut self, group: &[u8]) -> Result<(), BlobError> {
+        let bytes = self.builder.bytes() + group.len() as u64;
         if bytes > self.room {
             self.room = bytes;
             self.reserved.raise(weight(bytes), self.builder.bytes())?;
         }
-        self.file.write_all(&self.group)?;
-        self.builder.push(&self.group);
-        self.group.clear();
+        self.file.write_all(group)?;
+        self.builder.push(group);
         Ok(())
     }
 
