@@ -65,7 +65,7 @@ impl NextAction {
 const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
 /// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
 const DATA_PAUSE: TimeSpan = TimeSpan::from_secs(3_600);
-/// The wait for a second disk shortly after one was in vain.
+/// The wait for a second disk shortly after one was in vain, and for a task of `map`.
 const LATE_COPY_WAIT: TimeSpan = TimeSpan::from_ms(100);
 /// This many ends without the task's fault cost no pause.
 const LOSSES_FREE: u32 = 2;
@@ -268,8 +268,9 @@ impl DecisionInputs<'_> {
         {
             return Some(NextAction::Nothing);
         }
-        let wait =
-            if now < self.coordinator.copies_late_until { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
+        let is_brief =
+            now < self.coordinator.copies_late_until || (self.env.data_reader().job)(self.entry.spec()).is_some();
+        let wait = if is_brief { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
         let due =
             Some(self.entry.coordinated().copy_due).filter(|due| *due > self.entry.seen().end()).unwrap_or(now + wait);
         (now < due).then_some(NextAction::AwaitCopy(due))

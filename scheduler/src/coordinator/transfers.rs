@@ -7,12 +7,19 @@ use crate::id::{DeviceId, TaskId};
 use crate::message::{MoveOffer, PeerMessage};
 use crate::placement::{PlacementCandidate, fits};
 use crate::store::RecordEntry;
+use crate::task::TaskSpec;
 use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// A shorter transfer is not worth planning for.
 pub(crate) const FETCH_MIN: TimeSpan = TimeSpan::from_ms(50);
+
+/// A start may be reported this much later than it was planned, however short the transfer is.
+const OVERDUE_MIN: TimeSpan = TimeSpan::from_secs(1);
+/// With less work than this for each of its slots, a coordinator recalls the transfers that are overdue. Asking for them
+/// takes a while on a link that they fill.
+const RECALL_LEAD: TimeSpan = TimeSpan::from_secs(2);
 
 /// Whether a task is a bulk command (rule 28e) with large data.
 pub(crate) fn is_bulk_with_data(env: &LocalContext, entry: &RecordEntry) -> bool {
@@ -34,16 +41,25 @@ impl PlannedTransfer {
     pub(super) fn command_starts(self) -> Option<MonoTime> {
         self.has_slot_since.map(|since| since.max(self.ends))
     }
+
+    /// Whether its command should have started long ago.
+    fn is_overdue(self, now: MonoTime) -> bool {
+        self.command_starts().is_some_and(|start| now.since(start) > self.takes.max(OVERDUE_MIN))
+    }
 }
 
-/// The transfers by holder and task.
+/// The transfers of all open leases.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PlannedTransfers(BTreeMap<DeviceId, BTreeMap<TaskId, PlannedTransfer>>);
+pub(super) struct PlannedTransfers {
+    by_holder: BTreeMap<DeviceId, BTreeMap<TaskId, PlannedTransfer>>,
+    /// The link counts as busy until then, so that recalled tasks do not leave again by the same wrong estimate.
+    busy_until: MonoTime,
+}
 
 impl PlannedTransfers {
     pub(super) fn add(&mut self, now: MonoTime, (device, task): (DeviceId, TaskId), takes: TimeSpan, has_slot: bool) {
         let ends = now + self.backlog(now) + takes;
-        self.0
+        self.by_holder
             .entry(device)
             .or_default()
             .insert(task, PlannedTransfer { takes, ends, has_slot_since: has_slot.then_some(now) });
@@ -51,59 +67,86 @@ impl PlannedTransfers {
 
     /// A lease is over, and the next one on its device gets the slot.
     pub(super) fn closed(&mut self, now: MonoTime, device: DeviceId, task: TaskId) {
-        let Some(open) = self.0.get_mut(&device) else { return };
+        let Some(open) = self.by_holder.get_mut(&device) else { return };
         if open.remove(&task).is_none_or(|over| over.has_slot_since.is_some())
             && let Some(next) = open.values_mut().filter(|it| it.has_slot_since.is_none()).min_by_key(|it| it.ends)
         {
             next.has_slot_since = Some(now);
         }
-        self.0.retain(|_, open| !open.is_empty());
+        self.by_holder.retain(|_, open| !open.is_empty());
     }
 
     pub(super) fn get(&self, device: DeviceId, task: TaskId) -> Option<PlannedTransfer> {
-        self.0.get(&device)?.get(&task).copied()
+        self.by_holder.get(&device)?.get(&task).copied()
     }
 
     pub(super) fn go_to(&self, device: DeviceId) -> bool {
-        self.0.contains_key(&device)
+        self.by_holder.contains_key(&device)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_holder.is_empty()
     }
 
     /// The time until the link is free.
     pub(super) fn backlog(&self, now: MonoTime) -> TimeSpan {
-        let open = self.0.values().flat_map(BTreeMap::values);
-        TimeSpan(open.map(|it| it.ends.since(now).min(it.takes).0).fold(0, u64::saturating_add))
+        let open = self.by_holder.values().flat_map(BTreeMap::values);
+        TimeSpan(
+            open.map(|it| it.ends.since(now).min(it.takes).0).fold(self.busy_until.since(now).0, u64::saturating_add),
+        )
     }
 }
 
 impl Scheduler {
-    /// Asks for leases back whose data is still on its way, as many as this device has idle cores. Returns whether there
-    /// are such leases.
+    /// Asks for leases back whose data is still on its way: as many as this device has idle cores, and near the end of a
+    /// job all of a holder that is overdue. Returns whether there are such leases.
     pub(super) fn recall_transfers(&mut self) -> bool {
         let (me, mut unstarted) = (self.env.me(), Vec::new());
-        for (device, open) in &self.coordinator.transfers.0 {
+        for (device, open) in self.coordinator.transfers.by_holder.iter().filter(|(device, _)| **device != me) {
             let could_return = |entry: &&RecordEntry| {
                 entry.record().resolve().lease.is_some_and(|lease| entry.seen().running(lease.epoch).is_none())
                     && fits(entry.spec(), &PlacementCandidate::new(self.devices.own()))
                     && self.coordinator.objections(&self.env, &self.peers, entry).against(self.devices.own()) == 0
             };
-            let count = open.keys().filter_map(|task| self.store.get(*task)).filter(could_return).count() as u32;
-            unstarted.extend((count > 0 && *device != me).then_some((*device, count)));
+            let (mut count, mut takes_all) = (0, false);
+            for (task, transfer) in open {
+                let Some(entry) = self.store.get(*task).filter(could_return) else { continue };
+                count += 1;
+                takes_all |= transfer.is_overdue(self.env.now()) && self.runs_out_of_work(entry.spec());
+            }
+            unstarted.extend((count > 0).then_some((*device, count, takes_all)));
         }
-        unstarted.sort_by_key(|(device, _)| self.coordinator.runs.speeds().class_of(*device));
+        unstarted.sort_by_key(|(device, ..)| self.coordinator.runs.speeds().class_of(*device));
 
         let cores = super::slow_devices::cores_of(self.devices.own()).saturating_sub(self.coordinator.counted_at(me).0);
         let mut idle = cores.min(self.chooser().idle_slots(me));
-        for (device, count) in &unstarted {
-            let count = idle.min(*count);
+        for (device, count, takes_all) in &unstarted {
+            let count = if *takes_all { *count } else { idle.min(*count) };
+            if *takes_all {
+                self.coordinator.transfers.busy_until = self.env.now() + RECALL_LEAD + RECALL_LEAD;
+            }
             if count > 0 {
-                idle -= count;
+                idle = idle.saturating_sub(count);
                 self.agenda.send(*device, PeerMessage::Move(MoveOffer { count, to: me }));
             }
         }
         !unstarted.is_empty()
+    }
+
+    /// Whether this device works on tasks like this one, and would soon be done with all that are left.
+    fn runs_out_of_work(&self, spec: &TaskSpec) -> bool {
+        let (me, now) = (self.env.me(), self.env.now());
+        let Some(usual) = self.coordinator.runs.usual(&spec.task_type, now) else { return false };
+        let places = self
+            .coordinator
+            .leased_to(me)
+            .filter_map(|task| (self.env.data_reader().job)(self.store.get(task)?.spec()));
+        let following = places.map(|place| place.following).min().unwrap_or(0);
+
+        let running = u64::from(self.coordinator.counted_at(me).0);
+        let left =
+            following.max(self.coordinator.queue.worth(usual, &self.coordinator.runs, now)).saturating_add(running);
+        let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks);
+        running > 0 && usual.0.saturating_mul(left) <= RECALL_LEAD.0 * slots
     }
 }

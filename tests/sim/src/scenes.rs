@@ -146,6 +146,12 @@ pub const ALL: &[Scene] = &[
     Scene { name: "large-files", about: "sending a file takes longer than the whole job", draw: jobs::large_files },
     Scene { name: "a-very-slow-link", about: "transfers take far longer than expected", draw: jobs::slow_link },
     Scene { name: "fetching-ahead", about: "a device fetches the file of each command", draw: jobs::fetch_ahead },
+    Scene {
+        name: "late-files",
+        about: "short commands wait for slow transfers",
+        draw: jobs::short_commands_on_a_slow_link,
+    },
+    Scene { name: "a-map-and-a-card", about: "a map runs beside a slow disk", draw: jobs::map_beside_a_busy_card },
     Scene { name: "a-busy-card", about: "the only other device has a slow disk", draw: jobs::busy_card },
     Scene {
         name: "two-submitters",

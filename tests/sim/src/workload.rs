@@ -5,7 +5,7 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
 use crate::rng::SimRng;
 use rc_scheduler::{
-    Backoff, BatchId, BlobHash, BlobRef, DataReader, DeviceId, ErrorClass, NewTask, Priority, Requirements,
+    Backoff, BatchId, BlobHash, BlobRef, DataReader, DeviceId, ErrorClass, JobPlace, NewTask, Priority, Requirements,
     RetryPolicy, Status, TaskId, TaskSpec, TimeSpan,
 };
 use serde::{Deserialize, Serialize};
@@ -155,7 +155,14 @@ const WARM_KEY: u32 = 7;
 /// Every outcome names the process; that counts only for tasks that ask for it.
 #[must_use]
 pub fn warm_reader() -> DataReader {
-    DataReader { warm: warm_process, results: |_| [(WARM_KEY, 0)].into(), ..DataReader::default() }
+    DataReader { warm: warm_process, results: |_| [(WARM_KEY, 0)].into(), job: map_place, ..DataReader::default() }
+}
+
+/// The `extra` of a task of `map`.
+pub const OF_MAP: &[u8] = b"map";
+
+fn map_place(spec: &TaskSpec) -> Option<JobPlace> {
+    (*spec.extra == *OF_MAP).then(JobPlace::default)
 }
 
 /// The process that a task asks for.

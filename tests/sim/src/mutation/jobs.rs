@@ -33,6 +33,14 @@ mutations! {
         "holder/hand_back.rs": "if back.to == granter &&" => "if !MUTANT && back.to == granter &&";
     }
 
+    "overdue files are recalled only for idle cores" breaks "28f" in Scene("late-files") => {
+        "coordinator/transfers.rs": "takes_all |= transfer" => "takes_all |= !MUTANT && transfer";
+    }
+
+    "an end of a map waits as long as any other" breaks "25" in Scene("a-map-and-a-card") => {
+        "coordinator/next_action.rs": "|| (self.env.data_reader().job)" => "|| !MUTANT && (self.env.data_reader().job)";
+    }
+
     "a file leaves only when a slot is free" breaks "28f" in Scene("fetching-ahead") => {
         "holder/credit/window.rs": "if self.holder.fetches_ahead {" => "if !MUTANT && self.holder.fetches_ahead {";
     }

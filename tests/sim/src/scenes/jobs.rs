@@ -6,7 +6,7 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{COMMAND, PHOTO, TaskScript};
+use crate::workload::{COMMAND, OF_MAP, PHOTO, TaskScript};
 use rc_scheduler::TaskSpec;
 use rc_scheduler::reservation::CORES_FIELD;
 
@@ -106,6 +106,14 @@ pub(super) fn slow_link(seed: u64) -> Scenario {
     with_files(seed, 3, PHOTO, 60 * SECOND)
 }
 
+/// The commands are shorter than the pause between two recalls. The first device alone takes up to 3.6 s.
+pub(super) fn short_commands_on_a_slow_link(seed: u64) -> Scenario {
+    let mut scenario = slow_link(seed);
+    scenario.scripts.values_mut().for_each(|script| script.length = 300 * MS);
+    scenario.told_by = Some(BEGIN + 3_800 * MS);
+    scenario
+}
+
 /// The first device runs nothing. Without overlap, the other one would take 12 times 2.6 s.
 pub(super) fn fetch_ahead(seed: u64) -> Scenario {
     let mut scenario = with_files(seed, 2, PHOTO, 800 * MS);
@@ -123,5 +131,13 @@ pub(super) fn busy_card(seed: u64) -> Scenario {
     (scenario.class, scenario.devices[1].speed_permille) = (FaultClass::SlowDisk, None);
     put(&mut scenario, CALM_BEFORE, InjectedFault::Disk(1, 9 * SECOND));
     scenario.told_by = Some(BEGIN + 3_500 * MS);
+    scenario
+}
+
+/// The end is there as soon as the submit, which waits 2 s for that disk, is answered.
+pub(super) fn map_beside_a_busy_card(seed: u64) -> Scenario {
+    let mut scenario = busy_card(seed);
+    scenario.scripts.values_mut().for_each(|script| script.spec.extra = OF_MAP.into());
+    scenario.told_by = Some(BEGIN + 2_500 * MS);
     scenario
 }
