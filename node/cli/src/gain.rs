@@ -21,7 +21,7 @@ const SHORT_SECONDS: f64 = 0.05;
 /// The last attempt of a task.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskRun {
-    task: String,
+    pub(crate) task: String,
     pub(crate) device: String,
     pub(crate) seconds: f64,
     usage: Option<UsageView>,

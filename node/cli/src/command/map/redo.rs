@@ -8,7 +8,11 @@ use rc_node_model::api::{ArrivalQuery, PeerView};
 use rc_node_model::routes::ARRIVAL;
 use rc_node_model::states::DeviceState;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// The time after which a transfer shows its rate, and the pause between two looks.
@@ -16,7 +20,43 @@ const LOOK_FIRST: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The transfer goes on unless it takes this many times as long as the command.
 const MARGIN: f64 = 1.5;
-const GROUP_BYTES: u64 = 256 << 10;
+/// Results arrive in parts of this length. Longer ones from one device take turns, so that the first arrive early.
+const PART_BYTES: u64 = 256 << 10;
+
+/// The results that one device has to send.
+#[derive(Debug, Default)]
+struct ResultQueue {
+    turn: Mutex<()>,
+    /// The id of each task with the bytes that are missing, the oldest first.
+    missing: RefCell<Vec<(String, u64)>>,
+    /// The latest rate in bytes a second.
+    rate: Cell<Option<f64>>,
+}
+
+impl ResultQueue {
+    /// The seconds until the results of a task are here; `None` unless they are the last, which gain most from a repeat.
+    fn seconds_until(&self, task: &str) -> Option<f64> {
+        let missing = self.missing.borrow();
+        let bytes = missing.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
+        self.rate.get().filter(|_| missing.last().is_some_and(|(last, _)| last == task)).map(|rate| bytes as f64 / rate)
+    }
+
+    /// Notes how far the results of a task are, while they arrive.
+    async fn measure(&self, mut client: ApiClient, task: &str, files: &OutputFiles) -> Infallible {
+        let (began, query) = (Instant::now(), ArrivalQuery::of_blobs(files.stored_blobs(), None));
+        tokio::time::sleep(LOOK_FIRST).await;
+        loop {
+            if let Ok(arrival) = client.call(ARRIVAL.call().query(&query)).await {
+                // The next part may be nearly here.
+                let done = (arrival.bytes_done + PART_BYTES) as f64;
+                let left = if arrival.is_complete { 0 } else { result_bytes(files).saturating_sub(arrival.bytes_done) };
+                self.rate.set((!arrival.is_complete).then(|| done / began.elapsed().as_secs_f64()).or(self.rate.get()));
+                self.missing.borrow_mut().iter_mut().filter(|(id, _)| id == task).for_each(|(_, bytes)| *bytes = left);
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+}
 
 /// The state of one `map`.
 #[derive(Debug, Default)]
@@ -26,6 +66,8 @@ pub(super) struct LocalRedo {
     /// The commands under way, and those among them that wait for their results.
     pub(super) under_way: Cell<usize>,
     fetching: Cell<usize>,
+    /// By the id of the device.
+    queues: RefCell<BTreeMap<String, Rc<ResultQueue>>>,
     has_worked_here: Cell<bool>,
     has_given_up: Cell<bool>,
 }
@@ -55,15 +97,25 @@ impl LocalRedo {
     ) -> Option<T> {
         let is_here = |run: &&TaskRun| self.peer(|peer| peer.id == run.device, |peer| Some(peer.me)) == Some(true);
         self.has_worked_here.update(|has| has || run.iter().any(is_here));
-        let Some(run) = run.filter(|run| !is_here(run) && files.stored_blobs().next().is_some()) else {
-            return Some(fetch.await);
+        let may_repeat = !self.peers.borrow().is_empty() && files.stored_blobs().next().is_some();
+        let Some(run) = run.filter(|run| may_repeat && !is_here(run)) else { return Some(fetch.await) };
+
+        let queue = Rc::clone(self.queues.borrow_mut().entry(run.device.clone()).or_default());
+        let in_turn = async {
+            let _turn = if result_bytes(files) > PART_BYTES { Some(queue.turn.lock().await) } else { None };
+            tokio::select! {
+                fetched = Box::pin(fetch) => fetched,
+                never = Box::pin(queue.measure(client, &run.task, files)) => match never {},
+            }
         };
 
         self.fetching.update(|count| count + 1);
+        queue.missing.borrow_mut().push((run.task.clone(), result_bytes(files)));
         let fetched = tokio::select! {
-            fetched = Box::pin(fetch) => Some(fetched),
-            () = Box::pin(self.is_sooner_here(client, run, files)) => None,
+            fetched = in_turn => Some(fetched),
+            () = self.is_sooner_here(run, &queue) => None,
         };
+        queue.missing.borrow_mut().retain(|(task, _)| *task != run.task);
         self.fetching.update(|count| count - 1);
         self.has_given_up.update(|has| has || fetched.is_none());
         fetched
@@ -77,24 +129,17 @@ impl LocalRedo {
         (is_idle && self.has_worked_here.get()).then(|| run.seconds * f64::from(there) / f64::from(speed))
     }
 
-    async fn is_sooner_here(&self, mut client: ApiClient, run: &TaskRun, files: &OutputFiles) {
-        let (began, query) = (Instant::now(), ArrivalQuery::of_blobs(files.stored_blobs(), None));
-        tokio::time::sleep(LOOK_FIRST).await;
-        while !self.peers.borrow().is_empty() {
-            if self.seconds_here(run).is_some()
-                && let Ok(arrival) = client.call(ARRIVAL.call().query(&query)).await
-                && !arrival.is_complete
-            {
-                // Data arrives in groups, and the next one may be nearly here.
-                let share = (arrival.bytes_done + GROUP_BYTES) as f64 / result_bytes(files).max(2 * GROUP_BYTES) as f64;
-                let left = began.elapsed().as_secs_f64() * (1.0 / share - 1.0);
-                if self.seconds_here(run).is_some_and(|here| left > MARGIN * here) {
-                    return;
-                }
-            }
+    async fn is_sooner_here(&self, run: &TaskRun, queue: &ResultQueue) {
+        loop {
             tokio::time::sleep(LOOK_EVERY).await;
+            if queue
+                .seconds_until(&run.task)
+                .zip(self.seconds_here(run))
+                .is_some_and(|(left, here)| left > MARGIN * here)
+            {
+                return;
+            }
         }
-        std::future::pending().await
     }
 }
 
