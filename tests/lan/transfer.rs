@@ -207,3 +207,19 @@ fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
         assert!(!log.contains("does not answer"), "{log}");
     }
 }
+
+#[test]
+fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
+    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    start(&mut lan, 2);
+    slow(&mut lan, 1);
+
+    // The small files would fit into their tasks, and the large ones into the buffer of a socket.
+    for (count, bytes) in [(120, 20_000), (30, 400_000)] {
+        let attic = &lan.hosts[ATTIC];
+        attic.run(&format!("rm -f *.in; for n in $(seq {count}); do head -c {bytes} /dev/urandom > $n.in; done"));
+        let said = attic.say("rc-node map 'sleep 0.1; wc -c < {}' *.in");
+        assert!(said.code == 0 && !said.err.contains("does not answer"), "{said:?}");
+        assert_eq!(said.out.lines().count(), count);
+    }
+}

@@ -2,6 +2,7 @@
 //! under way, so neither memory nor the room for blobs limits their number.
 
 mod commit;
+mod inline_window;
 mod inputs;
 mod job;
 mod names;
@@ -156,7 +157,7 @@ impl MapRun<'_> {
         let work = *work;
         let mut room = InFlightLimits::new(*jobs, room_for_files(session).await?);
         session.client.set_takes_inline(true);
-        work.inline_room.set(inline_room(&mut session.client).await);
+        look_at_cluster(work, &mut session.client).await;
         let mut running = FuturesUnordered::new();
         let mut software = Box::pin(work.preparing(std::future::pending::<()>()));
         let mut clients: Vec<ApiClient> = Vec::new();
@@ -214,15 +215,10 @@ impl MapRun<'_> {
                     next = (!plan.names.is_empty()).then(|| (plan.names, plan.bytes, report.next_turn()));
                 }
                 _ = tick.tick() => {
-                    // The node may be about to start again.
-                    if let Ok(peers) = session.client.call(PEERS.call()).await {
+                    if let Some(peers) = look_at_cluster(work, &mut session.client).await {
                         room.usual = slots(&peers);
                         note_outages(&peers, &mut online, report);
-                        if work.command.may_run_again_here() {
-                            work.redo.peers.replace(peers);
-                        }
                     }
-                    work.inline_room.set(inline_room(&mut session.client).await);
                     let task = work.tasks.borrow().values().next().cloned();
                     match task {
                         Some(task) => match stuck.look(session, &task, report).await {
@@ -260,10 +256,27 @@ async fn room_for_files(session: &mut NodeSession) -> Result<u64, CliError> {
     Ok(session.client.call(BLOBS.call()).await?.max_bytes / ROOM_SHARE)
 }
 
+/// Tells the jobs what the cluster is like now. Returns its devices, unless the node is about to start again.
+async fn look_at_cluster(work: &MapContext, client: &mut ApiClient) -> Option<Vec<PeerView>> {
+    let room = inline_room(client).await;
+    work.inline.borrow_mut().room = room;
+
+    let peers = client.call(PEERS.call()).await.ok()?;
+    work.inline.borrow_mut().is_alone = peers.iter().all(|peer| peer.me || !is_online(peer) || peer.only_submits());
+    if work.command.may_run_again_here() {
+        work.redo.peers.replace(peers.clone());
+    }
+    Some(peers)
+}
+
+fn is_online(peer: &PeerView) -> bool {
+    !matches!(peer.state(), Some(DeviceState::NotResponding | DeviceState::Offline))
+}
+
 /// Names the devices that were `online` at the last look, and no longer answer.
 fn note_outages(peers: &[PeerView], online: &mut BTreeSet<String>, report: &mut MapReport) {
     for peer in peers {
-        if !matches!(peer.state(), Some(DeviceState::NotResponding | DeviceState::Offline)) {
+        if is_online(peer) {
             online.insert(peer.name.clone());
         } else if online.remove(&peer.name) {
             let effect =

@@ -124,6 +124,8 @@ struct MapJob<'a> {
     inputs: JobInputs,
     /// The blobs that it still uses.
     held: Vec<String>,
+    /// Its share of the [window](super::inline_window) for small files.
+    inline_bytes: u64,
     notices: Vec<PendingNotice>,
 }
 
@@ -147,14 +149,27 @@ impl MapContext {
         let (turn, inputs) = (self.turns.enter(number, ordered.cloned().collect()), JobInputs::default());
         let (name, given, notices) = (shown(names), Vec::new(), Vec::new());
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
-        let mut job =
-            MapJob { work: self, client, number, name, layout, marks, turn, given, inputs, held: Vec::new(), notices };
+        let mut job = MapJob {
+            work: self,
+            client,
+            number,
+            name,
+            layout,
+            marks,
+            turn,
+            given,
+            inputs,
+            held: Vec::new(),
+            inline_bytes: 0,
+            notices,
+        };
         job.note_differences(typed);
         let (mut again, mut runs_here) = (0, false);
         let mut finished = loop {
             job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
             let end = job.run_once(runs_here).await;
             self.tasks.borrow_mut().remove(&number);
+            self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
             self.uploads.put_back(job.client, job.held.drain(..)).await;
             job.given.clear();
             match end? {
@@ -261,6 +276,16 @@ impl MapJob<'_> {
         }
     }
 
+    /// Tells the window for small files whether the link keeps up.
+    fn note_copies(&self, view: &ResultView, left: &OutputFiles) {
+        let mut window = self.work.inline.borrow_mut();
+        window.note_results(super::redo::result_bytes(left));
+        // A result with blobs counts as stored on one disk, however fast the link is.
+        if left.stored_blobs().next().is_none() {
+            window.note_end(self.inline_bytes, view.disks);
+        }
+    }
+
     /// Fetches and writes the results of a task that has ended.
     async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
         let (work, task) = (self.work, view.task_id.clone());
@@ -276,6 +301,7 @@ impl MapJob<'_> {
             JobFailure { why: why(view), lines: if is_repeated { String::new() } else { lines } }
         });
         let left = OutputFiles::of(view.result.as_deref());
+        self.note_copies(view, &left);
         self.notices.extend(left.older_device(view.device.as_deref()));
         let mut commit = ResultCommit::new(
             work,

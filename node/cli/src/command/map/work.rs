@@ -1,5 +1,6 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one command.
 
+use super::inline_window::InlineWindow;
 use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
 use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
@@ -25,7 +26,7 @@ use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
-use rc_node_model::inline_files::{InlineInputs, InlineRoom};
+use rc_node_model::inline_files::InlineInputs;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -93,7 +94,7 @@ pub(super) struct MapContext {
     pub(super) inputs: InputCache,
     pub(super) submitter: TaskSubmitter,
     /// The room for files inside a task. `watch` uses none, because a key needs the same task in every version.
-    pub(super) inline_room: Cell<InlineRoom>,
+    pub(super) inline: RefCell<InlineWindow>,
     /// The tasks that have not ended, by the number of their command.
     pub(super) tasks: RefCell<BTreeMap<u64, String>>,
     /// The outage of the node was reported already.
@@ -109,22 +110,8 @@ impl MapContext {
         client.set_trace(request::trace_of(command.task_flags.traceparent));
         client.set_takes_inline(true);
         let (place, journal, submitter) = (place.clone(), RefCell::new(journal), TaskSubmitter::start(client));
-        let (turns, uploads, unsynced, inline_room, tasks, waits, total, redo) = Default::default();
-        Self {
-            place,
-            command,
-            journal,
-            turns,
-            uploads,
-            unsynced,
-            inputs,
-            submitter,
-            inline_room,
-            tasks,
-            waits,
-            total,
-            redo,
-        }
+        let (turns, uploads, unsynced, inline, tasks, waits, total, redo) = Default::default();
+        Self { place, command, journal, turns, uploads, unsynced, inputs, submitter, inline, tasks, waits, total, redo }
     }
 
     /// A client for one command at a time.

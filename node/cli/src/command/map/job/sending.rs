@@ -17,7 +17,7 @@ use crate::stored::{HASHES_DIR, NodeBlobs};
 use crate::system::open_current;
 use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_model::command_payload::CommandFile;
-use rc_node_model::inline_files::InlineInputs;
+use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use rc_node_tree::FileList;
 use rc_scheduler::shell_word;
 use std::fs::{File, Metadata};
@@ -42,8 +42,8 @@ impl MapJob<'_> {
             Ok(files) => files,
             Err(why) => return Ok(Err(why)),
         };
-        files.inline = InlineInputs::new(self.work.inline_room.get());
-        files.is_for_new_devices = self.work.inline_room.get().bytes > 0;
+        files.inline = InlineInputs::new(self.admit_inline());
+        files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.input.spec.text_bytes());
         let (named, room) = (self.layout.named.clone(), SINGLE_FILES_MAX.saturating_sub(files.sent.len()));
         let goes = |named: &&NamedFile| named.access == FileAccess::Any && source_of(named).is_file();
@@ -73,6 +73,17 @@ impl MapJob<'_> {
         self.inputs.hidden.clone_from(&files.hidden);
         files.following = self.work.total.get().saturating_sub(self.number);
         Ok(Ok(files))
+    }
+
+    /// The room for files inside the task.
+    fn admit_inline(&mut self) -> InlineRoom {
+        let mut window = self.work.inline.borrow_mut();
+        let lengths = self.layout.files().filter_map(|file| Some(file.metadata().ok()?.len()));
+        let small = lengths.filter(|bytes| *bytes <= window.room.bytes).sum();
+
+        let (room, bytes) = window.admit(small);
+        self.inline_bytes = bytes;
+        room
     }
 
     /// Adds a file that the command names to `files`, if it has to go along; or marks it for the common directory.
