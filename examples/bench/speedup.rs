@@ -14,9 +14,8 @@ use std::time::Instant;
 
 const SLOWNESS: [f64; 3] = [1.0, 2.0, 6.0];
 const SLOTS: usize = 2;
-const LIMIT: &str = "root tbf rate 40mbit burst 64kb latency 50ms";
-/// The payload on such a link, in kB a second.
-const LINK_KB_PER_S: f64 = 4_750.0;
+/// The payload of a link for each Mbit/s, in kB a second.
+const KB_PER_S_PER_MBIT: f64 = 118.75;
 /// The share of a core that the first device gets under [`JobSetting::CpuQuotas`].
 const QUOTA: f64 = 0.9;
 const QUOTA_PERIOD_US: f64 = 20_000.0;
@@ -29,6 +28,14 @@ enum JobSetting {
     CpuQuotas,
     /// They sleep, and all traffic in any direction shares the 40 Mbit/s, as on Wi-Fi.
     SharedLink,
+    /// They sleep, and the link has 2 Mbit/s.
+    SlowLink,
+}
+
+impl JobSetting {
+    fn mbit(self) -> f64 {
+        if self == Self::SlowLink { 2.0 } else { 40.0 }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -50,7 +57,7 @@ const fn job(
     SpeedupJob { name, files, input_kb, seconds, result_kb, setting }
 }
 
-const JOBS: [SpeedupJob; 7] = [
+const JOBS: [SpeedupJob; 9] = [
     job("notes", (300, 20, 0.1, 1), JobSetting::Plain),
     job("photos", (80, 3_000, 0.3, 200), JobSetting::Plain),
     job("checksums", (24, 40_000, 0.4, 1), JobSetting::Plain),
@@ -58,6 +65,8 @@ const JOBS: [SpeedupJob; 7] = [
     job("unpack", (20, 100, 1.0, 20_000), JobSetting::Plain),
     job("cpu", (60, 200, 0.6, 20), JobSetting::CpuQuotas),
     job("wifi", (60, 2_000, 0.5, 1_000), JobSetting::SharedLink),
+    job("far_notes", (120, 20, 0.1, 1), JobSetting::SlowLink),
+    job("far_scans", (40, 300, 0.3, 20), JobSetting::SlowLink),
 ];
 
 pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
@@ -133,10 +142,11 @@ fn cluster(job: SpeedupJob) -> BenchResult<Lan> {
     });
 
     let switch = lan.net.switch();
+    let limit = format!("root tbf rate {}mbit burst 64kb latency 50ms", job.setting.mbit());
     if job.setting == JobSetting::SharedLink {
         // Every packet crosses one limited wire before it reaches the switch.
         output_of(&format!(
-            "ip -n {switch} link add name air up type ifb && tc -n {switch} qdisc add dev air {LIMIT}"
+            "ip -n {switch} link add name air up type ifb && tc -n {switch} qdisc add dev air {limit}"
         ))?;
         for port in 0..SLOWNESS.len() {
             let redirect = "parent ffff: u32 match u32 0 0 action mirred egress redirect dev air";
@@ -144,8 +154,8 @@ fn cluster(job: SpeedupJob) -> BenchResult<Lan> {
             output_of(&format!("tc -n {switch} filter add dev p{port} {redirect}"))?;
         }
     } else {
-        output_of(&format!("tc -n {} qdisc add dev eth0 {LIMIT}", lan.net.host(0)))?;
-        output_of(&format!("tc -n {switch} qdisc add dev p0 {LIMIT}"))?;
+        output_of(&format!("tc -n {} qdisc add dev eth0 {limit}", lan.net.host(0)))?;
+        output_of(&format!("tc -n {switch} qdisc add dev p0 {limit}"))?;
     }
     Ok(lan)
 }
@@ -160,7 +170,8 @@ fn output_of(line: &str) -> BenchResult<String> {
 
 /// The seconds of a schedule that gives each file to the slot that brings its result back first.
 fn ideal(job: SpeedupJob) -> f64 {
-    let [there, back] = [job.input_kb, job.result_kb].map(|kb| f64::from(kb) / LINK_KB_PER_S);
+    let [there, back] =
+        [job.input_kb, job.result_kb].map(|kb| f64::from(kb) / (KB_PER_S_PER_MBIT * job.setting.mbit()));
     let (mut free, mut link, mut link_back, mut last) = ([0.0_f64; SLOWNESS.len() * SLOTS], 0.0, 0.0, 0.0_f64);
     for _ in 0..job.files {
         let remote = |slot: usize, seconds: f64| if slot < SLOTS { 0.0 } else { seconds };
