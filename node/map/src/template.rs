@@ -203,7 +203,14 @@ impl CommandTemplate {
 
     /// Whether `~/NAME` or `/tmp/NAME` means a place on this device to the command, and no temporary file.
     pub fn means_local(&self, place: &str) -> bool {
-        place.starts_with('~') || self.command.contains(place) && std::path::Path::new(place).is_dir()
+        // A temporary file is named again, when it is read.
+        let is_named_after_file = |word: &ShellWord<ReplacementString>| {
+            matches!(&word.pieces[..], [WordPiece::Text(start), WordPiece::Placeholder(_), ..]
+                if place.starts_with(start.as_str()) && start.starts_with("/tmp/") && self.command.matches("/tmp/").count() == 1)
+        };
+        place.starts_with('~')
+            || self.command.contains(place) && std::path::Path::new(place).is_dir()
+            || self.line.words.iter().any(is_named_after_file)
     }
 
     fn runs(&self, program: &str) -> bool {
