@@ -116,6 +116,7 @@ async fn data_is_no_link_for_programs_that_would_notice() {
             let seen = rig.run(path, "find . -type f; tar cf - . | tar xOf -").await.unwrap();
             assert_eq!(seen, format!("./{path}\n{PROGRAM}"), "{:?}", rig.cell.tier);
         }
+        assert_eq!(rig.run("a", "gzip -k a && gzip -dc a.gz").await.unwrap(), PROGRAM, "{:?}", rig.cell.tier);
     }
 }
 

@@ -16,6 +16,8 @@ use rc_node_model::task_types::data::DataKind;
 /// Programs and functions that act on a symbolic link itself, and not on its target.
 const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
     mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
+/// Programs that refuse a file with a second name, or store it as a link. They read all of it, so a copy costs little more.
+const COUNT_LINKS: &str = "bzip2 gzip tar xz";
 /// Programs and functions that change the names of a file.
 const MOVERS: [&str; 7] = ["mv", "rm", "ln", "os.rename", "os.replace", "os.remove", "shutil.move"];
 /// Most bytes of a script that are searched for them.
@@ -68,10 +70,10 @@ pub(crate) fn command_text(payload: &CheckedCommand, work: &Path, is_input: impl
     words.chain(["Makefile"]).filter_map(script).fold(payload.argv.join(" "), |text, script| text + "\n" + &script)
 }
 
-/// Whether a command with this text may tell a symbolic link from its target.
-fn notices_links(text: &str) -> bool {
+/// Whether a command with this text names one of these programs.
+fn names_any(text: &str, programs: &str) -> bool {
     let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-    words.any(|word| LINK_AWARE.split(' ').any(|aware| aware == word))
+    words.any(|word| programs.split(' ').any(|program| program == word))
 }
 
 /// Whether a command with this text moves, removes or hard-links this path, none of which works with a mount point.
@@ -92,7 +94,10 @@ impl DataPlacement {
 
     /// The placement for a command with this [text](command_text); `None` if the link stays.
     pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
-        let needs_files = cfg!(windows) || notices_links(text);
+        let needs_files = cfg!(windows) || names_any(text, LINK_AWARE);
+        if self.view.kind != DataKind::Directory && names_any(text, COUNT_LINKS) {
+            return Some(Self { method: DataMethod::Copy, ..self });
+        }
         let is_near = system::is_on_one_file_system(self.view.dir(), work);
         match (self.method, is_moved(&self.path, text)) {
             (_, true) if !needs_files => return None,
