@@ -149,14 +149,14 @@ fn no_shell_runs_a_variable_or_a_result_of_a_flow() {
         let run = |script: &str, value: &str| {
             let source = json!({ "payload": { "argv": ["printf", "%s", value] } });
             let tasks = json!({ "source": source, "user": { "payload": { "command": script } } });
-            let variables = json!({ "v": null, "own": "$(echo own)" });
+            let variables = json!({ "own": "$(echo own)" });
             let flow = json!({ "variables": variables, "defaults": { "task_type": "command" }, "tasks": tasks });
             std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
             std::fs::write(place.here.join("value"), json!(value).to_string()).expect("room");
 
-            let line =
-                r#"rc-node flow run flow.json --set "v=$(cat value)" >&2; rc-node batch results last --wait -o json"#;
-            place.run(line).json()[1]["output"].as_str().unwrap_or_default().to_owned()
+            let set = if script.contains("{{v}}") { r#"--set "v=$(cat value)""# } else { "" };
+            let line = format!("rc-node flow run flow.json {set} >&2; rc-node batch results last --wait -o json");
+            place.run(&line).json()[1]["output"].as_str().unwrap_or_default().to_owned()
         };
 
         // The shell's own variables are the oracle for results.
@@ -171,6 +171,8 @@ fn no_shell_runs_a_variable_or_a_result_of_a_flow() {
             ("printf '<%s>' {{v}}", "a (1); echo RAN", "<a (1); echo RAN>"),
             ("printf '<%s>' '{{v}}' \"{{v}}\"", "it's $(id)", "<it's $(id)><it's $(id)>"),
             ("cat <<'END'\n{{tasks.source.stdout}}\nEND", "$(id)\nb", "$(id)\nb"),
+            ("echo > {{v}}; ls", "my notes", "my notes"),
+            ("echo > {{tasks.source.stdout}}.out; ls", "a\n", "a.out"),
             // These worked in 0.2.0.
             ("printf '<%s>' {{v}} {{own}}", "-f 'a(b) c'", "<-f><a(b) c><own>"),
             ("cd . && {{v}}", "echo a | tr a b", "b"),

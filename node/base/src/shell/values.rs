@@ -206,6 +206,11 @@ impl ValuePlace<'_> {
         self.is_whole_word() && self.word().is_some_and(|word| word.role == WordRole::Program)
     }
 
+    /// Whether it is part of the name after `<`, `>` or `>>`.
+    fn names_file(&self) -> bool {
+        self.word().is_some_and(|word| matches!(word.role, WordRole::Input | WordRole::Truncated | WordRole::Appended))
+    }
+
     fn is_whole_command(&self) -> bool {
         let command = self.word().map(|word| word.command);
         self.is_program()
@@ -245,6 +250,9 @@ impl ValuePlace<'_> {
             (ValueSource::Lines, Some(ShellQuoting::Bare)) if self.is_whole_command() => true,
             (ValueSource::Lines, _) => is_inert(value, quoting.unwrap_or(ShellQuoting::Bare)),
             (_, Some(ShellQuoting::Bare)) if self.is_program() => true,
+            (ValueSource::Words, Some(ShellQuoting::Bare)) if self.names_file() && !value.contains(['\'', '"']) => {
+                !value.contains(' ') && is_words(value, ShellQuoting::Bare)
+            }
             (_, None) => self.is_whole_line() || !has_substitution(value),
             (_, Some(ShellQuoting::Document)) if let Some(end) = self.quoted_delimiter() => {
                 value.lines().all(|line| line.trim() != end)
@@ -275,7 +283,10 @@ fn protect_script(script: &str, values: &mut [WordEdit], source: ValueSource) ->
         let variable = format!("{}{index}", source.prefix());
         let place = ValuePlace { line: &line, index, before: &script[..range.start] };
         if let Some(reference) = place.reference(&variable, value, source)? {
-            assignments += &assignment(&variable, std::mem::replace(value, reference).as_bytes());
+            let value = std::mem::replace(value, reference);
+            let is_output = source == ValueSource::Results && place.quoting() == Some(ShellQuoting::Bare);
+            let value = if is_output { value.trim_end_matches('\n') } else { &value };
+            assignments += &assignment(&variable, value.as_bytes());
         }
     }
     Ok(assignments)

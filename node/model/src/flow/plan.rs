@@ -290,6 +290,10 @@ impl<'a> FlowPlanner<'a> {
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
+                // Those that need protection are filled in early.
+                let words = ["command", "argv"].into_iter().filter_map(|name| field.value.get(name));
+                self.used.extend(words.flat_map(script_values::variables_in).filter(|name| !own.contains_key(name)));
+
                 let value_of = |name: &str| own.get(name).or(self.variables.get(name));
                 let is_given = |name: &str| own.contains_key(name) || self.set.contains(name);
                 let payload = script_values::protected(&field.value, value_of, is_given)?;

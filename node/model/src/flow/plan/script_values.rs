@@ -9,7 +9,7 @@ use rc_node_base::shell::values::{ValueSource, WordUse, uses};
 use std::collections::BTreeSet;
 
 /// The names of the variables in a text, or in a list of texts.
-fn variables_in(node: &DocumentNode) -> Vec<String> {
+pub(super) fn variables_in(node: &DocumentNode) -> Vec<String> {
     let name = |part| if let StringPart::Variable(name) = part { Some(name) } else { None };
     match &node.kind {
         DocumentValue::Text(text) => parts(text).into_iter().flatten().filter_map(name).collect(),
