@@ -187,6 +187,27 @@ fn no_shell_runs_a_variable_or_a_result_of_a_flow() {
 }
 
 #[test]
+fn a_flow_is_checked_for_files_that_cannot_arrive() {
+    on_node(|place| {
+        let validate = |second: serde_json::Value| {
+            let first = json!({ "payload": { "command": "seq 3 > rows", "out": ["rows"] } });
+            let tasks = json!({ "a": first, "b": { "after": ["a"], "payload": second } });
+            let flow = json!({ "defaults": { "task_type": "command" }, "tasks": tasks });
+            std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
+            place.run("rc-node flow validate flow.json")
+        };
+
+        let said = validate(json!({ "command": "cat rows | wc -l" }));
+        assert!(said.code == 0 && said.err.contains("{{tasks.a.result.files}}"), "{said:?}");
+        assert_eq!(validate(json!({ "command": "wc rows", "in": "{{tasks.a.result.files}}" })).err, "");
+        assert_eq!(validate(json!({ "command": "seq 4 > rows", "out": ["rows"] })).err, "");
+
+        let said = validate(json!({ "command": "date > ../day", "out": ["../day"] }));
+        assert!(said.code == 2 && said.err.contains("lies outside"), "{said:?}");
+    });
+}
+
+#[test]
 fn every_verb_finds_an_input_by_its_absolute_path() {
     rc_rig::needs!(Python);
     on_node(|place| {

@@ -1,5 +1,6 @@
 //! `flow`: runs tasks that depend on each other; checks and draws flows, and shows the state of each task.
 
+mod checks;
 mod files;
 
 use super::batch::{BatchWaitOutcome, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
@@ -107,6 +108,7 @@ pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan
     let table = files.table(&mut InputStager::default())?.map(|table| DocumentNode::at(root.place, table));
     let plan = plan.with_files(table.as_ref()).map_err(refused)?;
     flow_tasks(&plan).map_err(refused)?;
+    checks::check_files(&plan).map_err(refused)?;
     Ok((root, plan, files))
 }
 

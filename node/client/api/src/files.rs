@@ -28,7 +28,7 @@ pub use rc_node_map::file_system::{database_log, hash_of};
 pub use rc_node_map::layout::without_data;
 pub use save::{FileSaver, backup_notice, why_none};
 pub use sent::{NO_HASH, SentFile, list_files, stand_in};
-pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data};
+pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
 pub use stager::{InlineShare, InputSource, InputStager, STDIN};
 pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup};
 

@@ -69,6 +69,15 @@ pub fn as_data(CommandFile { blob, bytes, directory, executable, path }: Command
     DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
 }
 
+/// Refuses patterns of results that no file of the command can match.
+pub fn check_outs(outs: &[String], may_save_above: bool) -> Result<(), FilesError> {
+    let is_outside =
+        |out: &&String| out.starts_with('/') || out.starts_with("~/") || out.starts_with("../") && !may_save_above;
+    let Some(out) = outs.iter().find(is_outside) else { return Ok(()) };
+    let hint = "start in a directory above the results, and name them by a relative path";
+    Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint))
+}
+
 impl DataSpec {
     /// Reads `URL` or `URL:NAME`.
     pub fn of_url(word: &str) -> Result<Self, FilesError> {
@@ -98,12 +107,7 @@ impl CommandSpec {
             let what = "--data cannot be the command's own directory, which is writable";
             return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
-        if let Some(out) = self.outs.iter().find(|out| {
-            out.starts_with('/') || out.starts_with("~/") || out.starts_with("../") && !naming.may_save_above
-        }) {
-            let hint = "start in a directory above the results, and name them by a relative path";
-            return Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint));
-        }
+        check_outs(&self.outs, naming.may_save_above)?;
 
         self.ins = naming.place(self.ins);
         let mut placed = naming.place(self.data.iter().filter_map(DataSpec::local).cloned().collect()).into_iter();
