@@ -1,6 +1,7 @@
 //! Services: replicas that stay, move and are replaced, as seen through a forwarded port.
 
 mod failures;
+mod servers;
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use rc_rig::device::Device;

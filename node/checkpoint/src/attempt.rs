@@ -265,7 +265,7 @@ impl AttemptCheckpoints {
             torn.extend(busy.into_iter().filter(|file| !file.survives_sigterm));
             process.terminate(processes).await;
             drop(frozen);
-            has_ended = timeout(grace, all_ended(process, processes)).await.is_ok();
+            has_ended = timeout(grace, process.all_ended(processes)).await.is_ok();
         }
         let mut frozen = None;
         if !has_ended {
@@ -299,21 +299,6 @@ impl AttemptCheckpoints {
             self.sender.set_latest(note);
         }
         self.sender.send().await;
-    }
-}
-
-async fn all_ended(process: &mut SandboxedProcess, processes: &TaskProcesses) {
-    if !TaskProcesses::are_visible() {
-        return drop(process.wait().await);
-    }
-    let mut pause = Duration::from_millis(2);
-    loop {
-        sleep(pause).await;
-        let processes = processes.clone();
-        if !spawn_blocking(move || processes.is_any_alive()).await.unwrap_or(false) {
-            return;
-        }
-        pause = (pause * 2).min(Duration::from_millis(100));
     }
 }
 

@@ -71,6 +71,11 @@ impl InterruptListener {
         self.code = u8::try_from(128 + kind.as_raw_value()).unwrap_or(self.code);
     }
 
+    /// Stops listening for SIGHUP, which a closing terminal or session sends beside other signals, and more than once.
+    pub(super) fn ignore_hangup(&mut self) {
+        self.hangup = None;
+    }
+
     /// The exit code after a signal: 128 and its number, as if it had ended the process.
     pub(super) const fn code(&self) -> u8 {
         self.code

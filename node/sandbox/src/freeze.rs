@@ -1,10 +1,10 @@
 //! Holds all processes of a task still, tells which files they have open for writing, and asks them to end in a way
 //! that lets each of them finish. Does not know why.
 
-use super::SandboxTier;
 use super::tree::{self, members};
+use super::{SandboxTier, survivors};
 use rc_node_base::processes::ProcessStat;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
@@ -216,8 +216,27 @@ impl TaskProcesses {
 
     /// Whether any process has not ended.
     pub fn is_any_alive(&self) -> bool {
+        if !Self::are_visible() {
+            return Pid::from_raw(self.leader).is_some_and(|group| test_kill_process_group(group).is_ok());
+        }
         let pids = self.pids(&self.reasons());
         pids.into_iter().any(is_alive)
+    }
+
+    /// Remembers the processes while their parents live, adds the daemons with this tag or these marks, and ends a
+    /// suspension.
+    pub(super) fn prepare_stop(&self, tag: Option<u32>, marks: &[String]) {
+        let mut reasons = self.reasons();
+        if self.tier != SandboxTier::Namespaces {
+            reasons.terminated = self.pids(&reasons);
+            reasons.terminated.extend(survivors::find(proc(), tag, marks));
+        }
+        let is_suspended = reasons.is_suspended;
+        drop(reasons);
+
+        if is_suspended {
+            self.suspend(false);
+        }
     }
 
     /// Sends SIGTERM to each process. The init process of a namespace would kill them all when the first one has ended,

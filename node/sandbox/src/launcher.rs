@@ -262,7 +262,8 @@ impl Sandbox {
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
-            return self.plain.launch_as(program, self.other_user(), umask, channels.terminal).await;
+            let launched = self.plain.launch_as(program, self.other_user(), umask, channels.terminal).await;
+            return launched.map(|process| process.spared(channels.is_spared));
         }
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;

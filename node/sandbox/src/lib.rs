@@ -280,6 +280,8 @@ pub struct ProgramChannels {
     pub terminal: Option<WindowSize>,
     /// The node gets sockets in its network. Needs [`SandboxTier::Namespaces`], and no access to the device's network.
     pub sockets: bool,
+    /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
+    pub is_spared: bool,
     /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
     ///
     /// This field and the next one count only for [`SandboxTier::Namespaces`].

@@ -6,10 +6,12 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::mpsc;
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::spawn_blocking;
 
 use super::freeze::{SPARE_GROUP, TaskProcesses};
 use super::plain::LauncherRequest;
@@ -17,6 +19,10 @@ use super::platform::SpawnedProgram;
 use super::sys::convert;
 use super::{SandboxTier, SocketSource, TreeUsage, survivors, tree};
 use rc_node_base::usage::ResourceUsage;
+
+/// The pause between two looks for processes that were asked to end; it doubles.
+const END_PAUSE_MIN: Duration = Duration::from_millis(2);
+const END_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// How a process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +53,8 @@ pub struct SandboxedProcess {
     tier: SandboxTier,
     exit: Option<ProcessExit>,
     parent: ProcessParent,
+    /// The other processes are not killed when the leader ends.
+    is_spared: bool,
     /// The master of its pseudo-terminal, if it has one.
     terminal: Option<OwnedFd>,
     /// The way into its network, if that was asked for.
@@ -57,6 +65,15 @@ pub struct SandboxedProcess {
     pub stdout: Option<ChildStdout>,
     /// Standard error.
     pub stderr: Option<ChildStderr>,
+}
+
+/// Kills spared processes, which nothing else does once their leader has ended.
+struct KillOnDrop(Option<TaskProcesses>);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.iter().for_each(TaskProcesses::kill);
+    }
 }
 
 /// The parent of the process.
@@ -83,7 +100,7 @@ impl SandboxedProcess {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
         let parent = ProcessParent::Spawner(program);
         let (stdout, stderr) = (Some(stdout), Some(stderr));
-        Ok(Self { pid, tier, exit: None, parent, terminal: None, sockets: None, stdin, stdout, stderr })
+        Ok(Self { pid, tier, exit: None, parent, is_spared: false, terminal: None, sockets: None, stdin, stdout, stderr })
     }
 
     /// Takes over a child that leads a group. Must be called on a runtime.
@@ -102,6 +119,7 @@ impl SandboxedProcess {
             tier: SandboxTier::Limits,
             exit: None,
             parent,
+            is_spared: false,
             terminal: None,
             sockets: None,
             stdin: None,
@@ -116,6 +134,11 @@ impl SandboxedProcess {
 
     pub(super) fn with_terminal(mut self, master: Option<OwnedFd>) -> Self {
         self.terminal = master;
+        self
+    }
+
+    pub(super) fn spared(mut self, is_spared: bool) -> Self {
+        self.is_spared = is_spared;
         self
     }
 
@@ -179,18 +202,61 @@ impl SandboxedProcess {
         TaskProcesses::new(self.id(), self.tier, move || claim.as_ref().is_none_or(|claim| claim()))
     }
 
-    /// Sends SIGTERM to all processes, which may be frozen. None is killed when the leader ends, unless
-    /// [`wait`](Self::wait) is called, so a program can finish although the script that started it has not. Call
-    /// [`TaskProcesses::kill`] afterwards.
+    /// Sends SIGTERM to all processes, which may be frozen. None is killed when the leader ends, so a program can finish
+    /// although the script that started it has not. Call [`TaskProcesses::kill`] afterwards.
     #[doc(hidden)]
     pub async fn terminate(&mut self, processes: &TaskProcesses) {
-        let spawned = self.spawned().filter(|_| self.tier != SandboxTier::Namespaces);
+        let was_spared = std::mem::replace(&mut self.is_spared, true);
+        let spawned = self.spawned().filter(|_| self.tier != SandboxTier::Namespaces && !was_spared);
         for signal in [SPARE_GROUP, libc::SIGTERM, libc::SIGCONT] {
             spawned.inspect(|program| program.signal(signal));
         }
         let (by_spawner, processes) = (spawned.is_some(), processes.clone());
         // An error means that the runtime is shutting down.
-        let _ = tokio::task::spawn_blocking(move || processes.terminate(by_spawner)).await;
+        let _ = spawn_blocking(move || processes.terminate(by_spawner)).await;
+    }
+
+    /// Waits until no process is left after [`terminate`](Self::terminate).
+    #[doc(hidden)]
+    pub async fn all_ended(&mut self, processes: &TaskProcesses) {
+        if !TaskProcesses::are_visible() {
+            // A leader that has not been collected counts as a member of its group.
+            drop(self.wait().await);
+        }
+
+        let mut pause = END_PAUSE_MIN;
+        loop {
+            tokio::time::sleep(pause).await;
+            let processes = processes.clone();
+            if !spawn_blocking(move || processes.is_any_alive()).await.unwrap_or(false) {
+                return;
+            }
+            pause = END_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Ends all processes, also suspended ones and those that [`kill_tree`](Self::kill_tree) finds by `marks`. Each gets
+    /// SIGTERM, and SIGKILL after `grace`.
+    #[doc(hidden)]
+    pub async fn stop(&mut self, processes: &TaskProcesses, marks: Vec<String>, grace: Duration) {
+        let until = tokio::time::Instant::now() + grace;
+        let mut unfinished = KillOnDrop(Some(processes.clone()));
+        let (found, tag, searched) = (processes.clone(), self.tag(), marks.clone());
+        drop(spawn_blocking(move || found.prepare_stop(tag, &searched)).await);
+
+        self.terminate(processes).await;
+        // Whether they have ended or not, all that remain are killed next.
+        let _ = tokio::time::timeout_at(until, self.all_ended(processes)).await;
+
+        let remaining = KillOnDrop(unfinished.0.take());
+        drop(spawn_blocking(move || drop(remaining)).await);
+        // Before a cell is killed, it must have reported how the leader has ended.
+        let _ = tokio::time::timeout(crate::PIPE_GRACE, self.wait()).await;
+        self.kill_tree(marks).await;
+    }
+
+    fn tag(&self) -> Option<u32> {
+        if let ProcessParent::Node(_, tag) = self.parent { tag } else { None }
     }
 
     /// Returns a function that tells whether all processes of the task only wait for input from pipes, or for each
@@ -242,8 +308,10 @@ impl SandboxedProcess {
             if waitid(WaitId::Pid(self.pid), look)?.is_none() {
                 return Ok(None);
             }
-            // The group's id cannot be reused before the leader is collected, so this cannot hit another group.
-            self.signal_group(Signal::KILL);
+            if !self.is_spared {
+                // The group's id cannot be reused before the leader is collected, so this cannot hit another group.
+                self.signal_group(Signal::KILL);
+            }
             self.exit = wait4(self.pid)?;
         }
         Ok(self.exit)
@@ -265,16 +333,16 @@ impl SandboxedProcess {
         }
         let leader = self.id();
         // Walking /proc takes a millisecond or more, too long for a runtime thread.
-        let walk = tokio::task::spawn_blocking(move || {
+        let walk = spawn_blocking(move || {
             (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks)
         });
         let walked = walk.await;
         self.signal_group(Signal::KILL);
         if let Ok((descendants, marks)) = walked {
-            let tag = if let ProcessParent::Node(_, tag) = self.parent { tag } else { None };
+            let tag = self.tag();
             let kill = move || survivors::kill(Path::new("/proc"), tag, &marks, &descendants);
             // An error means that the runtime is shutting down. The group is dead already.
-            let _ = tokio::task::spawn_blocking(kill).await;
+            let _ = spawn_blocking(kill).await;
         }
     }
 

@@ -86,14 +86,21 @@ pub(super) fn marked(proc: &Path, marks: &[String]) -> BTreeSet<i32> {
     pids(proc).filter(carries).collect()
 }
 
+/// The other processes with a program's tag or `marks`.
+pub(super) fn find(proc: &Path, tag: Option<u32>, marks: &[String]) -> BTreeSet<i32> {
+    let mut found = marked(proc, marks);
+    found.extend(tag.map(|own| tagged(proc, |tag| tag == own)).unwrap_or_default());
+    found.remove(&std::process::id().cast_signed());
+    found
+}
+
 /// Kills the processes with a program's tag or `marks`, and those in `more`. Repeats the search, because they may fork
 /// meanwhile.
 pub(super) fn kill(proc: &Path, tag: Option<u32>, marks: &[String], more: &BTreeSet<i32>) {
     let mut more = more.clone();
     kill_again(|| {
         let mut targets = std::mem::take(&mut more);
-        targets.extend(marked(proc, marks));
-        targets.extend(tag.map(|own| tagged(proc, |tag| tag == own)).unwrap_or_default());
+        targets.extend(find(proc, tag, marks));
         targets
     });
 }

@@ -13,7 +13,7 @@ use crate::port::ProgramPort;
 
 /// Time for the open connections of a replica that is cancelled.
 pub const CONNECTIONS_GRACE: Duration = Duration::from_secs(30);
-/// Time for its program to end after that.
+/// Time for the processes of a replica to end, whatever stops them.
 pub const PROGRAM_GRACE: Duration = Duration::from_secs(10);
 
 /// A program without a port is ready when it has run for this long.
@@ -24,6 +24,8 @@ const START_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The pause between the checks of a ready program, and after one that failed.
 const CHECK_PAUSE: Duration = Duration::from_secs(10);
 const RECHECK_PAUSE: Duration = Duration::from_secs(2);
+/// The pause between two looks at the time that is left for open connections.
+const STOP_PAUSE: Duration = Duration::from_millis(100);
 /// Failed checks in a row after which the program is stopped.
 const FAILED_CHECKS_MAX: u32 = 3;
 
@@ -76,12 +78,14 @@ impl LocalReplica {
             () = ctx.cancelled() => {}
         }
         self.enter(ReplicaPhase::Stopping);
-        let (grace, mut states) = (ctx.stop_grace(), self.slot.state.subscribe());
-        if !ctx.suspension().is_wanted() {
-            let closed = states.wait_for(|state| state.connections == 0);
-            drop(timeout(grace.saturating_sub(PROGRAM_GRACE), closed).await);
+
+        // The time shrinks if the device is needed meanwhile.
+        let (begun, mut states) = (Instant::now(), self.slot.state.subscribe());
+        while begun.elapsed() + PROGRAM_GRACE < ctx.stop_grace() && !ctx.suspension().is_wanted() {
+            if timeout(STOP_PAUSE, states.wait_for(|state| state.connections == 0)).await.is_ok() {
+                break;
+            }
         }
-        ctx.set_stop_grace(ctx.stop_grace().min(PROGRAM_GRACE));
         ReplicaStop::Cancelled
     }
 

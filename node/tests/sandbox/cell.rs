@@ -83,8 +83,13 @@ impl SandboxRig {
     }
 
     pub(crate) fn ctx(&self, limits: TaskLimits) -> TaskContext {
+        self.ctx_with(limits, Vec::new())
+    }
+
+    /// A context whose attempt has further variables.
+    pub(crate) fn ctx_with(&self, limits: TaskLimits, mut env: Vec<(String, String)>) -> TaskContext {
         // Surviving processes of a task are found by its id.
-        let env = vec![("RC_TASK_ID".to_owned(), token()), ("RC_TASK_EPOCH".to_owned(), "1".to_owned())];
+        env.extend([("RC_TASK_ID".to_owned(), token()), ("RC_TASK_EPOCH".to_owned(), "1".to_owned())]);
         let info = TaskInfo { task: "t".into(), attempt: 1, epoch: 1, traceparent: None, env };
         TaskContext::new(info, limits, CancellationToken::new(), None)
     }

@@ -149,6 +149,54 @@ async fn a_cancel_gives_time_to_tidy_up_and_no_more() {
     }
 }
 
+/// A program that needs a moment to save after SIGTERM.
+const SAVER: &str = "trap 'sleep 0.3; echo saved; exit' TERM; echo ready; while :; do sleep 0.05; done";
+
+async fn all_levels() -> Vec<SandboxRig> {
+    let mut all = cells().await;
+    all.extend(SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await);
+    all
+}
+
+#[tokio::test]
+async fn a_program_behind_a_shell_gets_the_time_to_save() {
+    for cell in all_levels().await {
+        // Level 1 refuses new sessions.
+        let daemon = Some("(setsid sh -c \"$0\" &); sleep 600").filter(|_| cell.tier != SandboxTier::Filters);
+        for line in ["sh -c \"$0\"; true"].into_iter().chain(daemon) {
+            let ctx = cell.ctx(TaskLimits { stop_grace: Duration::from_secs(60), ..quick() });
+            let cancel = async {
+                eventually("it is ready", async || is_ready(&ctx)).await;
+                ctx.cancel_token().cancel();
+            };
+            let payload = json!({"argv": ["sh", "-c", line, SAVER]});
+            let (done, ()) =
+                tokio::join!(rc_node::handlers::TaskHandler::execute(&cell.handler, ctx.clone(), payload), cancel);
+            assert_eq!(done.unwrap_err().result.unwrap()["return_code"], 143, "{line}");
+            assert_eq!(ctx.captured().0.text(), "ready\nsaved\n", "{}: {line}", cell.tier.text());
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_program_of_a_replica_may_save_when_its_shell_ends_first() {
+    for cell in all_levels().await {
+        let (token, replica) = (token(), ("RC_REPLICA".to_owned(), "service/db/1/0".to_owned()));
+        let ctx = cell.ctx_with(quick(), vec![replica]);
+        let saver = SAVER.replace("echo ready", ": >up");
+        let line = "rm -f up; sh -c \"$0\" $1 & until [ -e up ]; do sleep 0.05; done";
+        let cancel = async {
+            eventually("it has saved", async || ctx.captured().0.text().contains("saved")).await;
+            ctx.cancel_token().cancel();
+        };
+        let payload = json!({"argv": ["sh", "-c", line, saver, token]});
+        let (done, ()) =
+            tokio::join!(rc_node::handlers::TaskHandler::execute(&cell.handler, ctx.clone(), payload), cancel);
+        assert_eq!(done.unwrap_err().class, ErrorClass::Preempted);
+        eventually("0 survivors", async || alive_with(&token).is_empty()).await;
+    }
+}
+
 #[tokio::test]
 async fn dropping_a_task_half_way_kills_it() {
     for cell in cells().await {

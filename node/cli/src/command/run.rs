@@ -77,6 +77,8 @@ async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliErro
         () = interrupt.hit() => {}
         () = daemon.stop_requested() => {}
     }
+    #[cfg(unix)]
+    interrupt.ignore_hangup();
     tracing::info!("stopping: notifying the other devices, then closing the storage");
     tokio::select! {
         () = daemon.stop() => Ok(ExitKind::Ok.code()),

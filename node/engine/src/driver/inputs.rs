@@ -180,7 +180,8 @@ impl Driver {
     /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
     pub(super) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
         let view = self.core.view();
-        let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(has_checkpoints));
+        let saves = |spec| has_checkpoints(spec) || rc_scheduler::service::is_replica(spec);
+        let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(saves));
         if !self.shutdown.begin(caller, is_saving) {
             return;
         }

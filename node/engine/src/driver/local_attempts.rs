@@ -176,8 +176,11 @@ impl LocalAttempts {
     pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: SchedulerView<'_>) {
         tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
         if !self.staging.stop(task, epoch, why) {
-            let is_retired = why == StopReason::Cancelled && view.spec(task).is_some_and(is_replica);
-            let grace = if is_retired { CONNECTIONS_GRACE + PROGRAM_GRACE } else { STOP_GRACE };
+            let grace = match view.spec(task) {
+                Some(spec) if is_replica(spec) && why == StopReason::Cancelled => CONNECTIONS_GRACE + PROGRAM_GRACE,
+                Some(spec) if is_replica(spec) => PROGRAM_GRACE,
+                _ => STOP_GRACE,
+            };
             self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), grace);
         }
     }
@@ -185,7 +188,7 @@ impl LocalAttempts {
     /// Shortens the time of replicas that still serve their last connections, because the device is needed.
     pub(super) fn hurry_replicas(&self, view: SchedulerView<'_>) {
         for (task, epoch) in self.started_at.keys().filter(|(task, _)| view.spec(*task).is_some_and(is_replica)) {
-            self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, STOP_GRACE);
+            self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, PROGRAM_GRACE);
         }
     }
 

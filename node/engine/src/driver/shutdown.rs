@@ -9,7 +9,7 @@ use rc_scheduler::{MonoTime, TimeSpan};
 /// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
 const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 
-/// The same while a task with checkpoints runs. systemd kills a service after 90 s.
+/// The same while a replica or a task with checkpoints runs. systemd kills a service after 90 s.
 const SAVING_STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(80);
 
 /// Whether the driver stops, and who waits for that.
@@ -22,13 +22,13 @@ pub(crate) struct ShutdownState {
 
 impl ShutdownState {
     /// Begins the stop; `false` if it has begun before.
-    pub(super) fn begin(&mut self, caller: Option<ReplySender<()>>, has_checkpoints: bool) -> bool {
+    pub(super) fn begin(&mut self, caller: Option<ReplySender<()>>, is_saving: bool) -> bool {
         self.callers.extend(caller);
         if self.has_begun() {
             return false;
         }
         tracing::debug!("stopping");
-        self.deadline = Some(clock::now().mono + if has_checkpoints { SAVING_STOP_TIME_MAX } else { STOP_TIME_MAX });
+        self.deadline = Some(clock::now().mono + if is_saving { SAVING_STOP_TIME_MAX } else { STOP_TIME_MAX });
         true
     }
 

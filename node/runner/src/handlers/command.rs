@@ -389,8 +389,8 @@ impl CommandHandler {
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
         let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
-        let channels =
-            ProgramChannels { terminal, sockets, is_nested: dirs.is_nested(), mounts: inputs.data_mounts.clone() };
+        let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
+        let channels = ProgramChannels { terminal, sockets, is_spared: is_replica, is_nested: dirs.is_nested(), mounts };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
@@ -412,7 +412,7 @@ impl CommandHandler {
             sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
             work: dirs.top.clone(),
             kept: self.kept.clone(),
-            may_rest: replica::key_of(ctx).is_some(),
+            may_rest: is_replica,
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         Ok(LaunchedCommand { process, bounds, group })

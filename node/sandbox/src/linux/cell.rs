@@ -75,8 +75,14 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         let program = cell.start(&start).unwrap_or_else(|error| start.fail(&(LaunchStep::Fork, error)));
         // From here on, the pipes close when the program closes them.
         cell.sockets = start.sockets.take();
+        let is_spared = start.launch.is_spared;
         drop(start);
-        cell.wait(program).send(&cell.socket);
+        cell.wait(program, is_spared).send(&cell.socket);
+        if is_spared {
+            // SAFETY: no status is asked for. Fails when no process is left.
+            while unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::__WALL) } > 0 {}
+            break;
+        }
         next = cell.next_program();
     }
     // SAFETY: ends this process at once.
@@ -144,8 +150,8 @@ impl<'a> SandboxCell<'a> {
         check(unsafe { libc::clone(execute, top.cast(), flags, (&raw mut both).cast()) })
     }
 
-    /// Collects processes until the program has ended, and then kills and collects the rest.
-    fn wait(&mut self, program: libc::pid_t) -> ProgramReport {
+    /// Collects processes until the program has ended, and then kills and collects the rest, unless that is spared.
+    fn wait(&mut self, program: libc::pid_t, is_spared: bool) -> ProgramReport {
         let (mut ended, mut cpu_micros, mut memory_bytes) = (None, 0, 0);
         loop {
             let mut status = 0;
@@ -154,8 +160,10 @@ impl<'a> SandboxCell<'a> {
                 let mut usage: libc::rusage = std::mem::zeroed();
                 (libc::wait4(-1, &mut status, libc::WNOHANG | libc::__WALL, &mut usage), convert(&usage))
             };
+            let done = ProgramReport::Done { status: ended.unwrap_or(libc::SIGKILL), cpu_micros, memory_bytes };
             match pid {
-                -1 => return ProgramReport::Done { status: ended.unwrap_or(libc::SIGKILL), cpu_micros, memory_bytes },
+                -1 => return done,
+                0 if is_spared && ended.is_some() => return done,
                 0 => {
                     if ended.is_some() {
                         // SAFETY: plain integers. -1 means every process in this namespace but the caller.

@@ -103,7 +103,7 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        ProgramChannels { terminal, sockets, is_nested, mounts }: ProgramChannels,
+        ProgramChannels { terminal, sockets, is_spared, is_nested, mounts }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
@@ -115,6 +115,7 @@ impl SpawnerClient {
         let launch = LaunchMessage {
             terminal,
             sockets,
+            is_spared,
             is_nested,
             mounts,
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -142,6 +143,10 @@ impl SpawnerClient {
             drop(theirs);
             // From here on, dropping `spawned` kills the program.
             let mut spawned = SpawnedProgram::new(cell, self).map_err(failed)?;
+            if is_spared {
+                // Its cell may still have processes after the end, so no other program gets it.
+                spawned.claimer()();
+            }
             match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
                 Err(_) => return Err(failed(io::Error::from(io::ErrorKind::TimedOut))),
                 Ok(Err(error)) => return Err(failed(error)),
@@ -163,7 +168,7 @@ impl SpawnerClient {
             let mut process =
                 SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
             process.sockets = source.map(SocketSource::new).transpose().map_err(failed)?;
-            return Ok(process.with_terminal(master));
+            return Ok(process.with_terminal(master).spared(is_spared));
         }
     }
 
@@ -225,6 +230,7 @@ fn launch_message(
         stdin: program.stdin,
         terminal: None,
         sockets: false,
+        is_spared: false,
         is_nested: false,
         mounts: Vec::new(),
         network: hold.network,

@@ -61,6 +61,7 @@ pub(crate) fn serve() -> ExitCode {
 /// Takes the socket from standard input, sets up this process and reports to the node.
 fn begin() -> io::Result<SpawnerServer> {
     close_inherited_files_on_exec();
+    outlast_shutdown();
     let nothing = rustix::fs::open("/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())?;
     // SAFETY: standard input is open and nothing else in this process owns it. Afterwards another file replaces it.
     let socket = unsafe {
@@ -78,6 +79,19 @@ fn begin() -> io::Result<SpawnerServer> {
     send(&mut socket, &hello, &[])?;
     let site = LaunchSite { user, view: SystemView::find(network), own_tmp: false };
     Ok(SpawnerServer { socket, network, site, children: HashMap::new() })
+}
+
+/// A system that shuts down may signal all processes at once. Programs die with this one, so it must last until the node
+/// has stopped them. The signals are blocked and not ignored, because programs start with an empty mask.
+fn outlast_shutdown() {
+    // SAFETY: a signal set is plain data that `sigemptyset` fills in.
+    unsafe {
+        let mut set: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&mut set);
+        libc::sigaddset(&mut set, libc::SIGTERM);
+        libc::sigaddset(&mut set, libc::SIGHUP);
+        libc::sigprocmask(libc::SIG_BLOCK, &set, std::ptr::null_mut());
+    }
 }
 
 /// Keeps files that the node has inherited from its shell or service manager out of the programs, where /proc lists
@@ -184,7 +198,7 @@ impl SpawnerServer {
                 return Ok(());
             }
         };
-        let (id, namespaces) = (start.launch.id, start.launch.namespaces);
+        let LaunchMessage { id, namespaces, is_spared, .. } = start.launch;
         // Opened first and in the device's mount namespace, so that it reports every change that the cell lacks.
         let mounts = namespaces.then(|| std::fs::File::open("/proc/self/mountinfo").ok()).flatten();
         if !self.site.view.is_current() {
@@ -201,7 +215,7 @@ impl SpawnerServer {
             Ok(0) => start.execute(&self.site),
             Ok(pid) => {
                 ProgramReport::Pid(pid).send(&report);
-                self.children.insert(pid, RunningChild { id, namespaces, is_spared: false, report });
+                self.children.insert(pid, RunningChild { id, namespaces, is_spared, report });
             }
             Err(error) => start.report(&(LaunchStep::Clone, error)),
         }

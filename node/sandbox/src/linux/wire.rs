@@ -68,6 +68,8 @@ pub(super) struct LaunchMessage {
     pub(super) terminal: Option<WindowSize>,
     /// The cell answers requests for sockets on a file that is attached after stdin.
     pub(super) sockets: bool,
+    /// Its end is reported without killing the other processes; the node ends them.
+    pub(super) is_spared: bool,
     pub(super) network: bool,
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,

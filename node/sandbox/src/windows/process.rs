@@ -155,6 +155,12 @@ impl SandboxedProcess {
         }
     }
 
+    /// Kills all processes: Windows has no signal that asks a program to end.
+    #[doc(hidden)]
+    pub async fn stop(&mut self, _processes: &TaskProcesses, marks: Vec<String>, _grace: Duration) {
+        self.kill_tree(marks).await;
+    }
+
     /// Suspends all processes, lets them go on, or kills them.
     pub fn signal_group(&self, signal: Signal) {
         match signal {

@@ -9,7 +9,8 @@ use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess, Signal};
+use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
+use rc_node_serve::PROGRAM_GRACE;
 
 /// How the command's main process ended.
 pub(super) struct CommandEnd {
@@ -50,7 +51,8 @@ pub(super) async fn supervise(
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
     let (output, spent) = checkpoints.as_ref().map(|it| (it.output.clone(), it.elapsed())).unwrap_or_default();
-    let output = if bounds.may_rest { OutputSpill::unstored() } else { output };
+    let is_replica = bounds.may_rest;
+    let output = if is_replica { OutputSpill::unstored() } else { output };
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
     let copies = async {
         match &mut checkpoints {
@@ -80,7 +82,12 @@ pub(super) async fn supervise(
             return Err(wait_failed(error));
         }
     };
-    let whole = if matches!(why, CommandEndCause::Exited) {
+    let whole = if is_replica {
+        // A server's data counts most: it may save also if it is suspended, or if only its shell has ended.
+        let grace = if matches!(why, CommandEndCause::OverLimit(_)) { Duration::ZERO } else { PROGRAM_GRACE };
+        process.stop(&processes, marks, grace).await;
+        pumps.finish().await.1
+    } else if matches!(why, CommandEndCause::Exited) {
         let (closed, whole) = pumps.finish().await;
         if !closed || process.tier() == SandboxTier::Limits {
             // A process that left the group still holds a pipe, or may have closed it: search for it.
@@ -93,12 +100,12 @@ pub(super) async fn supervise(
         let has_grace = !matches!(why, CommandEndCause::OverLimit(_));
         if let Some(checkpoints) = checkpoints.filter(|_| has_grace && ctx.saves_on_stop()) {
             Box::pin(checkpoints.stop(&mut process, &processes)).await;
+            process.kill_tree(marks).await;
         } else if has_grace && !ctx.suspension().is_wanted() {
-            process.signal_group(Signal::TERM);
-            // Whether it ended or not, all remaining processes are killed next.
-            let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;
+            process.stop(&processes, marks, ctx.stop_grace()).await;
+        } else {
+            process.kill_tree(marks).await;
         }
-        process.kill_tree(marks).await;
         pumps.finish().await.1
     };
     let exit = process.wait().await.map_err(wait_failed)?;

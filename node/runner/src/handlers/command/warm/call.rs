@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rustix::io::ioctl_fionread;
-use rustix::process::Signal;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::ChildStdin;
 use tokio::time::{Instant, sleep};
@@ -96,9 +95,7 @@ pub(super) async fn call(
             && !matches!(why, CommandEndCause::OverLimit(_))
             && !ctx.suspension().is_wanted()
         {
-            process.signal_group(Signal::TERM);
-            // Whether it ended or not, all remaining processes are killed next.
-            let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;
+            process.stop(&process.processes(), vec![mark.clone()], ctx.stop_grace()).await;
         }
         process.kill_tree(vec![mark.clone()]).await;
         Ok::<_, TaskError>((Some(end), why, process.wait().await.map_err(wait_failed)?))
