@@ -201,6 +201,18 @@ fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
 }
 
 #[test]
+fn idle_connections_make_room_for_a_new_one() {
+    rc_rig::needs!(Python);
+    let trio = Trio::start(&SERVING);
+    let attic = &trio.nodes[0];
+    must(attic, &add_web(attic, "one", &["--only-devices", "barn"]));
+    let forward = OpenForward::on(attic);
+    let mut idle: Vec<_> = (0..128).map(|_| call(&forward.address, "/echo")).collect();
+    assert_eq!(call(&forward.address, "/").word, "one");
+    assert!(!idle[0].echoes() && idle[127].echoes());
+}
+
+#[test]
 fn an_idle_program_is_stopped_and_the_next_connection_starts_it() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&[&SERVING[..], &["--forward", "web:127.0.0.1:0"]].concat());

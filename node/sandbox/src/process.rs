@@ -100,7 +100,18 @@ impl SandboxedProcess {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
         let parent = ProcessParent::Spawner(program);
         let (stdout, stderr) = (Some(stdout), Some(stderr));
-        Ok(Self { pid, tier, exit: None, parent, is_spared: false, terminal: None, sockets: None, stdin, stdout, stderr })
+        Ok(Self {
+            pid,
+            tier,
+            exit: None,
+            parent,
+            is_spared: false,
+            terminal: None,
+            sockets: None,
+            stdin,
+            stdout,
+            stderr,
+        })
     }
 
     /// Takes over a child that leads a group. Must be called on a runtime.
@@ -333,9 +344,7 @@ impl SandboxedProcess {
         }
         let leader = self.id();
         // Walking /proc takes a millisecond or more, too long for a runtime thread.
-        let walk = spawn_blocking(move || {
-            (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks)
-        });
+        let walk = spawn_blocking(move || (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks));
         let walked = walk.await;
         self.signal_group(Signal::KILL);
         if let Ok((descendants, marks)) = walked {

@@ -14,11 +14,12 @@ use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_scheduler::DeviceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, tcp};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::connections::{ConnectionPlace, ConnectionSet, ConnectionSide, WatchedConnection};
 use crate::hub::{CountedConnection, ReplicaHub};
 use crate::link_window::LinkWindow;
 use crate::{locked, tunnel};
@@ -33,6 +34,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const STREAMS_MAX: usize = 128;
 /// Connections of one port; further ones wait in the system's queue.
 const CONNECTIONS_MAX: usize = 1024;
+const COPY_BYTES: usize = 32 * 1024;
 const ACCEPTED: u8 = 1;
 
 /// A replica that takes connections.
@@ -55,7 +57,7 @@ pub trait ServiceDirectory: Send + Sync {
 #[derive(Debug)]
 struct PeerLane {
     window: LinkWindow,
-    streams: Arc<Semaphore>,
+    streams: Arc<ConnectionSet>,
 }
 
 /// The open connections of this device by service and replica, each with the number of the last one.
@@ -115,7 +117,7 @@ impl Drop for ChosenReplica {
 /// A connection that a program has accepted.
 enum UpstreamEnd {
     Here(TcpStream, CountedConnection),
-    There(Box<dyn PeerStream>, Arc<PeerLane>, OwnedSemaphorePermit),
+    There(Box<dyn PeerStream>, Arc<PeerLane>, ConnectionPlace),
 }
 
 /// Opens a port for [`ServiceForwarder::forward`].
@@ -129,6 +131,25 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_keepalive(true)?;
     socket.bind(address)?;
     socket.listen(1024)
+}
+
+/// Copies what one side sends to the other side on this device, and then its end.
+async fn copy(
+    mut from: tcp::ReadHalf<'_>,
+    mut to: tcp::WriteHalf<'_>,
+    side: ConnectionSide,
+    connection: &WatchedConnection,
+) -> io::Result<()> {
+    let mut buffer = vec![0; COPY_BYTES];
+    loop {
+        let length = from.read(&mut buffer).await?;
+        connection.sent(side, length);
+        if length == 0 {
+            // The other side may have closed already.
+            return to.shutdown().await.or(Ok(()));
+        }
+        to.write_all(&buffer[..length]).await?;
+    }
 }
 
 impl ServiceForwarder {
@@ -149,46 +170,65 @@ impl ServiceForwarder {
     }
 
     fn lane(&self, device: DeviceId) -> Arc<PeerLane> {
-        let new = || Arc::new(PeerLane { window: LinkWindow::default(), streams: Semaphore::new(STREAMS_MAX).into() });
+        let new = || Arc::new(PeerLane { window: LinkWindow::default(), streams: ConnectionSet::new(STREAMS_MAX) });
         Arc::clone(locked(&self.0.lanes).entry(device).or_insert_with(new))
     }
 
     /// Serves a stream that another device has opened, after its first byte.
     pub async fn serve(&self, peer: DeviceId, mut link: Box<dyn PeerStream>) {
+        let connection = WatchedConnection::new();
         let connect = async {
             let service = String::from_utf8(FrameFormat::Short.read(&mut link).await?).map_err(io::Error::other)?;
-            let connected = self.0.hub.connect(&service).await.ok_or(io::ErrorKind::NotFound)?;
+            let connected = self.0.hub.connect(&service, &connection).await.ok_or(io::ErrorKind::NotFound)?;
             link.write_u8(ACCEPTED).await?;
             link.flush().await.map(|()| connected)
         };
         if let Ok((socket, _counted)) = within(WAIT_MAX, connect).await {
-            tunnel::carry(socket, link, &self.lane(peer).window).await;
+            tunnel::carry((ConnectionSide::Program, socket), link, &self.lane(peer).window, &connection).await;
         }
     }
 
     /// Carries the connections of a port to a service. Dropping the future closes the port and these connections.
     pub async fn forward(self, listener: TcpListener, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
-        let mut connections = JoinSet::new();
+        let (mut tasks, open) = (JoinSet::new(), ConnectionSet::new(CONNECTIONS_MAX));
         loop {
             tokio::select! {
-                Some(_) = connections.join_next() => {}
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((client, _)) => {
-                        connections.spawn(self.clone().carry(client, Arc::clone(&service), Arc::clone(&directory)));
-                    }
-                    Err(_) => sleep(RETRY_PAUSE).await,
-                },
-            }
+                            Some(_) = tasks.join_next() => {}
+                            accepted = listener.accept() => match accepted {
+                                Ok((client, _)) => {
+                                    let connection = WatchedConnection::new();
+                                    let place = open.admit(&connection).await;
+                                    let carry = self.clone().carry(client, connection, Arc::clone(&service), Arc::clone(&directory));
+                                    tasks.spawn(async move {
+            carry.await;
+            drop(place);
+            });
+                                }
+                                Err(_) => sleep(RETRY_PAUSE).await,
+                            },
+                        }
         }
     }
 
-    async fn carry(self, mut client: TcpStream, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
+    async fn carry(
+        self,
+        mut client: TcpStream,
+        connection: Arc<WatchedConnection>,
+        service: Arc<str>,
+        directory: Arc<dyn ServiceDirectory>,
+    ) {
         drop(client.set_nodelay(true));
-        match timeout(WAIT_MAX, self.reach(&service, &*directory)).await.ok().flatten() {
-            Some((UpstreamEnd::There(link, lane, _stream), _chosen)) => tunnel::carry(client, link, &lane.window).await,
+        match timeout(WAIT_MAX, self.reach(&service, &connection, &*directory)).await.ok().flatten() {
+            Some((UpstreamEnd::There(link, lane, _place), _chosen)) => {
+                tunnel::carry((ConnectionSide::Client, client), link, &lane.window, &connection).await;
+            }
             Some((UpstreamEnd::Here(mut program, _counted), _chosen)) => {
-                const BYTES: usize = 32 * 1024;
-                if tokio::io::copy_bidirectional_with_sizes(&mut client, &mut program, BYTES, BYTES).await.is_err() {
+                connection.accepted();
+                let ((from_client, to_client), (from_program, to_program)) = (client.split(), program.split());
+                let requests = copy(from_client, to_program, ConnectionSide::Client, &connection);
+                let answers = copy(from_program, to_client, ConnectionSide::Program, &connection);
+                let copied = connection.displaced.run_until_cancelled(async { tokio::try_join!(requests, answers) });
+                if !matches!(copied.await, Some(Ok(_))) {
                     drop((client.set_zero_linger(), program.set_zero_linger()));
                 }
             }
@@ -203,6 +243,7 @@ impl ServiceForwarder {
     async fn reach(
         &self,
         service: &Arc<str>,
+        connection: &Arc<WatchedConnection>,
         directory: &dyn ServiceDirectory,
     ) -> Option<(UpstreamEnd, ChosenReplica)> {
         let (mut asked, mut refused) = (BTreeSet::new(), BTreeSet::new());
@@ -217,7 +258,9 @@ impl ServiceForwarder {
             if let Some(chosen) = self.choose(service, &listed) {
                 let device = chosen.1.1;
                 asked.insert(device);
-                answers.push(async move { (device, self.ask(device, service).await.map(|end| (end, chosen))) });
+                answers.push(
+                    async move { (device, self.ask(device, service, connection).await.map(|end| (end, chosen))) },
+                );
                 hedge_at = Instant::now() + HEDGE_AFTER;
             }
             tokio::select! {
@@ -240,15 +283,16 @@ impl ServiceForwarder {
         Some(ChosenReplica(self.clone(), key))
     }
 
-    async fn ask(&self, device: DeviceId, service: &str) -> Option<UpstreamEnd> {
+    async fn ask(&self, device: DeviceId, service: &str, connection: &Arc<WatchedConnection>) -> Option<UpstreamEnd> {
         if device == self.0.me {
-            return self.0.hub.connect(service).await.map(|(program, counted)| UpstreamEnd::Here(program, counted));
+            let (program, counted) = self.0.hub.connect(service, connection).await?;
+            return Some(UpstreamEnd::Here(program, counted));
         }
         let (lane, mut request) = (self.lane(device), Vec::new());
-        let stream = Arc::clone(&lane.streams).acquire_owned().await.ok()?;
+        let place = lane.streams.admit(connection).await;
         let mut link = self.0.network.open(device).await.ok()?;
         FrameFormat::Short.append(&mut request, service.as_bytes()).ok()?;
         StreamKind::Forward.begin(&mut link, &request).await.ok()?;
-        (link.read_u8().await.ok()? == ACCEPTED).then(|| UpstreamEnd::There(link, lane, stream))
+        (link.read_u8().await.ok()? == ACCEPTED).then(|| UpstreamEnd::There(link, lane, place))
     }
 }

@@ -7,8 +7,9 @@ use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions};
 use rc_scheduler::Capacity;
 use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId};
 use tokio::net::TcpStream;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
+use crate::connections::{ConnectionPlace, ConnectionSet, WatchedConnection};
 use crate::locked;
 use crate::port::ProgramPort;
 use crate::replica::LocalReplica;
@@ -32,6 +33,8 @@ pub(crate) struct ReplicaSlot {
     task: String,
     pub(crate) options: ServeOptions,
     pub(crate) state: watch::Sender<SlotState>,
+    /// The connections that its program has accepted.
+    pub(crate) accepted: Arc<ConnectionSet>,
     /// Notified when the program has refused a connection.
     pub(crate) refused: Notify,
 }
@@ -47,11 +50,14 @@ struct SharedHub {
 pub struct ReplicaHub(Arc<SharedHub>);
 
 /// Counts a connection of a replica until it is dropped.
-pub(crate) struct CountedConnection(Arc<ReplicaSlot>);
+pub(crate) struct CountedConnection {
+    slot: Arc<ReplicaSlot>,
+    place: Option<ConnectionPlace>,
+}
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {
-        self.0.state.send_modify(|state| state.connections -= 1);
+        self.slot.state.send_modify(|state| state.connections -= 1);
     }
 }
 
@@ -61,7 +67,8 @@ impl ReplicaHub {
         let state =
             watch::Sender::new(SlotState { phase: ReplicaPhase::Starting, port: None, connections: 0, uses: 0 });
         let (key, task) = (key.to_owned(), task.to_owned());
-        let slot = Arc::new(ReplicaSlot { key, task, options, state, refused: Notify::new() });
+        let accepted = ConnectionSet::new(Semaphore::MAX_PERMITS);
+        let slot = Arc::new(ReplicaSlot { key, task, options, state, accepted, refused: Notify::new() });
         locked(&self.0.slots).push(Arc::clone(&slot));
         self.announce();
         LocalReplica { hub: self.clone(), slot }
@@ -92,7 +99,11 @@ impl ReplicaHub {
     }
 
     /// Connects to the newest replica of a service that takes connections, after starting it if it is idle.
-    pub(crate) async fn connect(&self, service: &str) -> Option<(TcpStream, CountedConnection)> {
+    pub(crate) async fn connect(
+        &self,
+        service: &str,
+        connection: &Arc<WatchedConnection>,
+    ) -> Option<(TcpStream, CountedConnection)> {
         let revision = |slot: &Arc<ReplicaSlot>| {
             let id = ReplicaId::parse(&slot.key).filter(|id| id.service == service)?;
             (slot.options.port.is_some() && slot.state.borrow().phase.takes_connections()).then_some(id.revision)
@@ -100,11 +111,12 @@ impl ReplicaHub {
         let slot =
             locked(&self.0.slots).iter().filter(|it| revision(it).is_some()).max_by_key(|it| revision(it)).cloned()?;
         slot.state.send_modify(|state| (state.connections, state.uses) = (state.connections + 1, state.uses + 1));
-        let counted = CountedConnection(Arc::clone(&slot));
+        let mut counted = CountedConnection { slot: Arc::clone(&slot), place: None };
         let mut states = slot.state.subscribe();
         let awake = states.wait_for(|state| state.phase != ReplicaPhase::Idle).await;
         let port = awake.ok().and_then(|state| state.port.clone().filter(|_| state.phase == ReplicaPhase::Ready))?;
         let stream = port.connect().await.inspect_err(|_| slot.refused.notify_one()).ok()?;
+        counted.place.replace(slot.accepted.admit(connection).await);
         Some((stream, counted))
     }
 }

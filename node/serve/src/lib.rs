@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+mod connections;
 mod forward;
 mod hub;
 mod link_window;

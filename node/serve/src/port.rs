@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
 /// Time for a program to accept a connection, and to answer a check.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// The rest of the answer to a check is read for this long, because servers complain of clients that leave early.
 const BODY_TIME_MAX: Duration = Duration::from_millis(50);
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
@@ -54,21 +54,33 @@ impl ProgramPort {
     }
 
     /// Some programs take `localhost` for `::1` alone.
-    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
-        let either = async {
-            match self.connect_to(Ipv4Addr::LOCALHOST.into()).await {
-                Err(error) => self.connect_to(Ipv6Addr::LOCALHOST.into()).await.map_err(|_| error),
-                connected => connected,
-            }
-        };
-        within(ANSWER_TIME_MAX, either).await
+    async fn connect_to_either(&self) -> io::Result<TcpStream> {
+        match self.connect_to(Ipv4Addr::LOCALHOST.into()).await {
+            Err(error) => self.connect_to(Ipv6Addr::LOCALHOST.into()).await.map_err(|_| error),
+            connected => connected,
+        }
     }
 
-    /// Checks that the port accepts a connection, and that a request for `path` succeeds. The error is for people.
-    pub(crate) async fn check(&self, path: Option<&str>) -> Result<(), String> {
+    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
+        within(ANSWER_TIME_MAX, self.connect_to_either()).await
+    }
+
+    /// Checks that the port accepts a connection, and that a request for `path` succeeds, before `time_up` completes. The
+    /// error is for people.
+    pub(crate) async fn check(&self, path: Option<&str>, time_up: impl Future<Output = ()>) -> Result<(), String> {
+        tokio::select! {
+            checked = self.ask(path) => checked,
+            () = time_up => Err(match path {
+                Some(path) => format!("GET {path}: timed out"),
+                None => format!("cannot connect to its port {}: timed out", self.number),
+            }),
+        }
+    }
+
+    async fn ask(&self, path: Option<&str>) -> Result<(), String> {
         let number = self.number;
         let refused = |error| format!("cannot connect to its port {number}: {}", strip_os_error_code(&error));
-        let mut stream = BufReader::new(self.connect().await.map_err(refused)?.take(ANSWER_BYTES_MAX));
+        let mut stream = BufReader::new(self.connect_to_either().await.map_err(refused)?.take(ANSWER_BYTES_MAX));
         let Some(path) = path else { return Ok(()) };
         let mut line = Vec::new();
         let ask = async {
@@ -76,7 +88,7 @@ impl ProgramPort {
             stream.get_mut().get_mut().write_all(request.as_bytes()).await?;
             stream.read_until(b'\n', &mut line).await
         };
-        within(ANSWER_TIME_MAX, ask).await.map_err(|error| format!("GET {path}: {}", strip_os_error_code(&error)))?;
+        ask.await.map_err(|error| format!("GET {path}: {}", strip_os_error_code(&error)))?;
         drop(within(BODY_TIME_MAX, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await);
         match status_of(&line) {
             Some(200..300) => Ok(()),

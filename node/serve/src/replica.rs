@@ -9,7 +9,7 @@ use rc_node_model::serve::ReplicaPhase;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::hub::{ReplicaHub, ReplicaSlot};
-use crate::port::ProgramPort;
+use crate::port::{ANSWER_TIME_MAX, ProgramPort};
 
 /// Time for the open connections of a replica that is cancelled.
 pub const CONNECTIONS_GRACE: Duration = Duration::from_secs(30);
@@ -24,6 +24,8 @@ const START_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The pause between the checks of a ready program, and after one that failed.
 const CHECK_PAUSE: Duration = Duration::from_secs(10);
 const RECHECK_PAUSE: Duration = Duration::from_secs(2);
+/// A program that has sent a part of an answer may be working on the rest for this long.
+const ANSWER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The pause between two looks at the time that is left for open connections.
 const STOP_PAUSE: Duration = Duration::from_millis(100);
 /// Failed checks in a row after which the program is stopped.
@@ -108,7 +110,7 @@ impl LocalReplica {
 
     async fn until_ready(&self, port: &ProgramPort) -> Result<(), String> {
         let (options, begun) = (&self.slot.options, Instant::now());
-        while let Err(why) = port.check(options.ready.as_deref()).await {
+        while let Err(why) = port.check(options.ready.as_deref(), sleep(ANSWER_TIME_MAX)).await {
             if begun.elapsed() >= options.start_timeout() {
                 let limit = show_duration(options.start_timeout());
                 return Err(format!("the program was not ready within {limit} (--start-timeout): {why}"));
@@ -145,13 +147,31 @@ impl LocalReplica {
                 () = sleep(if failed > 0 { RECHECK_PAUSE } else { CHECK_PAUSE }), if failed > 0 || path.is_some() => {}
                 () = self.slot.refused.notified(), if failed == 0 => {}
             }
-            match port.check(path).await {
+
+            match port.check(path, self.time_for_check()).await {
                 Ok(()) => failed = 0,
                 Err(_) if ctx.suspension().is_wanted() => continue,
-                Err(why) if failed + 1 == FAILED_CHECKS_MAX => return why,
-                Err(_) => failed += 1,
+                Err(_) if failed + 1 < FAILED_CHECKS_MAX => failed += 1,
+                // Some programs answer with an error while they work for a client.
+                Err(_) if self.slot.accepted.is_in_use(Instant::now(), Duration::ZERO) => {}
+                Err(why) => return why,
             }
             self.enter(if failed == 0 { ReplicaPhase::Ready } else { ReplicaPhase::Unhealthy });
+        }
+    }
+
+    /// Completes when a check has waited for too long. A program that serves one client at a time answers it only after
+    /// those that came before, so their time does not count.
+    pub(crate) async fn time_for_check(&self) {
+        sleep(ANSWER_TIME_MAX).await;
+
+        let late_at = Instant::now();
+        let is_busy = || self.slot.accepted.is_in_use(late_at, ANSWER_PAUSE_MAX);
+        if is_busy() {
+            while is_busy() {
+                sleep(RECHECK_PAUSE).await;
+            }
+            sleep(ANSWER_TIME_MAX).await;
         }
     }
 }

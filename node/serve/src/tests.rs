@@ -11,17 +11,23 @@ use rc_scheduler::DeviceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
 
+use crate::connections::{ConnectionSet, ConnectionSide, WatchedConnection};
 use crate::forward::ReplicaLoads;
 use crate::link_window::LinkWindow;
 use crate::{ListedReplica, ProgramPort, ReplicaHub, ReplicaStop, tunnel};
+
+async fn carry(socket: TcpStream, link: DuplexStream, window: Arc<LinkWindow>) {
+    tunnel::carry((ConnectionSide::Client, socket), Box::new(link), &window, &WatchedConnection::new()).await;
+}
 
 /// A socket whose other end is carried over the link.
 async fn end_of(link: DuplexStream) -> (TcpStream, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let outer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (inner, _) = listener.accept().await.unwrap();
-    (outer, tokio::spawn(async move { tunnel::carry(inner, Box::new(link), &LinkWindow::default()).await }))
+    (outer, tokio::spawn(carry(inner, link, Arc::default())))
 }
 
 async fn joined() -> [(TcpStream, JoinHandle<()>); 2] {
@@ -60,7 +66,7 @@ async fn a_broken_link_frees_the_window_although_the_program_does_not_read() {
     let (mut program, _) = listener.accept().await.unwrap();
     let ((near, mut far), window) = (tokio::io::duplex(1 << 20), Arc::new(LinkWindow::default()));
     let shared = Arc::clone(&window);
-    tokio::spawn(async move { tunnel::carry(inner, Box::new(near), &shared).await });
+    tokio::spawn(carry(inner, near, shared));
     // Frames of 16 KiB: more than the sockets hold.
     for _ in 0..15 {
         far.write_all(&[0, 0, 0, 0x40, 0]).await.unwrap();
@@ -116,15 +122,67 @@ async fn a_program_that_fails_its_checks_gets_no_connections_and_is_stopped() {
     let replica = hub.register("service/web/1/0", "task", options);
     let port = ProgramPort::new(number, None);
     let fall_ill = async {
-        while hub.connect("web").await.is_none() {
+        while hub.connect("web", &WatchedConnection::new()).await.is_none() {
             hub.changed().await;
         }
         status.store(503, Relaxed);
         replica.slot.refused.notify_one();
-        while hub.connect("web").await.is_some() {
+        while hub.connect("web", &WatchedConnection::new()).await.is_some() {
             hub.changed().await;
         }
     };
     let (stop, ()) = tokio::join!(replica.attend(&ctx, Some(port)), fall_ill);
     assert_eq!(stop, ReplicaStop::Unhealthy("GET /health answers with status 503".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_connection_displaces_the_idlest_one_and_never_one_that_waits_for_an_answer() {
+    let (set, all) = (ConnectionSet::new(3), [(); 4].map(|()| WatchedConnection::new()));
+    let mut places = Vec::new();
+    for connection in &all[..3] {
+        places.push(set.admit(connection).await);
+        connection.accepted();
+        sleep(Duration::from_millis(500)).await;
+    }
+    all[0].sent(ConnectionSide::Client, 10);
+
+    let begun = Instant::now();
+    let close = async {
+        all[1].displaced.cancelled().await;
+        drop(places.remove(1));
+    };
+    timeout(Duration::from_secs(5), async { tokio::join!(set.admit(&all[3]), close) }).await.unwrap();
+    assert!(begun.elapsed() >= Duration::from_secs(2), "a short pause is not idleness");
+    assert_eq!(all.map(|it| it.displaced.is_cancelled()), [false, true, false, false]);
+}
+
+/// The seconds for which a check waits if a connection has had this traffic, and `later` after five minutes.
+async fn patience(traffic: &[(ConnectionSide, usize)], later: (ConnectionSide, usize)) -> u64 {
+    let replica = ReplicaHub::default().register("service/web/1/0", "task", ServeOptions::default());
+    let (connection, begun) = (WatchedConnection::new(), Instant::now());
+    let _place = replica.slot.accepted.admit(&connection).await;
+    traffic.iter().for_each(|(side, bytes)| connection.sent(*side, *bytes));
+
+    let others = async {
+        sleep(Duration::from_secs(299)).await;
+        // This client comes after the check, and cannot be what it waits for.
+        let _place = replica.slot.accepted.admit(&WatchedConnection::new()).await;
+        connection.sent(later.0, later.1);
+        sleep(Duration::from_hours(1)).await;
+    };
+    tokio::select! {
+        () = replica.time_for_check() => {}
+        () = others => {}
+    }
+    begun.elapsed().as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_waits_behind_a_request_but_not_behind_a_client_that_is_idle_or_gone() {
+    let (request, answer, gone) =
+        ((ConnectionSide::Client, 9), (ConnectionSide::Program, 9), (ConnectionSide::Client, 0));
+    assert_eq!(patience(&[request], gone).await, 310);
+    assert_eq!(patience(&[request], answer).await, 370);
+    assert_eq!(patience(&[request, answer], gone).await, 70);
+    assert_eq!(patience(&[request, gone], gone).await, 10);
 }

@@ -16,6 +16,7 @@ use tokio::net::{TcpStream, tcp};
 use tokio::sync::{Mutex, Notify, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
+use crate::connections::{ConnectionSide, WatchedConnection};
 use crate::link_window::LinkWindow;
 
 /// So many bytes of the connection follow.
@@ -77,6 +78,9 @@ pub fn fuzz_frames(mut bytes: &[u8]) {
 struct TunnelEnd<'a> {
     to_link: Mutex<WriteHalf<Box<dyn PeerStream>>>,
     window: &'a LinkWindow,
+    connection: &'a WatchedConnection,
+    /// The side that has the socket, and the side behind the link.
+    sides: (ConnectionSide, ConnectionSide),
     /// This connection's part of the bytes in the window.
     in_flight: AtomicUsize,
     /// The bytes for which the other end has room.
@@ -96,13 +100,32 @@ impl Drop for TunnelEnd<'_> {
     }
 }
 
-/// Carries a connection until both directions have ended, or one has failed.
-pub(crate) async fn carry(mut socket: TcpStream, link: Box<dyn PeerStream>, window: &LinkWindow) {
+/// Carries a connection until both directions have ended, one has failed, or it is displaced. `side` has the socket.
+pub(crate) async fn carry(
+    (side, mut socket): (ConnectionSide, TcpStream),
+    link: Box<dyn PeerStream>,
+    window: &LinkWindow,
+    connection: &WatchedConnection,
+) {
+    connection.accepted();
+    let sides = (side, if side == ConnectionSide::Client { ConnectionSide::Program } else { ConnectionSide::Client });
     let (from_link, to_link) = tokio::io::split(link);
     let [in_flight, waiting, arrived, passed_on] = Default::default();
     let (to_link, room, has_news) = (Mutex::new(to_link), Semaphore::new(WAITING_BYTES_MAX), Notify::new());
     let is_refused = AtomicBool::new(false);
-    let end = TunnelEnd { to_link, window, in_flight, room, waiting, arrived, passed_on, has_news, is_refused };
+    let end = TunnelEnd {
+        to_link,
+        window,
+        connection,
+        sides,
+        in_flight,
+        room,
+        waiting,
+        arrived,
+        passed_on,
+        has_news,
+        is_refused,
+    };
     // `waiting` limits the channel.
     let (frames, received) = mpsc::unbounded_channel();
     let (link_ended, (from_socket, to_socket)) = (CancellationToken::new(), socket.split());
@@ -124,6 +147,7 @@ pub(crate) async fn carry(mut socket: TcpStream, link: Box<dyn PeerStream>, wind
     };
     let carried = tokio::select! {
         carried = async { tokio::try_join!(end.deliver(received, to_socket), send) } => carried,
+        () = connection.displaced.cancelled() => Err(io::ErrorKind::ConnectionAborted.into()),
         never = beside => never,
     };
     if carried.is_err() {
@@ -159,11 +183,15 @@ impl TunnelEnd<'_> {
                     if self.waiting.fetch_add(cost, Relaxed) + cost > WAITING_BYTES_MAX {
                         return Err(io::ErrorKind::InvalidData.into());
                     }
+                    self.connection.sent(self.sides.1, bytes.len());
                     self.arrived.fetch_add(bytes.len(), Relaxed);
                     self.has_news.notify_one();
                     drop(frames.send(Some(bytes)));
                 }
-                TunnelFrame::End => drop(frames.send(None)),
+                TunnelFrame::End => {
+                    self.connection.sent(self.sides.1, 0);
+                    drop(frames.send(None));
+                }
                 TunnelFrame::Arrived(bytes) => {
                     let bytes = bytes.min(self.in_flight.load(Relaxed));
                     self.in_flight.fetch_sub(bytes, Relaxed);
@@ -215,12 +243,13 @@ impl TunnelEnd<'_> {
             socket.readable().await?;
             let mut frame = Vec::with_capacity(HEAD_BYTES + DATA_BYTES_MAX);
             frame.extend([0; HEAD_BYTES]);
-            let length = match socket.try_read_buf(&mut frame) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                Ok(0) if self.is_refused.load(Relaxed) => return Err(io::ErrorKind::ConnectionReset.into()),
-                Ok(0) => return self.write(&head(END, 0)).await.or(Ok(())),
-                read => read?,
-            };
+            let length =
+                match socket.try_read_buf(&mut frame).inspect(|length| self.connection.sent(self.sides.0, *length)) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
+                    Ok(0) if self.is_refused.load(Relaxed) => return Err(io::ErrorKind::ConnectionReset.into()),
+                    Ok(0) => return self.write(&head(END, 0)).await.or(Ok(())),
+                    read => read?,
+                };
             frame[..HEAD_BYTES].copy_from_slice(&head(DATA, length));
             let cost = u32::try_from(length.max(FRAME_COST_MIN)).map_err(io::Error::other)?;
             self.room.acquire_many(cost).await.map_err(io::Error::other)?.forget();
