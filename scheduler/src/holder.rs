@@ -144,7 +144,9 @@ impl LeaseHolder {
     pub(crate) fn check(&self, is_blocked: bool) -> Result<(), InvariantViolation> {
         let active = self.runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting).count() as u32;
         check(active == self.active, || format!("{active} attempts run, {} are counted", self.active))?;
-        check(!self.exclusive || active == 1, || format!("an exclusive attempt runs beside {active}"))?;
+        check(!self.exclusive || active == 1 || self.active_tasks() == 1, || {
+            format!("an exclusive attempt runs beside {active}")
+        })?;
         let mut granted = BTreeMap::new();
         for (task, run) in self.runs.iter() {
             *granted.entry(run.by).or_default() += 1;

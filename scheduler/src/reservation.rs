@@ -1,7 +1,7 @@
 //! The cores, memory and GPUs that tasks reserve on a device (rule 26b). Holder, filter and coordinator all count with this.
 
 use crate::device::Capacity;
-use crate::service::{ReplicaId, listed_replicas};
+use crate::service::{ReplicaId, is_replica, listed_replicas, sleeping_replicas};
 use crate::task::TaskSpec;
 use alloc::format;
 use alloc::string::String;
@@ -112,6 +112,8 @@ pub struct ReservationNote {
     pub all: Reservation,
     /// The part of the replicas, which do not end by themselves.
     pub replicas: Reservation,
+    /// The amounts of sleeping replicas, which the other sums leave out (rule 33h).
+    pub(crate) lent: Reservation,
 }
 
 impl ReservationNote {
@@ -123,11 +125,12 @@ impl ReservationNote {
         let (budget_bytes, tasks) = (next()?, next()?);
         let mut amounts =
             || Some(Reservation { cores_milli: next()?, memory_bytes: next()?, gpus: next()?, learned_bytes: next()? });
-        Some(Self { budget_bytes, tasks, all: amounts()?, replicas: amounts()? })
+        Some(Self { budget_bytes, tasks, all: amounts()?, replicas: amounts()?, lent: amounts().unwrap_or_default() })
     }
 
     pub(crate) fn encode(self) -> String {
-        let amounts = self.all.amounts().into_iter().chain(self.replicas.amounts());
+        let lent = self.lent.amounts().into_iter().filter(|_| !self.lent.is_empty());
+        let amounts = self.all.amounts().into_iter().chain(self.replicas.amounts()).chain(lent);
         amounts.fold(format!("{} {}", self.budget_bytes, self.tasks), |text, amount| format!("{text} {amount}"))
     }
 }
@@ -148,8 +151,10 @@ pub(crate) fn is_crowded_out(spec: &TaskSpec, has: &Capacity) -> bool {
     if wanted.is_empty() && !is_exclusive {
         return false;
     }
-    let is_short = |note: ReservationNote| !wanted.fits_beside(note.replicas, Reservation::limit_of(has));
-    listed_replicas(has).next().is_some()
+    let may_borrow = !is_replica(spec);
+    let taken = |note: ReservationNote| if may_borrow { note.replicas } else { note.replicas + note.lent };
+    let is_short = |note| !wanted.fits_beside(taken(note), Reservation::limit_of(has));
+    listed_replicas(has).count() > if may_borrow { sleeping_replicas(has).count() } else { 0 }
         && listed_replicas(has).all(|(replica, _)| Some(replica) != ReplicaId::of(spec))
         && (is_exclusive || ReservationNote::of(has).is_some_and(is_short))
 }

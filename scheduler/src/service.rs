@@ -2,8 +2,10 @@
 //! [`SERVE_PERMISSION`] whose idempotency key is a [`ReplicaId`]. Knows nothing of ports and connections.
 
 mod keeper;
+mod stage;
 
 pub use keeper::{KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices};
+pub use stage::{ReplicaStage, TRIAL_MS};
 
 use crate::device::Capacity;
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
@@ -73,6 +75,11 @@ pub fn is_replica(spec: &TaskSpec) -> bool {
 pub fn listed_replicas(has: &Capacity) -> impl Iterator<Item = (ReplicaId<'_>, &String)> {
     let notes = has.notes.range::<str, _>((Bound::Included(REPLICA_PREFIX), Bound::Unbounded));
     notes.map_while(|(key, note)| Some((ReplicaId::parse(key)?, note)))
+}
+
+/// The replicas of a device whose programs sleep (rule 33h).
+pub fn sleeping_replicas(has: &Capacity) -> impl Iterator<Item = ReplicaId<'_>> {
+    listed_replicas(has).filter(|(_, note)| ReplicaStage::of_note(note) == ReplicaStage::Asleep).map(|(id, _)| id)
 }
 
 /// Whether a device lists a replica that keeps this task away.

@@ -256,6 +256,12 @@ impl<'a> SchedulerView<'a> {
         runs.filter(|(_, run)| run.phase != crate::holder::LeasePhase::Waiting).map(|(task, run)| (task, run.epoch))
     }
 
+    /// Whether the program of a replica that has slept here may start again (rule 33h).
+    #[must_use]
+    pub fn has_room_to_wake(&self, replica: TaskId) -> bool {
+        self.0.holder.has_room_to_wake(replica, &self.own().capacity)
+    }
+
     /// Whether short attempts complete here in quick succession while more wait for a slot: a driver may then write
     /// less often than for each.
     #[must_use]

@@ -40,6 +40,7 @@ impl Scheduler {
             capacity.blocked.remove(&Blocked::Busy);
             capacity.blocked_why.remove(&Blocked::Busy);
         }
+        self.holder.note_sleep(self.env.now(), &self.store, &capacity);
         self.holder.note_reservations(self.env.now(), &mut capacity);
         if self.devices.own().capacity != capacity {
             let was_blocked = self.is_blocked();

@@ -6,11 +6,12 @@ use crate::device::Capacity;
 use crate::id::TaskId;
 use crate::record::AttemptOutcome;
 use crate::reservation::{RESERVED_NOTE, Reservation, ReservationNote};
-use crate::service::is_replica;
+use crate::service::{ReplicaId, is_replica, sleeping_replicas};
+use crate::store::RecordStore;
 use crate::task::TaskSpec;
 use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 /// For this long after an attempt has ended, the latest reading may still count its memory as used.
 const READING_AGE_MAX: TimeSpan = TimeSpan::from_secs(10);
@@ -22,6 +23,8 @@ pub(super) struct ReservationLedger {
     tasks: BTreeMap<TaskId, Reservation>,
     /// All replicas.
     replicas: BTreeMap<TaskId, Reservation>,
+    /// The replicas that lend their room to tasks (rule 33h).
+    sleeping: BTreeSet<TaskId>,
     /// The free memory when none was last reserved.
     free_before: u64,
     budget: u64,
@@ -42,18 +45,32 @@ impl ReservationLedger {
 
     pub(super) fn remove(&mut self, task: TaskId, now: MonoTime) {
         let Some(held) = self.tasks.remove(&task).or_else(|| self.replicas.remove(&task)) else { return };
+        self.sleeping.remove(&task);
         self.is_unpublished = true;
         if held.memory_bytes > 0 {
             self.doubted_until = Some(now + READING_AGE_MAX);
         }
     }
 
-    fn of_replicas(&self) -> Reservation {
-        self.replicas.values().copied().sum()
+    pub(super) fn has_replica(&self, task: TaskId) -> bool {
+        self.replicas.contains_key(&task)
+    }
+
+    pub(super) fn is_asleep(&self, task: TaskId) -> bool {
+        self.sleeping.contains(&task)
+    }
+
+    /// The reservations of the replicas that do not sleep.
+    fn of_replicas(&self) -> impl Iterator<Item = Reservation> {
+        self.replicas.iter().filter(|(task, _)| !self.is_asleep(**task)).map(|(_, held)| *held)
+    }
+
+    fn lent(&self) -> Reservation {
+        self.sleeping.iter().filter_map(|task| self.replicas.get(task)).copied().sum()
     }
 
     fn all(&self) -> impl Iterator<Item = Reservation> {
-        self.tasks.values().chain(self.replicas.values()).copied()
+        self.tasks.values().copied().chain(self.of_replicas())
     }
 }
 
@@ -73,18 +90,49 @@ impl LeaseHolder {
 
     /// Whether a task could not start even after all attempts but the replicas have ended.
     pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, has: &Capacity) -> bool {
-        let replicas = &self.reserved.replicas;
-        !replicas.is_empty()
+        let ledger = &self.reserved;
+        let counts = |task| ledger.replicas.contains_key(&task) && (is_replica(spec) || !ledger.is_asleep(task));
+        let mut replicas = ledger.replicas.iter().filter(|(task, _)| counts(**task)).map(|(_, held)| *held).peekable();
+        replicas.peek().is_some()
             && (spec.requirements.exclusive
-                || !Reservation::of(spec).fits_beside(self.reserved.of_replicas(), Reservation::limit_of(has))
-                || self.free_gpu(spec, has, |task| replicas.contains_key(&task)).is_err())
+                || !Reservation::of(spec).fits_beside(replicas.sum(), Reservation::limit_of(has))
+                || self.free_gpu(spec, has, counts).is_err())
+    }
+
+    /// Whether a replica has its room, which tasks may have taken while it slept (rule 33h).
+    pub(crate) fn has_room_to_wake(&self, replica: TaskId, has: &Capacity) -> bool {
+        let ledger = &self.reserved;
+        let Some(own) = ledger.replicas.get(&replica).filter(|_| !ledger.is_asleep(replica)) else { return false };
+        if self.active_tasks() == 0 {
+            return true;
+        }
+
+        let others = ledger.replicas.iter().filter(|(task, _)| **task != replica && !ledger.is_asleep(**task));
+        let taken = others.chain(&ledger.tasks).map(|(_, held)| *held).sum();
+        let gpu = self.runs.get(replica).and_then(|run| run.gpu);
+        let is_gpu_taken = gpu.is_some() && self.runs.iter().any(|(task, run)| task != replica && run.gpu == gpu);
+        !self.exclusive && !is_gpu_taken && own.fits_beside(taken, Reservation::limit_of(has))
+    }
+
+    /// Reads from a capacity which replicas sleep.
+    pub(crate) fn note_sleep(&mut self, now: MonoTime, store: &RecordStore, capacity: &Capacity) {
+        let ledger = &mut self.reserved;
+        let is_listed = |spec| sleeping_replicas(capacity).any(|id| Some(id) == ReplicaId::of(spec));
+        let lends = |task: &TaskId| {
+            store.get(*task).is_some_and(|entry| is_listed(entry.spec()) && !entry.spec().requirements.exclusive)
+        };
+        let lent_before = ledger.lent().memory_bytes;
+        ledger.sleeping = ledger.replicas.keys().copied().filter(lends).collect();
+        if ledger.lent().memory_bytes > lent_before {
+            ledger.doubted_until = Some(now + READING_AGE_MAX);
+        }
     }
 
     /// Updates the budget from the reading in a capacity, and writes the reservations into it.
     pub(crate) fn note_reservations(&mut self, now: MonoTime, capacity: &mut Capacity) {
         let ledger = &mut self.reserved;
         let free = capacity.memory_available_bytes.unwrap_or(0);
-        let (all, replicas): (Reservation, _) = (ledger.all().sum(), ledger.of_replicas());
+        let (all, replicas): (Reservation, Reservation) = (ledger.all().sum(), ledger.of_replicas().sum());
         ledger.doubted_until.take_if(|until| now >= *until);
         ledger.is_unpublished = false;
 
@@ -97,11 +145,11 @@ impl LeaseHolder {
         }
         ledger.budget = ledger.budget.max(free);
 
-        if all.is_empty() && ledger.budget == free {
+        if all.is_empty() && ledger.lent().is_empty() && ledger.budget == free {
             capacity.notes.remove(RESERVED_NOTE);
         } else {
             let tasks = ledger.all().filter(|held| !held.is_empty()).count() as u64;
-            let note = ReservationNote { budget_bytes: ledger.budget, tasks, all, replicas };
+            let note = ReservationNote { budget_bytes: ledger.budget, tasks, all, replicas, lent: ledger.lent() };
             capacity.notes.insert(RESERVED_NOTE.into(), note.encode());
         }
     }

@@ -64,7 +64,7 @@ impl LeaseHolder {
         let was_suspended = self.suspended.remove(&task);
         let run = self.runs.remove(task)?;
         self.active -= 1;
-        self.exclusive = false;
+        self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
         let stopped = match run.phase {
             LeasePhase::Stopping(why) => Some(why),
             // It could not be suspended.
@@ -261,10 +261,11 @@ impl Scheduler {
                 self.release(task, ReleaseReason::Refused { record_sequence, grounds });
                 continue;
             }
-            if entry.spec().requirements.exclusive && self.holder.active > 0 {
+            if entry.spec().requirements.exclusive && self.holder.active_tasks() > 0 {
                 return;
             }
-            let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity, |_| true) else { return };
+            let keeps_gpu = |task| is_replica(entry.spec()) || !self.holder.reserved.is_asleep(task);
+            let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity, keeps_gpu) else { return };
             let wanted = self.coordinator.reservation(&self.env, entry);
             if !self.holder.has_room_for(wanted, &self.devices.own().capacity) {
                 self.holder.lacks_room = true;

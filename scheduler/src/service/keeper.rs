@@ -1,7 +1,7 @@
 //! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
 //! Reads only the records on this device, and changes nothing.
 
-use super::{READY_WORDS, ReplicaId, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
+use super::{READY_WORDS, ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
@@ -52,6 +52,8 @@ pub struct ReplicaState<'a> {
     pub holder: Option<&'a DeviceRecord>,
     /// It takes connections.
     pub is_ready: bool,
+    /// The stage of its program.
+    pub stage: ReplicaStage,
     /// It was cancelled, and may still serve its open connections.
     pub is_ending: bool,
     /// The error of its last attempt, until the next one begins.
@@ -73,6 +75,7 @@ impl<'a> ReplicaState<'a> {
         let holder = lease.and_then(|lease| online(view).find(|record| record.device == lease.to));
         let note = holder.and_then(|record| listed_replicas(&record.capacity).find(|(other, _)| *other == id));
         let is_ready = note.is_some_and(|(_, note)| READY_WORDS.iter().any(|word| note.starts_with(word)));
+        let stage = note.map_or(ReplicaStage::Trial, |(_, note)| ReplicaStage::of_note(note));
         // In the first attempt, a device that lacks the program only hands the task on.
         let is_first = state.lease.is_none_or(|lease| lease.attempt == 1);
         let failure = state.failure().filter(|(_, end)| !is_first || end.device_fault() != Some(DeviceFault::Unable));
@@ -82,7 +85,7 @@ impl<'a> ReplicaState<'a> {
         let has_moved = state.lease.is_some_and(|lease| lease.losses > 0 || is_unheld);
         let failure = failure.and_then(|(_, end)| Some(end.error.as_ref()?.1.as_str()));
         let is_ending = state.cancel_asked || state.settled.is_some();
-        Some(Self { task, id, holder, is_ready, is_ending, failure, is_own_failure, has_moved, spec })
+        Some(Self { task, id, holder, is_ready, stage, is_ending, failure, is_own_failure, has_moved, spec })
     }
 
     fn is_draining(&self) -> bool {
@@ -142,17 +145,20 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     for replicas in [&mut staying, &mut leaving] {
         replicas.sort_by_key(|it| (Reverse((it.is_ready, !it.is_draining())), it.holder.is_none(), it.id.number));
     }
-    let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready).count());
+    let has_died = |it: &ReplicaState<'_>| it.stage == ReplicaStage::Died;
+    let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready && !has_died(it)).count());
 
     let before = older.iter().rfind(|version| version.revision != newest.revision);
     let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
     let has_moved = staying.iter().any(|it| it.has_moved);
-    if is_short && ready == 0 && staying.iter().any(|it| it.is_own_failure || it.failure.is_some() && !has_moved) {
+    let fails = |it: &&ReplicaState<'_>| has_died(it) || it.is_own_failure || it.failure.is_some() && !has_moved;
+    if is_short && ready == 0 && staying.iter().any(fails) {
         // A replica has made room for a revision that fails, so the one before counts again.
         let withdrawn = versions.iter().filter(|version| version.revision == newest.revision);
         return withdrawn.map(|it| it.task).chain(staying.iter().map(|it| it.task)).map(KeeperStep::Cancel).collect();
     }
-    if ready > 0 && leaving.iter().all(|it| is_new(it)) {
+    let has_passed = staying.iter().any(|it| it.is_ready && !it.stage.is_on_trial());
+    if has_passed && leaving.iter().all(|it| is_new(it)) {
         steps.extend(older.iter().map(|version| KeeperStep::Cancel(version.task)));
     }
 

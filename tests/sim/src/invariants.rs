@@ -198,6 +198,12 @@ pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, a_service_is_never_short_of_replicas_for_long);
 }
 
+/// Checks after the program of a sleeping replica has started again.
+pub(crate) fn replica_woke(world: &mut SimWorld, device: usize) {
+    require!(world, a_device_never_exceeds_its_slots, device);
+    require!(world, reservations_never_exceed_the_device, device);
+}
+
 /// Checks the answer to a submit.
 pub(crate) fn accepted(world: &mut SimWorld, device: usize, script: usize, task: TaskId, disks: DeviceSet) {
     if let Err(text) = reports_name_disks_that_have_the_task::accepted(world, device, script, task, disks) {

@@ -413,6 +413,8 @@ pub const ALL: &[Scene] = &[
         about: "one device cannot run an update",
         draw: services::one_device_cannot_update,
     },
+    Scene { name: "service-dying-update", about: "a new revision dies on trial", draw: services::dying_update },
+    Scene { name: "service-asleep", about: "a task takes the room of a sleeping replica", draw: services::sleeping },
     Scene { name: "service-scaling", about: "a service grows, shrinks and is removed", draw: services::scaling },
     Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },
     Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },

@@ -114,6 +114,10 @@ pub enum ServiceRole {
     },
     /// A replica, which the devices submit.
     Replica,
+    /// A replica whose program ends this long after each start.
+    DyingReplica(TrueMicros),
+    /// A replica that has no connections between these times.
+    SleepingReplica(TrueMicros, TrueMicros),
     /// No task: a user drains the script's device at this time.
     Drain(TrueMicros),
 }

@@ -14,7 +14,7 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     if runs.len() > slots {
         return Err(format!("d{device} has {slots} slots and runs {}", names()));
     }
-    if runs.len() > 1 && runs.values().any(|run| run.exclusive) {
+    if runs.values().filter(|run| !world.is_asleep(device, run)).count() > 1 && runs.values().any(|run| run.exclusive) {
         return Err(format!("d{device} runs an exclusive task among {}", names()));
     }
     let needs = || runs.values().map(|run| &world.scripts[run.script].spec.requirements).filter(|it| it.requires_gpu);

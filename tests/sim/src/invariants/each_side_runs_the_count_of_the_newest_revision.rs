@@ -3,7 +3,7 @@
 
 use super::CheckResult;
 use crate::clock::{SECOND, TrueMicros};
-use crate::workload::AttemptPattern;
+use crate::workload::{AttemptPattern, ServiceRole};
 use crate::world::SimWorld;
 use rc_scheduler::service::ReplicaId;
 
@@ -19,7 +19,9 @@ pub fn check(world: &SimWorld) -> CheckResult {
     let works = |revision| {
         let mut scripts =
             world.scripts.iter().filter(|it| ReplicaId::of(&it.spec).is_some_and(|id| id.revision == revision));
-        scripts.all(|script| script.plot == AttemptPattern::Ok)
+        scripts.all(|script| {
+            script.plot == AttemptPattern::Ok && !matches!(script.in_service, Some(ServiceRole::DyingReplica(_)))
+        })
     };
     for first in awake() {
         let side: Vec<_> = awake().filter(|other| *other == first || world.net.is_open(first, *other)).collect();

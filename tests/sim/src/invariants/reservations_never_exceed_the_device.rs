@@ -7,6 +7,7 @@ use crate::world::SimWorld;
 pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let it = &world.devices[device];
     let attempts = it.executor.runs.values().chain(it.executor.suspended.values());
+    let attempts = attempts.filter(|run| !world.is_asleep(device, run));
     let needs = attempts.map(|run| &world.scripts[run.script].spec.requirements);
     let cores: u32 = needs.clone().filter_map(|needs| needs.min_cpu_cores_milli).sum();
     let memory: u64 = needs.filter_map(|needs| needs.min_memory_bytes).sum();

@@ -82,7 +82,7 @@ mutations! {
     }
 
     "an exclusive task does not wait until it is alone" breaks "28" in Class(None) => {
-        "holder/run.rs": "if entry.spec().requirements.exclusive && self.holder.active > 0 {" => "if entry.spec().requirements.exclusive && self.holder.active > 0 && !MUTANT {";
+        "holder/run.rs": "if entry.spec().requirements.exclusive && self.holder.active_tasks() > 0 {" => "if entry.spec().requirements.exclusive && self.holder.active_tasks() > 0 && !MUTANT {";
     }
 
     "an attempt gets a GPU that another one has" breaks "26a" in Scene("few-gpus") => {

@@ -13,7 +13,7 @@ mutations! {
     }
 
     "a lease waits for the room of a service" breaks "26b" in Scene("a-large-service") => {
-        "holder/reserved.rs": "!replicas.is_empty()" => "!MUTANT && !replicas.is_empty()";
+        "holder/reserved.rs": "replicas.peek().is_some()" => "!MUTANT && replicas.peek().is_some()";
         "placement/filter.rs": "else if is_crowded_out(" => "else if !MUTANT && is_crowded_out(";
     }
 

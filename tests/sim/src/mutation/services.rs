@@ -48,6 +48,22 @@ mutations! {
         "service/keeper.rs": "let has_moved = staying" => "let has_moved = !MUTANT && staying";
     }
 
+    "a service forgets its previous revision during the trial" breaks "33g" in Scene("service-dying-update") => {
+        "service/keeper.rs": "!it.stage.is_on_trial()" => "(MUTANT || !it.stage.is_on_trial())";
+    }
+
+    "a service keeps a revision that dies on trial" breaks "33g" in Scene("service-dying-update") => {
+        "service/keeper.rs": "it.stage == ReplicaStage::Died" => "!MUTANT && it.stage == ReplicaStage::Died";
+    }
+
+    "a sleeping service keeps its room" breaks "33h" in Scene("service-asleep") => {
+        "reservation.rs": "let may_borrow = !is_replica(spec);" => "let may_borrow = !MUTANT && !is_replica(spec);";
+    }
+
+    "a service wakes without room" breaks "33h" in Scene("service-asleep") => {
+        "holder/reserved.rs": "if self.active_tasks() == 0 {" => "if MUTANT || self.active_tasks() == 0 {";
+    }
+
     "a service keeps a failing revision that it made room for" breaks "33f" in Scene("service-updates") => {
         "service/keeper.rs": "if is_short && ready == 0" => "if is_short && !MUTANT && ready == 0";
     }

@@ -175,3 +175,33 @@ pub(super) fn large(seed: u64) -> Scenario {
     scenario.scripts.insert(scenario.scripts.len(), task);
     scenario
 }
+
+/// The program of an update is ready at once, and dies on trial.
+pub(super) fn dying_update(seed: u64) -> Scenario {
+    let replicas = 1 + seed as usize % 3;
+    let devices = replicas + seed as usize / 3 % 2;
+    let (mut scenario, mut rng) = service(seed, FaultClass::Gossip, devices, replicas, 3);
+    let dies = ServiceRole::DyingReplica(rng.between(2, 25) * SECOND);
+    let is_new = |script: &&mut TaskScript| ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 2);
+    scenario.scripts.values_mut().filter(is_new).for_each(|script| script.in_service = Some(dies));
+    define(&mut scenario, step(1), rng.index(devices), 2, replicas);
+    scenario
+}
+
+/// The only device has a service with most of its memory, which sleeps. A task takes its room, and then a connection comes.
+pub(super) fn sleeping(seed: u64) -> Scenario {
+    const MOST: Option<u64> = Some(1_200 << 20);
+    let (mut scenario, _) = service(seed, FaultClass::None, 1, 1, 3);
+    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
+        script.spec.requirements.min_memory_bytes = MOST;
+        script.in_service = Some(ServiceRole::SleepingReplica(step(1), step(1) + 20 * SECOND));
+    }
+
+    let mut task = TaskScript { at: step(1) + SECOND, length: 30 * SECOND, ..TaskScript::default() };
+    "sleep".clone_into(&mut task.spec.task_type);
+    task.spec.timeout = TimeSpan(STEP);
+    let needs = &mut task.spec.requirements;
+    (needs.exclusive, needs.min_memory_bytes) = if seed.is_multiple_of(2) { (true, None) } else { (false, MOST) };
+    scenario.scripts.insert(scenario.scripts.len(), task);
+    scenario
+}

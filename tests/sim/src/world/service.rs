@@ -9,11 +9,11 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
-    KeeperStep, READY_WORDS, ReplicaId, ReplicaState, SERVE_PERMISSION, SERVICES_CAPABILITY, StoredService,
-    keeper_steps, keeper_turn, lacking_devices,
+    KeeperStep, READY_WORDS, ReplicaId, ReplicaStage, ReplicaState, SERVE_PERMISSION, SERVICES_CAPABILITY,
+    StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
 };
 use rc_scheduler::{Blocked, SchedulerView, TaskId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Pause between two looks; a node looks whenever something changes.
 const PAUSE: TrueMicros = 100 * MS;
@@ -25,6 +25,8 @@ pub(crate) const PROGRAM_START: TrueMicros = SECOND;
 pub struct SimService {
     /// When a device carries out each step that it wants.
     due: BTreeMap<(usize, KeeperStep), TrueMicros>,
+    /// The devices that have let a sleeping program start again.
+    woken: BTreeSet<usize>,
     /// The faults and the users' changes so far, and the time of the last one.
     pub(crate) changes: (u64, TrueMicros),
     /// The last time at which enough replicas were ready.
@@ -44,6 +46,35 @@ impl SimWorld {
     fn is_ready(&self, run: &SimAttempt) -> bool {
         let works = self.scripts[run.script].plot == AttemptPattern::Ok;
         works && run.stage == AttemptStage::Running && self.now >= run.started + PROGRAM_START
+    }
+
+    fn stage(&self, device: usize, run: &SimAttempt) -> ReplicaStage {
+        match self.scripts[run.script].in_service {
+            Some(ServiceRole::DyingReplica(after)) if self.now >= run.started + after => ReplicaStage::Died,
+            Some(ServiceRole::SleepingReplica(from, until)) if self.now >= from => match self.now >= until {
+                false => ReplicaStage::Asleep,
+                true if self.service.woken.contains(&device) => ReplicaStage::Steady,
+                true => ReplicaStage::Waking,
+            },
+            _ if self.is_ready(run) && self.now >= run.started + PROGRAM_START + TRIAL_MS * MS => ReplicaStage::Steady,
+            _ => ReplicaStage::Trial,
+        }
+    }
+
+    /// Whether an attempt is a replica whose program does not run, for lack of connections or of room.
+    pub(crate) fn is_asleep(&self, device: usize, run: &SimAttempt) -> bool {
+        matches!(self.stage(device, run), ReplicaStage::Asleep | ReplicaStage::Waking)
+    }
+
+    fn wake_replicas(&mut self, device: usize) {
+        let Some(view) = self.devices[device].core.as_ref().map(rc_scheduler::Scheduler::view) else { return };
+        let mut waking = self.devices[device].executor.runs.iter();
+        if waking
+            .any(|((task, _), run)| self.stage(device, run) == ReplicaStage::Waking && view.has_room_to_wake(*task))
+        {
+            self.service.woken.insert(device);
+            invariants::replica_woke(self, device);
+        }
     }
 
     /// The revisions of the replicas on a device that take connections.
@@ -70,7 +101,7 @@ impl SimWorld {
         let mut has = self.devices[device].capacity.clone();
         let note = |run| {
             let word = if self.is_ready(run) { READY_WORDS[0] } else { "starting" };
-            Some((self.replica_of(run)?.to_string(), word.to_owned()))
+            Some((self.replica_of(run)?.to_string(), format!("{word} - {}", self.stage(device, run).word())))
         };
         has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
         has.permissions.extend([SERVE_PERMISSION, SERVICES_CAPABILITY, "write_files"].map(str::to_owned));
@@ -87,6 +118,7 @@ impl SimWorld {
         if self.list_replicas(device) {
             self.tell_capacity(device);
         }
+        self.wake_replicas(device);
         let Some(view) = self.devices[device].core.as_ref().map(rc_scheduler::Scheduler::view) else { return };
         let is_open = |task: &TaskId| view.record(*task).is_some_and(|record| !record.resolve().is_reportable());
         let open: Vec<_> = view.tasks().filter(is_open).collect();
