@@ -43,6 +43,7 @@ mod pending;
 mod placeholders;
 pub(crate) mod ports;
 mod queries;
+mod replica_failures;
 mod report;
 mod request;
 mod requests;

@@ -173,6 +173,9 @@ pub const NOTIFY_OFF: &str = "off";
 /// Its value for a command that somebody watches at first.
 #[doc(hidden)]
 pub const NOTIFY_IF_LONG: &str = "if-long";
+/// Somebody who waits at a terminal is likely to have left after this time.
+#[doc(hidden)]
+pub const WATCHED_TIME: std::time::Duration = std::time::Duration::from_mins(10);
 
 /// Whether the submitter of a task has announced that it follows the output.
 #[must_use]

@@ -7,8 +7,8 @@ use crate::catalog::CatalogKind;
 use crate::request::number::InvalidRequest;
 use crate::task_metadata::TaskMetadata;
 use data_encoding::BASE64;
-use rc_scheduler::service::{READY_WORDS, ReplicaId};
-use rc_scheduler::{NewTask, TaskSpec, wire};
+use rc_scheduler::service::{READY_WORDS, ReplicaId, ReplicaStage};
+use rc_scheduler::{NewTask, TEXT_BYTES_MAX, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,6 +22,8 @@ pub const REPLICA_VARIABLE: &str = "RC_REPLICA";
 pub const OWN_NETWORK: &str = "own_network";
 /// The label with the name of a replica's service.
 pub const SERVICE_LABEL: &str = "service";
+/// The state of a replica whose attempt has failed, until the next one begins.
+pub const FAILED_STATE: &str = "failed";
 /// Longest name of a service, in bytes: it is part of a key in device records.
 const NAME_BYTES_MAX: usize = 128;
 
@@ -75,6 +77,9 @@ pub struct ServiceSpec {
     pub what: String,
     /// See [`ServeOptions`].
     pub options: ServeOptions,
+    /// The revision whose author waited for it at a terminal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watched: Option<u64>,
 }
 
 impl ServiceSpec {
@@ -163,19 +168,31 @@ pub struct ReplicaNote<'a> {
     pub phase: ReplicaPhase,
     /// The id of its task.
     pub task: &'a str,
+    /// The stage of its program.
+    pub stage: ReplicaStage,
+    /// Words for people, if its program keeps ending.
+    pub crash_loop: Option<&'a str>,
 }
 
 impl<'a> ReplicaNote<'a> {
     /// The text in the record.
     pub fn encode(self) -> String {
-        format!("{} {}", self.phase.word(), self.task)
+        let words = [self.phase.word(), self.task, self.stage.word()];
+        let mut text = Vec::from_iter(words.into_iter().chain(self.crash_loop)).join(" ");
+        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        text
     }
 
-    /// Reads that text. A later version may add words.
+    /// Reads that text. An earlier version has only two words.
     pub fn decode(text: &'a str) -> Option<Self> {
-        let mut words = text.split(' ');
+        let mut words = text.splitn(4, ' ');
         let (word, task) = (words.next()?, words.next()?);
-        Some(Self { phase: ReplicaPhase::from_word(word)?, task })
+        Some(Self {
+            phase: ReplicaPhase::from_word(word)?,
+            task,
+            stage: ReplicaStage::of_note(text),
+            crash_loop: words.nth(1),
+        })
     }
 }
 

@@ -3,15 +3,13 @@
 use crate::notifier::Notifier;
 use crate::trouble::{TASK_FAILED, TroubleReport, short_name};
 use rc_node_model::api::{DeviceNames, ScheduleTrouble, input};
-use rc_node_model::conventions::{MAP_LABEL, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF};
+use rc_node_model::conventions::{MAP_LABEL, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, WATCHED_TIME};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::trace::TaskTrace;
 use rc_scheduler::{BatchId, TaskId, TaskSpec, shell_word};
 use serde_json::json;
 
-/// Somebody who waits at a terminal is likely to have left after this time.
-const ATTENDED_MS: u64 = 600_000;
 const TAIL_LINES: usize = 10;
 const TAIL_BYTES: usize = 1_000;
 /// Output that is kept while reading; most of it may be escape sequences and redrawn lines.
@@ -68,7 +66,7 @@ impl TaskJob {
     pub fn is_reported(&self, age_ms: u64) -> bool {
         match self.wish.as_deref() {
             Some(NOTIFY_OFF) => false,
-            Some(NOTIFY_IF_LONG) => age_ms >= ATTENDED_MS,
+            Some(NOTIFY_IF_LONG) => u128::from(age_ms) >= WATCHED_TIME.as_millis(),
             _ => true,
         }
     }

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex};
 
 use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions};
 use rc_scheduler::Capacity;
-use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId};
+use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId, ReplicaStage};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::connections::{ConnectionPlace, ConnectionSet, WatchedConnection};
+use crate::crashes::CrashHistory;
 use crate::locked;
 use crate::port::ProgramPort;
 use crate::replica::LocalReplica;
@@ -18,6 +19,8 @@ use crate::replica::LocalReplica;
 #[derive(Debug)]
 pub(crate) struct SlotState {
     pub(crate) phase: ReplicaPhase,
+    pub(crate) stage: ReplicaStage,
+    pub(crate) crashes: CrashHistory,
     /// The port of its program, once that has been ready.
     pub(crate) port: Option<Arc<ProgramPort>>,
     /// Connections that are open, or wait for the program to start.
@@ -64,8 +67,14 @@ impl Drop for CountedConnection {
 impl ReplicaHub {
     /// Lists the replica with this key, which runs as this task, until the result is dropped.
     pub fn register(&self, key: &str, task: &str, options: ServeOptions) -> LocalReplica {
-        let state =
-            watch::Sender::new(SlotState { phase: ReplicaPhase::Starting, port: None, connections: 0, uses: 0 });
+        let state = watch::Sender::new(SlotState {
+            phase: ReplicaPhase::Starting,
+            stage: ReplicaStage::Trial,
+            crashes: CrashHistory::default(),
+            port: None,
+            connections: 0,
+            uses: 0,
+        });
         let (key, task) = (key.to_owned(), task.to_owned());
         let accepted = ConnectionSet::new(Semaphore::MAX_PERMITS);
         let slot = Arc::new(ReplicaSlot { key, task, options, state, accepted, refused: Notify::new() });
@@ -91,11 +100,24 @@ impl ReplicaHub {
     /// Replaces the notes about replicas in this device's record.
     pub fn apply(&self, capacity: &mut Capacity) {
         let note = |slot: &Arc<ReplicaSlot>| {
-            (slot.key.clone(), ReplicaNote { phase: slot.state.borrow().phase, task: &slot.task }.encode())
+            let state = slot.state.borrow();
+            let (phase, stage, crash_loop) = (state.phase, state.stage, state.crashes.crash_loop.as_deref());
+            (slot.key.clone(), ReplicaNote { phase, task: &slot.task, stage, crash_loop }.encode())
         };
         let mut notes: BTreeMap<_, _> = locked(&self.0.slots).iter().map(note).collect();
         capacity.notes.retain(|key, _| !key.starts_with(REPLICA_PREFIX));
         capacity.notes.append(&mut notes);
+    }
+
+    /// Lets the programs that wait to wake start, if `has_room` for their task. Returns whether any goes on waiting.
+    pub fn wake(&self, has_room: impl Fn(&str) -> bool) -> bool {
+        let mut waiting = locked(&self.0.slots).clone();
+        waiting.retain(|slot| slot.state.borrow().stage == ReplicaStage::Waking);
+        for slot in waiting.extract_if(.., |slot| has_room(&slot.task)) {
+            slot.state.send_modify(|state| state.stage = ReplicaStage::Steady);
+            self.announce();
+        }
+        !waiting.is_empty()
     }
 
     /// Connects to the newest replica of a service that takes connections, after starting it if it is idle.

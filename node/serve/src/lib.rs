@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod connections;
+mod crashes;
 mod forward;
 mod hub;
 mod link_window;

@@ -6,9 +6,11 @@ use std::time::Duration;
 use rc_node_base::units::show_duration;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::serve::ReplicaPhase;
+use rc_scheduler::service::{ReplicaStage, TRIAL_MS};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::hub::{ReplicaHub, ReplicaSlot};
+use crate::crashes::CrashHistory;
+use crate::hub::{ReplicaHub, ReplicaSlot, SlotState};
 use crate::port::{ANSWER_TIME_MAX, ProgramPort};
 
 /// Time for the open connections of a replica that is cancelled.
@@ -67,10 +69,30 @@ impl LocalReplica {
         }
     }
 
-    /// Waits until a connection needs the program of an idle replica.
+    fn publish(&self, change: impl FnOnce(&mut SlotState)) {
+        self.slot.state.send_modify(change);
+        self.hub.announce();
+    }
+
+    /// The program has ended after a run of this length, and starts again; `how` completes "it …".
+    pub fn restarts(&self, run: Duration, how: &str) {
+        self.publish(|state| {
+            state.phase = ReplicaPhase::Restarting;
+            state.stage = if state.stage.is_on_trial() { ReplicaStage::Died } else { state.stage };
+            state.crashes.add(run, how);
+        });
+    }
+
+    /// Lends the room of an idle replica until a connection needs its program, and the room is free again.
     pub async fn until_needed(&self) {
-        // The slot owns the sender, so the wait cannot fail.
-        drop(self.slot.state.subscribe().wait_for(|state| state.connections > 0).await);
+        // The slot owns the sender, so the waits cannot fail.
+        let mut states = self.slot.state.subscribe();
+        while states.borrow().stage != ReplicaStage::Steady || states.borrow().connections == 0 {
+            self.publish(|state| (state.stage, state.crashes) = (ReplicaStage::Asleep, CrashHistory::default()));
+            drop(states.wait_for(|state| state.connections > 0).await);
+            self.publish(|state| state.stage = ReplicaStage::Waking);
+            drop(states.wait_for(|state| state.stage != ReplicaStage::Waking || state.connections == 0).await);
+        }
     }
 
     /// Watches a program that has just started, until it has to be stopped.
@@ -95,7 +117,7 @@ impl LocalReplica {
         let Some(port) = port else {
             sleep(SETTLE_TIME).await;
             self.enter(ReplicaPhase::Ready);
-            return std::future::pending().await;
+            return self.mature().await;
         };
         if let Err(why) = self.until_ready(&port).await {
             return ReplicaStop::NeverReady(why);
@@ -105,7 +127,23 @@ impl LocalReplica {
         tokio::select! {
             () = self.until_unused() => ReplicaStop::Unused,
             why = self.until_unhealthy(ctx, &port) => ReplicaStop::Unhealthy(why),
+            never = self.mature() => never,
         }
+    }
+
+    /// Ends the trial and the crash loop of a program that stays ready. Never returns.
+    async fn mature(&self) -> ReplicaStop {
+        let ready_at = Instant::now();
+        if self.slot.state.borrow().stage.is_on_trial() {
+            sleep(Duration::from_millis(TRIAL_MS)).await;
+            self.publish(|state| state.stage = ReplicaStage::Steady);
+        }
+        if self.slot.state.borrow().crashes.crash_loop.is_some() {
+            let recovery_time = self.slot.state.borrow().crashes.recovery_time();
+            sleep(recovery_time.saturating_sub(ready_at.elapsed())).await;
+            self.publish(|state| state.crashes.crash_loop = None);
+        }
+        std::future::pending().await
     }
 
     async fn until_ready(&self, port: &ProgramPort) -> Result<(), String> {
@@ -128,7 +166,7 @@ impl LocalReplica {
                 return;
             };
             let is_quiet = timeout(idle, states.wait_for(|state| state.uses != uses)).await.is_err();
-            let rest = |state: &mut crate::hub::SlotState| {
+            let rest = |state: &mut SlotState| {
                 let is_unused = state.uses == uses && state.phase == ReplicaPhase::Ready;
                 state.phase = if is_unused { ReplicaPhase::Idle } else { state.phase };
                 is_unused

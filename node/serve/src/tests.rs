@@ -186,3 +186,28 @@ async fn a_check_waits_behind_a_request_but_not_behind_a_client_that_is_idle_or_
     assert_eq!(patience(&[request, answer], gone).await, 70);
     assert_eq!(patience(&[request, gone], gone).await, 10);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_program_that_ends_every_61_s_passes_its_trial_and_is_published_as_a_crash_loop_until_it_lasts() {
+    let (hub, ctx) = (ReplicaHub::default(), TaskContext::detached("task"));
+    let replica = hub.register("service/bot/1/0", "task", ServeOptions::default());
+    let run_for = async |seconds| {
+        timeout(Duration::from_secs(seconds), replica.attend(&ctx, None)).await.unwrap_err();
+        let mut capacity = rc_scheduler::Capacity::default();
+        hub.apply(&mut capacity);
+        capacity.notes.remove("service/bot/1/0").unwrap()
+    };
+    let crash = |seconds| replica.restarts(Duration::from_secs(seconds), "exited with code 1");
+
+    assert_eq!(run_for(59).await, "ready task trial");
+    crash(59);
+    assert_eq!(run_for(59).await, "ready task died");
+    assert_eq!(run_for(62).await, "ready task steady");
+    crash(61);
+    crash(61);
+    assert_eq!(
+        run_for(100).await,
+        "ready task steady the program ended 3 times in a row; the last time it exited with code 1"
+    );
+    assert_eq!(run_for(125).await, "ready task steady");
+}

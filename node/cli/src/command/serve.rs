@@ -173,7 +173,9 @@ pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliE
         ServeVerb::Ls(output) => {
             let all = session.client.call(SERVICES.call()).await?;
             FormatPrinter::stdout(output.output).list(&all)?;
-            for (view, detail) in all.iter().filter_map(|view| Some((view, view.detail.as_ref()?))) {
+            for (view, detail) in
+                all.iter().filter_map(|view| Some((view, view.detail.as_ref().or(view.withdrawn.as_ref())?)))
+            {
                 ProgressReporter::stderr().notice(&format!("{}: {detail}", view.name));
             }
             return Ok(ExitKind::Ok.code());

@@ -2,6 +2,7 @@
 //! offline.
 
 use rc_scheduler::Capacity;
+use rc_scheduler::service::sleeping_replicas;
 
 /// Prefix of the names of cells with a device's record.
 pub(crate) const DEVICE_CELL: &str = "device/";
@@ -17,7 +18,7 @@ pub(super) fn lasting(capacity: &Capacity) -> Capacity {
         arch: capacity.arch.clone(),
         cpu_cores_milli: capacity.cpu_cores_milli,
         memory_total_bytes: capacity.memory_total_bytes,
-        max_concurrent_tasks: capacity.max_concurrent_tasks,
+        max_concurrent_tasks: capacity.max_concurrent_tasks.saturating_sub(sleeping_replicas(capacity).count() as u32),
         task_types: capacity.task_types.clone(),
         permissions: capacity.permissions.clone(),
         paths: capacity.paths.clone(),

@@ -6,6 +6,7 @@ use crate::software::SoftwareOffer;
 use rc_node_base::clock;
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
+use rc_scheduler::service::sleeping_replicas;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,9 +58,10 @@ impl OwnCapacity {
         &self.current
     }
 
-    /// The input that tells the scheduler the current capacity.
+    /// The input that tells the scheduler the current capacity. Sleeping replicas lend their slots.
     pub(super) fn input(&self) -> SchedulerInput {
-        SchedulerInput::Capacity(Box::new(self.current.clone()))
+        let max_concurrent_tasks = self.current.max_concurrent_tasks + sleeping_replicas(&self.current).count() as u32;
+        SchedulerInput::Capacity(Box::new(Capacity { max_concurrent_tasks, ..self.current.clone() }))
     }
 
     /// Replaces the capacity. A device can do nothing while its disk does not work.

@@ -193,6 +193,16 @@ impl NodeHandle {
         self.query(|driver| driver.update_capacity(driver.capacity.current().clone())).await
     }
 
+    /// Publishes the notes about this device's replicas, and wakes those that have room. Returns whether one lacks it.
+    pub(crate) async fn publish_replicas(&self) -> Result<bool, DriverError> {
+        let hub = self.forwarder().hub().clone();
+        self.query(move |driver| {
+            driver.update_capacity(driver.capacity.current().clone());
+            hub.wake(|task| task.parse().is_ok_and(|task| driver.core.view().has_room_to_wake(task)))
+        })
+        .await
+    }
+
     /// Whether CPU, memory and other readings of the other devices are current: in a large cluster, only while
     /// somebody looks.
     pub(crate) async fn has_readings(&self) -> bool {

@@ -2,6 +2,7 @@
 //! run. `service` acts on them.
 
 use super::handle::NodeHandle;
+use super::replica_failures::{LatestRevision, ReplicaFailure, last_failure};
 use super::request::DriverRequest;
 use super::state::Driver;
 use async_trait::async_trait;
@@ -10,12 +11,10 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceKind, ServiceSpec};
 use rc_node_serve::{ListedReplica, ServiceDirectory};
 use rc_scheduler::service::{
-    KeeperStep, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn, lacking_devices,
-    listed_replicas,
+    KeeperStep, ReplicaStage, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn,
+    lacking_devices, listed_replicas,
 };
-use rc_scheduler::{
-    BlobRef, DeviceFault, DeviceId, DeviceRecord, Epoch, Fact, LeaseEnd, Liveness, NewTask, SchedulerView, TaskId,
-};
+use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
@@ -27,6 +26,7 @@ pub(crate) struct ServiceIndex {
     changes: watch::Sender<()>,
     /// Notified of a new one, so that a device without services is not woken by `changes`.
     arrived: Arc<Notify>,
+    latest: BTreeMap<String, LatestRevision>,
 }
 
 fn is_of_service(view: SchedulerView<'_>, task: TaskId) -> bool {
@@ -40,6 +40,7 @@ impl ServiceIndex {
             tasks: view.tasks().filter(|task| is_of_service(view, *task)).collect(),
             changes,
             arrived: Arc::default(),
+            latest: BTreeMap::new(),
         }
     }
 
@@ -73,29 +74,8 @@ pub(crate) struct KeptService {
     pub(crate) ready: usize,
     /// All replicas that have a device are ready.
     pub(crate) is_steady: bool,
+    /// The failures that nobody has seen at a terminal.
     pub(crate) failures: Vec<ReplicaFailure>,
-}
-
-/// The last attempt of a replica that has failed.
-pub(crate) struct ReplicaFailure {
-    pub(crate) attempt: (TaskId, Epoch),
-    pub(crate) device: DeviceId,
-    pub(crate) error: String,
-    /// The next attempt has not begun.
-    pub(crate) is_current: bool,
-}
-
-fn last_failure(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<ReplicaFailure> {
-    let record = view.record(replica.task)?;
-    let (floor, is_current) = (record.resolve().floor, replica.failure.is_some());
-    let failed = record.facts().filter_map(|fact| {
-        let Fact::Closed(closed) = fact else { return None };
-        let LeaseEnd::Finished(end) = &closed.close else { return None };
-        let has_run = end.device_fault() != Some(DeviceFault::Unable) && !end.waits_for_data();
-        let error = end.error.as_ref().filter(|_| closed.epoch > floor && (is_current || has_run))?.1.clone();
-        Some(ReplicaFailure { attempt: (replica.task, closed.epoch), device: closed.by, error, is_current })
-    });
-    failed.max_by_key(|failure| failure.attempt)
 }
 
 /// The services on this device.
@@ -116,7 +96,11 @@ pub(crate) struct SeenReplica {
     pub(crate) revision: u64,
     pub(crate) device: Option<DeviceId>,
     pub(crate) phase: Option<ReplicaPhase>,
+    pub(crate) stage: ReplicaStage,
+    /// The error of its last attempt, until the next one begins.
     pub(crate) failure: Option<String>,
+    /// The failure from which its program has not recovered.
+    pub(crate) trouble: Option<String>,
 }
 
 /// The records of this device and of all others that are not lost.
@@ -144,16 +128,25 @@ impl Driver {
                 by_name.entry(name).or_default().0.insert((it.version, task), stored);
             }
         }
+        index.latest.retain(|name, _| by_name.contains_key(name));
         let kept = |(name, (versions, replicas)): (String, (BTreeMap<_, StoredService>, Vec<ReplicaState<'_>>))| {
             let (versions, live) =
                 (Vec::from_iter(versions.into_values()), || replicas.iter().filter(|it| !it.is_ending));
+            let latest = index.latest.entry(name.clone()).or_default();
+            if let Some((_, newest)) = versions.last().and_then(|it| ServiceSpec::of(view.spec(it.task)?)) {
+                latest.update(view, &newest, &replicas);
+            }
+            let is_unseen = |it: &&ReplicaState<'_>| latest.is_current(it) && !latest.is_attended();
+            let mut failures: Vec<_> = live().filter(is_unseen).filter_map(|it| last_failure(view, it)).collect();
+            failures.extend(latest.withdrawal().filter(|_| !latest.has_failed_in_sight()));
             KeptService {
                 name,
                 steps: if may_act { keeper_steps(view, &versions, &replicas) } else { Vec::new() },
                 wanted: versions.last().map(|newest| newest.replicas),
                 ready: live().filter(|it| it.is_ready).count(),
-                is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none())),
-                failures: live().filter_map(|it| last_failure(view, it)).collect(),
+                is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none()))
+                    && !failures.iter().any(|it| it.is_current),
+                failures,
             }
         };
         let kept = KeptServices {
@@ -174,7 +167,12 @@ impl Driver {
             let (service, revision) = (replica.id.service.to_owned(), replica.id.revision);
             let (device, failure) = (replica.holder.map(|record| record.device), replica.failure.map(str::to_owned));
             let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
-            seen.insert(replica.task, SeenReplica { service, revision, device, phase, failure });
+            let trouble =
+                last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
+            seen.insert(
+                replica.task,
+                SeenReplica { service, revision, device, phase, stage: replica.stage, failure, trouble },
+            );
         }
         for record in records(view) {
             for (id, note) in listed_replicas(&record.capacity) {
@@ -183,10 +181,8 @@ impl Driver {
                 };
                 let (service, revision, device) = (id.service.to_owned(), id.revision, Some(record.device));
                 if !view.keeps(task) {
-                    seen.insert(
-                        task,
-                        SeenReplica { service, revision, device, phase: Some(note.phase), failure: None },
-                    );
+                    let (phase, stage, trouble) = (Some(note.phase), note.stage, note.crash_loop.map(str::to_owned));
+                    seen.insert(task, SeenReplica { service, revision, device, phase, stage, failure: None, trouble });
                 } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
                     replica.phase.get_or_insert(note.phase);
                 }
@@ -205,6 +201,12 @@ impl NodeHandle {
     /// The replicas of all services that have not ended.
     pub(crate) async fn seen_replicas(&self) -> Result<BTreeMap<TaskId, SeenReplica>, DriverError> {
         self.query(|driver| driver.seen_replicas()).await
+    }
+
+    /// The failure for which the last update of a service was withdrawn.
+    pub(crate) async fn withdrawal(&self, service: &str) -> Option<ReplicaFailure> {
+        let service = service.to_owned();
+        self.query(move |driver| driver.tasks.services.latest.get(&service)?.withdrawal()).await.ok()?
     }
 
     /// Completes the task of a replica with all that a submit adds, so that its id is the same on every device.

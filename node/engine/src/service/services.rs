@@ -69,9 +69,10 @@ impl<N: NodeApi> ClusterService<N> {
         }
         let replicas = replicas.or(before.as_ref().map(|before| before.newest.metadata.replicas)).unwrap_or(1);
         let version = next_version(before.as_ref()).await;
+        let watched = template::is_watched(&request.task).then_some(version);
         self.store_service(
             &name,
-            ServiceSpec { version, revision: version, replicas, what, options },
+            ServiceSpec { version, revision: version, replicas, what, options, watched },
             &template,
             before,
         )
@@ -103,7 +104,7 @@ impl<N: NodeApi> ClusterService<N> {
         self.store_service(&name, spec, &template, Some(before)).await
     }
 
-    /// Only the oldest of the other revisions stays: its replicas run until a later one is ready.
+    /// Of the other revisions, only the oldest and those that serve stay: one of them counts again if this one fails.
     async fn store_service(
         &self,
         name: &str,
@@ -120,8 +121,10 @@ impl<N: NodeApi> ClusterService<N> {
         let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
         let stored = self.catalog().add(&entry).await?;
         let older: Vec<_> = before.into_iter().flat_map(|it| it.older.into_iter().chain([it.newest])).collect();
-        let fallback = older.first().map(|it| it.metadata.revision).filter(|revision| *revision != spec.revision);
-        let outdated = older.iter().filter(|it| Some(it.metadata.revision) != fallback).map(|it| it.stored_as);
+        let mut fallbacks = view::ready_revisions(name, &self.serving_node()?.seen_replicas().await?);
+        fallbacks.extend(older.first().map(|it| it.metadata.revision));
+        fallbacks.remove(&spec.revision);
+        let outdated = older.iter().filter(|it| !fallbacks.contains(&it.metadata.revision)).map(|it| it.stored_as);
         self.catalog().remove_versions(outdated.collect()).await?;
         let mut view = view::of(self, name, spec, &self.serving_node()?.seen_replicas().await?).await;
         view.ack_devices = stored.ack_devices;

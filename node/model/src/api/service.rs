@@ -67,7 +67,7 @@ pub enum ServiceStatus {
     Partial,
     /// No device can run the newest revision now.
     Waiting,
-    /// A replica has failed, and is tried again.
+    /// A replica has failed or keeps ending, and has not run well since.
     Failing,
     /// It has no replicas.
     Stopped,
@@ -85,6 +85,9 @@ pub struct ServiceView {
     /// Why a replica fails or waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// Why the last update was withdrawn, if this device has seen that since it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub withdrawn: Option<String>,
     /// The number of replicas that should run.
     pub replicas: u32,
     /// The number of replicas that take connections, of any revision.

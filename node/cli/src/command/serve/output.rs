@@ -94,6 +94,7 @@ impl DetailCard for ServiceView {
             ("idle after", StyledCell::some(idle)),
             ("revision", StyledCell::new(rfc3339(self.revision))),
         ];
+        lines.extend(self.withdrawn.iter().map(|why| ("note", StyledCell::new(why))));
         lines.extend(self.tasks.iter().map(|ReplicaView { task_id, revision, state, device, detail, .. }| {
             let device = device.as_ref().map(|device| format!(" on {device}")).unwrap_or_default();
             let earlier = if *revision == self.revision { "" } else { " (earlier revision)" };

@@ -4,7 +4,7 @@ use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use rc_node_model::api::{LogView, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::routes::{LOGS, LogsQuery, SERVICE};
-use rc_node_model::serve::ReplicaPhase;
+use rc_node_model::serve::{FAILED_STATE, ReplicaPhase};
 use rc_scheduler::service::READY_WORDS;
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,7 @@ pub(in crate::command) fn summary(view: &ServiceView) -> String {
         (ServiceStatus::Partial, Some(why)) => {
             format!("{name} is ready on {}, with {ready_replicas} of {replicas} replicas: {why}", devices(view))
         }
+        (ServiceStatus::Failing, Some(why)) => format!("{name} is ready on {}, but {why}", devices(view)),
         _ => format!("{name} is ready on {}", devices(view)),
     }
 }
@@ -51,7 +52,7 @@ pub(in crate::command) async fn wait(
         last_task = shown.or(own().next()).map(|replica| replica.task_id.clone()).or(last_task);
         steady = if steady.0 == view.status { steady } else { (view.status, Instant::now()) };
         let has_older = view.tasks.iter().any(|replica| replica.revision < view.revision && replica.device.is_some());
-        let ready = own().filter(|replica| replica.detail.is_none() && READY_WORDS.contains(&replica.state.as_str()));
+        let ready = own().filter(|replica| READY_WORDS.contains(&replica.state.as_str()));
         let ready = Vec::from_iter(ready.filter_map(|replica| replica.device.as_deref())).join(", ");
         let stays = match (ready.is_empty(), has_older) {
             (false, _) => format!("the new revision runs on {ready}, and is tried again elsewhere"),
@@ -64,10 +65,13 @@ pub(in crate::command) async fn wait(
             _ if view.revision > stored.revision => {
                 return Err(CliError::new(ExitKind::Failed, format!("{name} was changed again meanwhile"), "", ""));
             }
-            _ if view.revision < stored.revision => {
-                ("it failed".to_owned(), "the earlier revision starts again".to_owned())
-            }
-            ServiceStatus::Failing => (why, hint),
+            _ if view.revision < stored.revision => (
+                view.withdrawn.clone().unwrap_or_else(|| "it failed".to_owned()),
+                "the earlier revision starts again".to_owned(),
+            ),
+            ServiceStatus::Failing if own().any(|replica| replica.state == FAILED_STATE) => (why, hint),
+            // It has failed earlier, and runs now.
+            ServiceStatus::Failing if !ready.is_empty() && !has_older => return Ok(view),
             ServiceStatus::Ready | ServiceStatus::Stopped if view.ready_replicas <= view.replicas => return Ok(view),
             ServiceStatus::Partial if steady.1.elapsed() >= NO_DEVICE_TIME => return Ok(view),
             ServiceStatus::Waiting if steady.1.elapsed() >= NO_DEVICE_TIME => {

@@ -51,11 +51,9 @@ struct ServiceKeeper {
 
 /// Keeps the notes about this device's replicas current in its record.
 pub(crate) async fn publish_replicas(node: NodeHandle) {
-    loop {
-        node.forwarder().hub().changed().await;
-        if node.publish_capacity().await.is_err() {
-            return;
-        }
+    while let Ok(lacks_room) = node.publish_replicas().await {
+        let changed = node.forwarder().hub().changed();
+        if lacks_room { drop(timeout(PAUSE_MIN, changed).await) } else { changed.await }
     }
 }
 

@@ -5,7 +5,7 @@ use crate::service::ClusterService;
 use crate::service::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::conventions::{NO_TIMEOUT, NOTIFY_LABEL, NOTIFY_OFF, SECONDS_MAX};
+use rc_node_model::conventions::{NO_TIMEOUT, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, SECONDS_MAX};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::serve::{OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, ServeOptions};
 use rc_node_model::warm::WARM_VARIABLE;
@@ -39,6 +39,11 @@ pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidR
         }
         _ => Ok(ServeOptions { port, ready, idle, start_timeout }),
     }
+}
+
+/// Whether the author of a request waits for the service at a terminal.
+pub(super) fn is_watched(task: &RawValue) -> bool {
+    serde_json::from_str(task.get()).is_ok_and(|task: serde_json::Value| task["labels"][NOTIFY_LABEL] == NOTIFY_IF_LONG)
 }
 
 /// Refuses the fields of a task that mean nothing for a replica.

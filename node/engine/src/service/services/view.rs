@@ -5,9 +5,10 @@ use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::optional_words;
-use rc_node_model::serve::{OWN_NETWORK, ReplicaPhase, ServiceSpec};
+use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec};
+use rc_scheduler::service::ReplicaStage;
 use rc_scheduler::{Reason, TaskId, UnmetRequirement};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a replica has no device.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,37 @@ async fn why_waiting<N: NodeApi>(node: &N, task: TaskId) -> Option<(ReplicaWait,
     })
 }
 
+/// The revisions of a service that take connections, and have not died on trial.
+pub(super) fn ready_revisions(name: &str, replicas: &BTreeMap<TaskId, SeenReplica>) -> BTreeSet<u64> {
+    let serves =
+        |it: &&SeenReplica| it.phase.is_some_and(ReplicaPhase::takes_connections) && it.stage != ReplicaStage::Died;
+    replicas.values().filter(|it| it.service == name).filter(serves).map(|it| it.revision).collect()
+}
+
+/// What a replica that has a device waits for.
+async fn awaited<N: NodeApi>(node: &N, task: TaskId, seen: &SeenReplica, options: &ServeOptions) -> Option<String> {
+    Some(match (seen.phase, &options.ready, options.port) {
+        _ if seen.stage == ReplicaStage::Waking => "waits until tasks give back the room that it lent them".to_owned(),
+        (Some(ReplicaPhase::Starting | ReplicaPhase::Unhealthy), Some(path), _) => {
+            format!("waits until GET {path} answers with 2xx")
+        }
+        (Some(ReplicaPhase::Starting | ReplicaPhase::Unhealthy), None, Some(_)) => {
+            "waits until the program listens on its port".to_owned()
+        }
+        (Some(ReplicaPhase::Stopping), ..) => "waits until its connections and its program have ended".to_owned(),
+        (Some(_), ..) if seen.stage == ReplicaStage::Died => {
+            "has ended once, and counts after a minute's run".to_owned()
+        }
+        (Some(_), ..) => return None,
+        (None, ..) => {
+            let report = node.task(task).await.ok()?;
+            optional_words(report.cause.as_ref(), report.detail.as_ref())
+                .unwrap_or("waits for a slot or its files")
+                .to_owned()
+        }
+    })
+}
+
 /// The view of a service; `replicas` are those of all services.
 pub(super) async fn of<N: NodeApi>(
     service: &ClusterService<N>,
@@ -56,8 +88,8 @@ pub(super) async fn of<N: NodeApi>(
             (Some(phase), ..) => phase.word(),
             (None, Some(error), _) => {
                 row.detail = Some(error.clone());
-                failure = failure.or(is_new.then(|| error.clone()));
-                "failed"
+                failure = is_new.then(|| error.clone()).or(failure);
+                FAILED_STATE
             }
             (None, None, Some(_)) => ReplicaPhase::Starting.word(),
             (None, None, None) => {
@@ -67,6 +99,10 @@ pub(super) async fn of<N: NodeApi>(
                 "waiting"
             }
         };
+        failure = failure.or(seen.trouble.clone().filter(|_| is_new));
+        if row.detail.is_none() && seen.device.is_some() {
+            row.detail = seen.trouble.clone().or(awaited(service.node(), *task, seen, &spec.options).await);
+        }
         (row.task_id, row.revision, row.state) = (task.to_string(), seen.revision, state.to_owned());
         row.device = seen.device.map(|device| names.name(device));
         view.ready_replicas += u32::from(is_ready);
@@ -87,7 +123,15 @@ pub(super) async fn of<N: NodeApi>(
         count if ready > 0 && ready + stuck >= count && !is_stopping => ServiceStatus::Partial,
         _ => ServiceStatus::Starting,
     };
-    view.detail = failure.or(waits.pop().and_then(|(_, words)| words));
+    let is_changing = matches!(view.status, ServiceStatus::Starting | ServiceStatus::Updating);
+    let of_replica =
+        |row: &ReplicaView| Some(format!("the replica on {}: {}", row.device.as_ref()?, row.detail.as_ref()?));
+    let progress = view.tasks.iter().filter(|_| is_changing).find_map(of_replica);
+    view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
+    if let Some(node) = service.node().driver_handle() {
+        let failure = node.withdrawal(name).await;
+        view.withdrawn = failure.map(|it| format!("{}; see `rc-node logs {}`", it.error, it.attempt.0));
+    }
     (view.name, view.replicas, view.revision, view.command) =
         (name.to_owned(), spec.replicas, spec.revision, spec.what);
     (view.port, view.ready, view.idle) = (spec.options.port, spec.options.ready, spec.options.idle);

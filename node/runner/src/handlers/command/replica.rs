@@ -7,7 +7,7 @@ use std::time::Duration;
 use rc_node_base::units::show_duration;
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::{OutputStream, TaskContext};
-use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ReplicaPhase, ServeOptions};
+use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ServeOptions};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::ProgramSpec;
@@ -87,7 +87,7 @@ impl CommandHandler {
                 (_, _, Some(signal)) => format!("was killed by signal {signal}"),
                 _ => format!("exited with code {}", end.exit.code()),
             };
-            run.replica.enter(ReplicaPhase::Restarting);
+            run.replica.restarts(begun.elapsed(), &how);
             ends = if begun.elapsed() >= STEADY_RUN { 1 } else { ends + 1 };
             if ends == ENDS_MAX {
                 return failed(format!("the program ended {ends} times in a row; the last time it {how}"));
