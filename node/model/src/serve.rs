@@ -98,6 +98,12 @@ pub struct ReplicaTemplate {
     payload: Box<RawValue>,
 }
 
+impl PartialEq for ReplicaTemplate {
+    fn eq(&self, other: &Self) -> bool {
+        self.spec == other.spec && self.payload.get() == other.payload.get()
+    }
+}
+
 impl ReplicaTemplate {
     /// Stores a task.
     pub fn new(task: &NewTask) -> Result<Self, InvalidRequest> {

@@ -64,3 +64,22 @@ fn a_sleeping_service_lends_its_slot_and_its_device_and_wakes_when_it_has_them_b
     must(&node, &["cancel", &task]);
     assert_eq!(answer(waiting).expect("an answer").word, "one");
 }
+
+#[test]
+fn adding_the_same_service_again_changes_nothing() {
+    let ((node, _dir), here) = (alone(&SERVING), tempfile::tempdir().expect("a temporary directory"));
+    std::fs::create_dir(here.path().join("site")).expect("room");
+    let add = |text: &str, flags: &[&str]| {
+        ["site/page", "settings"].iter().for_each(|name| std::fs::write(here.path().join(name), text).expect("room"));
+        let args =
+            [&["serve", "add", "web", "--in", "site", "--in", "settings"], flags, &["--", "sleep", "600"]].concat();
+        assert!(node.command(&args).current_dir(here.path()).status().expect("it starts").success());
+        let view = node.json(&["serve", "show", "web"]);
+        (view["revision"].clone(), view["replicas"].clone())
+    };
+
+    let (revision, replicas) = add("one", &[]);
+    assert_eq!(add("one", &[]), (revision.clone(), replicas));
+    assert_eq!(add("one", &["--replicas", "2"]), (revision.clone(), 2.into()));
+    assert_ne!(add("two", &["--replicas", "1"]).0, revision);
+}

@@ -50,7 +50,7 @@ pub(crate) struct ServeArgs {
 
 #[derive(Subcommand, Debug)]
 enum ServeVerb {
-    /// Store a service, replacing one of the same name, and wait until it is ready
+    /// Store a service, replacing one of the same name if it differs, and wait until it is ready
     #[command(after_help = "\
 Examples:
   rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
@@ -193,12 +193,20 @@ pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliE
 fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<request::RequestBody, CliError> {
     let mut payload = CommandPayload::of_argv(args.argv.clone());
     files.fill(&mut payload, false);
+
+    // A checkout or a script changes the dates of files, although the service is the same.
+    let mut details = payload.details();
+    if !details.files.is_empty() {
+        details.files.iter_mut().chain(&mut details.directories).for_each(|file| file.modified_ns = None);
+        payload.set_details(&details);
+    }
     request::of_object(&request::with_flags(&TaskRequest::command(&payload), &args.task)?)
 }
 
 /// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
 fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
     let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
+    files.stager.options.is_keyed = true;
     let body = task(args, &files)?;
     files.list(place)?;
     let text = body.preview(&files);

@@ -55,7 +55,7 @@ impl<N: NodeApi> ClusterService<N> {
         })
     }
 
-    /// Stores a service, or replaces the one of its name.
+    /// Stores a service, or replaces the one of its name. Replicas that would be the same keep running.
     #[doc(hidden)]
     pub async fn add_service(&self, request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
         let invalid = |why| InvalidRequest::new("name", format!("{:?} is not a valid name: it {why}", request.name));
@@ -68,6 +68,12 @@ impl<N: NodeApi> ClusterService<N> {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
         }
         let replicas = replicas.or(before.as_ref().map(|before| before.newest.metadata.replicas)).unwrap_or(1);
+        if let Some(newest) = before.as_ref().map(|before| &before.newest)
+            && self.catalog().payload(newest).await.is_ok_and(|stored| stored == template)
+        {
+            let is_same = newest.metadata.replicas == replicas;
+            return if is_same { self.show_service(&name).await } else { self.scale_service(&name, replicas).await };
+        }
         let version = next_version(before.as_ref()).await;
         let watched = template::is_watched(&request.task).then_some(version);
         self.store_service(
