@@ -27,6 +27,7 @@ mod files;
 mod flows;
 mod full;
 mod gate;
+mod health;
 mod hosts;
 mod identity;
 mod input;

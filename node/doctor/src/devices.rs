@@ -1,26 +1,23 @@
-//! The devices of the cluster: clocks, versions, names, identities, membership, and those that are offline.
+//! The devices of the cluster: clocks, versions, names, identities and membership.
 
 use crate::facts::DoctorInputs;
 use crate::finding::{DoctorFinding, names};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::PeerView;
+use rc_node_model::health::{DUPLICATE, ONE_EACH};
 use rc_scheduler::shell_word;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Clocks that differ by less do no harm.
 const CLOCK_SECONDS_MAX: f64 = 60.0;
-/// The fault of a device that has the identity of another one, and its cause.
-pub const DUPLICATE: &str =
-    "a duplicate identity: two devices have copies of one data directory, or an older copy of it was restored";
-/// The way out of that.
-pub const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
-    stop the node, delete its data directory and join again";
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found = clocks(facts);
-    found.extend([approval(facts), offline(facts), versions(facts)].into_iter().flatten());
-    found.extend(twins(facts));
+    found.extend(versions(facts));
+    found.extend(
+        facts.has_twin().then(|| DoctorFinding::problem("identity", format!("this device has {DUPLICATE}"), ONE_EACH)),
+    );
     found.extend(namesakes(facts));
     found
 }
@@ -83,32 +80,6 @@ pub fn is_out(peers: &[PeerView]) -> bool {
     peers.iter().any(|peer| peer.me && peer.membership.is_none()) && peers.iter().any(|peer| peer.membership.is_some())
 }
 
-fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let waiting: Vec<_> = facts.others().filter(|peer| peer.awaits_approval()).collect();
-    let first = waiting.first()?;
-    let cause = format!(
-        "waiting for approval, because the device that had let them in was revoked: {}",
-        shown(waiting.iter().copied())
-    );
-    let advice = format!(
-        "if it is yours, run `rc-node peers approve {}` on a device whose CLUSTER ROLE is member",
-        shell_word(first.shown_name())
-    );
-    Some(DoctorFinding::note("approval", cause, advice))
-}
-
-/// Some devices are offline. If all are, that is a matter of the network.
-fn offline(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let offline: Vec<_> = facts.others().filter(|peer| !peer.answers() && !peer.twins).collect();
-    let first = offline.first().filter(|_| offline.len() < facts.others().count())?;
-    let cause = format!("offline: {}", shown(offline.iter().copied()));
-    let advice = format!(
-        "start the node there, or run `rc-node doctor` on it; if it is gone for good, run `rc-node peers forget {}`",
-        shell_word(first.shown_name())
-    );
-    Some(DoctorFinding::note("offline", cause, advice))
-}
-
 /// The version of each device, if they differ.
 fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let own = facts.status.version.as_str();
@@ -122,14 +93,6 @@ fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let cause = format!("this device runs rc-node {own}, and the others run {}", others.join("; "));
     let advice = "they work together; install the newest version on all of them when you can: `rc-node help upgrading`";
     Some(DoctorFinding::note("version", cause, advice))
-}
-
-fn twins(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
-    let is_told = facts.has_twin();
-    facts.peers.iter().filter(move |peer| peer.twins || (peer.me && is_told)).map(|peer| {
-        let who = if peer.me { "this device" } else { peer.shown_name() };
-        DoctorFinding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)
-    })
 }
 
 fn namesakes(facts: &DoctorInputs) -> Vec<DoctorFinding> {

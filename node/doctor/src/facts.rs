@@ -1,6 +1,6 @@
 //! The state of this device and its cluster, from which the checks draw their findings.
 
-use rc_node_model::api::{ClusterView, NotifyTargetView, PeerView, ScheduleView, SoftwareList, StoresView};
+use rc_node_model::api::{ClusterView, PeerView, SoftwareList, TroubleView};
 use rc_node_model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
@@ -10,10 +10,9 @@ pub struct DoctorInputs {
     pub status: ClusterView,
     pub peers: Vec<PeerView>,
     pub checkup: CheckupView,
-    pub targets: Vec<NotifyTargetView>,
-    pub stores: StoresView,
     pub software: SoftwareList,
-    pub schedules: Vec<ScheduleView>,
+    /// `None` if the node's version lists none.
+    pub troubles: Option<Vec<TroubleView>>,
     /// The firewall of this system, if it is one that is known.
     pub firewall: Option<FirewallKind>,
 }

@@ -8,21 +8,18 @@ mod finding;
 pub mod here;
 mod join;
 mod network;
-mod notify;
 mod paths;
-mod schedules;
 mod software;
-mod stores;
 #[cfg(test)]
 mod tests;
+mod troubles;
 mod work;
 
-pub use devices::{DUPLICATE, ONE_EACH, is_out};
+pub use devices::is_out;
 pub use facts::{DoctorInputs, FirewallKind};
 pub use finding::DoctorFinding;
 pub use join::{FailedSearch, InviterGiven};
 pub use network::firewall_hint;
-pub use stores::kept_words;
 
 use rc_node_model::api::{ClusterView, PeerView};
 
@@ -34,12 +31,10 @@ pub fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         None => [
             network::check(facts),
             paths::check(facts),
-            stores::check(facts),
             work::check(facts),
             software::check(facts),
-            schedules::check(facts),
+            troubles::check(facts),
             devices::check(facts),
-            notify::check(facts),
         ]
         .concat(),
     }

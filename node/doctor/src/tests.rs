@@ -34,8 +34,8 @@ fn heard(name: &str) -> HeardView {
 fn healthy() -> DoctorInputs {
     let me = PeerView { me: true, task_types: vec!["command".to_owned()], ..peer("attic") };
     DoctorInputs {
-        schedules: Vec::new(),
         status: ClusterView {
+            id: me.id.clone(),
             name: "attic".to_owned(),
             version: "1".to_owned(),
             listening: vec![format!("/ip4/192.0.2.1/tcp/{PORT}")],
@@ -63,6 +63,7 @@ fn healthy() -> DoctorInputs {
 fn after(change: impl FnOnce(&mut DoctorInputs)) -> Vec<DoctorFinding> {
     let mut facts = healthy();
     change(&mut facts);
+    facts.troubles = Some(facts.peers.iter().flat_map(rc_node_model::health::of_device).collect());
     findings(&facts)
 }
 

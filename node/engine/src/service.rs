@@ -13,6 +13,7 @@ mod earlier_releases;
 pub(crate) mod examine;
 mod flows;
 mod hardware;
+mod health;
 mod inline_room;
 mod known_devices;
 mod listed_devices;

@@ -17,6 +17,7 @@ pub mod flow;
 pub mod forecast;
 pub mod handler;
 pub mod headers;
+pub mod health;
 pub mod inline_files;
 pub mod interpolate;
 mod lazy_field;

@@ -4,8 +4,8 @@ use crate::devices::WatchedDevice;
 use crate::notifier::Notifier;
 use crate::trouble::TroubleReport;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
-use rc_node_base::units::show_size;
 use rc_node_model::api::StoreView;
+use rc_node_model::health;
 use std::time::Duration;
 
 /// Pauses between two looks, each of which counts all blobs: after a change of the store, and without one.
@@ -28,24 +28,19 @@ impl StoreWatch {
 
     /// Raises or ends the trouble. It ends only with some room to spare, so a store at its limit sends one message.
     pub fn look(notifier: &Notifier, me: &WatchedDevice, store: &StoreView, is_disk_working: bool) {
-        let (key, name, kept) = (format!("store/{}", me.id), &me.name, show_size(store.kept()));
-        let (part, cause) = if store.is_full() {
-            ("blob store", format!("it keeps {kept}, and its limit is {}", show_size(store.max_bytes)))
-        } else if store.is_disk_full() {
-            (
-                "disk",
-                format!("{} are free, and the blob store keeps {kept}", show_size(store.disk_free_bytes.unwrap_or(0))),
-            )
-        } else if !is_disk_working {
-            ("disk", "it accepts no new records, and may also be broken".to_owned())
-        } else {
+        let (key, name) = (format!("store/{}", me.id), &me.name);
+        let mut named = store.clone();
+        named.device.clone_from(name);
+        let Some(trouble) =
+            health::of_store(&named).or_else(|| (!is_disk_working).then(|| health::unhealthy_disk(name)))
+        else {
             let has_disk = store.disk_free_bytes.is_none_or(|free| free + store.prunable >= 2 * BLOB_SPARE_BYTES);
             if has_disk && store.kept() <= store.max_bytes / 5 * 4 {
                 notifier.end(&key, &format!("{name} has room again"));
             }
             return;
         };
-        let report = TroubleReport::new("store_full", &format!("the {part} of {name} is full"), &cause).device(name);
+        let report = TroubleReport::new("store_full", &trouble.title, &trouble.cause).device(name);
         notifier.raise(&key, report.hint("rc-node doctor").field("device_id", me.id.to_string()));
     }
 }

@@ -242,25 +242,20 @@ class PageTest(PageCase):
 
     def test_a_late_schedule_and_a_failed_check_are_not_all_right(self):
         page = self.browser()
-        late = {"name": "report", "trouble": {"kind": "late", "detail": "a run still waits after 1 h"}}
-        page.route("**/v1/schedules", lambda route: route.fulfill(json=[late]))
-        page.route("**/v1/services", lambda route: route.fulfill(status=504, json={"title": "too slow"}))
+        late = {"kind": "run_late", "topic": "schedules", "severity": "warning", "name": "report"}
+        page.route("**/v1/troubles?topics=schedules*", lambda route: route.fulfill(json=[late]))
+        page.route("**/v1/troubles?topics=stores", lambda route: route.fulfill(status=504, json={"title": "too slow"}))
         page.reload()
-        for title in ("The schedule report is late", "Could not be checked: Services"):
+        for title in ("The schedule report is late", "Could not be checked: stores"):
             expect(page.get_by_role("heading", name=title)).to_be_visible()
 
     def test_a_service_that_starts_again_and_again_is_not_all_right(self):
         page = self.browser()
-        services = [
-            {"name": name, "status": status, "replicas": replicas, "ready_replicas": ready, "tasks": []}
-            for name, status, replicas, ready in [
-                ("crashes", "starting", 1, 0),
-                ("half", "starting", 2, 1),
-                ("new", "updating", 2, 1),
-                ("off", "stopped", 0, 0),
-            ]
+        found = [
+            {"kind": "service_starting", "topic": "services", "name": name, "count": ready, "total": replicas}
+            for name, replicas, ready in [("crashes", 1, 0), ("half", 2, 1)]
         ]
-        page.route("**/v1/services", lambda route: route.fulfill(json=services))
+        page.route("**/v1/troubles?topics=schedules*", lambda route: route.fulfill(json=found))
         page.reload()
         titles = page.locator(".trouble h2").filter(has_text="The service")
         expect(titles).to_have_text(["The service crashes is down", "The service half has 1 of 2 replicas"])

@@ -10,6 +10,7 @@ mod docs;
 mod events;
 mod examine;
 mod flows;
+mod health;
 mod invitations;
 mod legacy;
 mod logs;
@@ -67,6 +68,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         events::register,
         examine::register,
         flows::register,
+        health::register,
         invitations::register,
         legacy::register,
         logs::register,

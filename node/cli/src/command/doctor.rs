@@ -8,8 +8,8 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_doctor::{DoctorFinding, DoctorInputs, FirewallKind, findings, firewall_hint, here};
-use rc_node_model::api::PeerView;
-use rc_node_model::routes::{CHECKUP, CLUSTER, NOTIFY_TARGETS, PEERS, SCHEDULES, SOFTWARE, STORES, StoresQuery};
+use rc_node_model::api::{PeerView, TroubleSeverity};
+use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SOFTWARE, TROUBLES};
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -20,8 +20,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
 pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, CliError> {
     let mut progress = ProgressReporter::terminal_only();
     progress.tell("asking the other devices", "");
-    let (written, free) = (here::write(&place.data_dir), here::free_bytes(&place.data_dir));
-    let mut found: Vec<_> = here::disk(&place.data_dir, written, free).into_iter().collect();
+    let (written, mut found) = (here::write(&place.data_dir), Vec::new());
     let facts = match timeout(ANSWER_TIME_MAX, ask(place)).await {
         Ok(Ok(facts)) => Some(facts),
         Ok(Err(error)) if error.exit == ExitKind::NoDaemon => {
@@ -40,6 +39,9 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
             None
         }
     };
+    // A node knows how much room it could make.
+    let is_judged = facts.as_ref().is_some_and(|facts| facts.troubles.is_some());
+    found.extend(here::disk(&place.data_dir, written, here::free_bytes(&place.data_dir).filter(|_| !is_judged)));
     if let Some(facts) = &facts {
         found.extend(findings(facts));
     }
@@ -58,16 +60,13 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
 async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let mut session = NodeSession::daemon(place).await?;
     let mut other = session.client.another();
-    let stores = other.call(STORES.call().query(&StoresQuery { limit: Some(0) }));
-    let (checkup, stores) = tokio::join!(session.client.call(CHECKUP.call()), stores);
+    let (checkup, troubles) = tokio::join!(session.client.call(CHECKUP.call()), other.call(TROUBLES.call()));
     // A node of an older version does not have the route.
-    let (checkup, stores) = (checkup?, stores.unwrap_or_default());
+    let (checkup, troubles) = (checkup?, troubles.ok());
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
-    let targets = session.client.call(NOTIFY_TARGETS.call()).await.unwrap_or_default();
-    let schedules = session.client.call(SCHEDULES.call()).await.unwrap_or_default();
-    Ok(DoctorInputs { targets, status, peers, checkup, stores, software, schedules, firewall: FirewallKind::find() })
+    Ok(DoctorInputs { status, peers, checkup, software, troubles, firewall: FirewallKind::find() })
 }
 
 fn stopped(place: &NodePaths) -> DoctorFinding {
@@ -120,7 +119,10 @@ fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFo
     if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.problem)) {
         let online = facts.others().filter(|peer| peer.answers()).count();
         let devices = if online == 1 { "1 other device".to_owned() } else { format!("{online} other devices") };
-        text.push_str(&format!("no problem found: this device accepts work, and is connected to {devices}\n"));
+        let is_well =
+            facts.troubles.as_ref().is_some_and(|all| all.iter().all(|it| it.severity == TroubleSeverity::Note));
+        let verdict = if is_well { "no problem found: " } else { "" };
+        text.push_str(&format!("{verdict}this device accepts work, and is connected to {devices}\n"));
     }
     if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.check == "version")) {
         let unknown: Vec<_> = facts.others().filter(|peer| peer.version.is_none()).map(PeerView::shown_name).collect();

@@ -9,9 +9,12 @@ use crate::progress::ProgressReporter;
 use crate::screen::{self, RefreshPlan};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::parse_duration;
-use rc_node_doctor::{DUPLICATE, ONE_EACH, is_wrong_in};
-use rc_node_model::api::{PeerView, ReasonView};
-use rc_node_model::routes::{CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS};
+use rc_node_doctor::is_wrong_in;
+use rc_node_model::api::{PeerView, ReasonView, TroubleKind, TroubleTopic};
+use rc_node_model::health;
+use rc_node_model::routes::{
+    CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS, TROUBLES, TroublesQuery,
+};
 use rc_scheduler::{Blocked, shell_word};
 use serde_json::json;
 use std::time::Duration;
@@ -19,6 +22,8 @@ use std::time::Duration;
 /// Events that change the list. Load changes have no event, so the list is also refreshed regularly.
 const CHANGES: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The list waits no longer for a device to report its store.
+const STORES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
@@ -33,16 +38,7 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         None => {
             let peers = session.client.call(PEERS.call()).await?;
             FormatPrinter::stdout(args.output.output).list(&peers)?;
-            for peer in peers.iter().filter(|peer| peer.awaits_approval()) {
-                let (name, id) = (peer.shown_name(), &peer.id);
-                let why = "the device that had let it in was revoked";
-                let what = "if it is yours, run `rc-node peers approve` for it";
-                ProgressReporter::stderr().notice(&format!("{name} ({id}) waits for approval: {why}; {what}"));
-            }
-            for peer in peers.iter().filter(|peer| peer.twins) {
-                let (name, id) = (peer.shown_name(), &peer.id);
-                ProgressReporter::stderr().notice(&format!("{name} ({id}) has {DUPLICATE}; {ONE_EACH}"));
-            }
+            notice_troubles(&mut session.client, &peers, args.output.output).await;
             doctor::point(args.output.output, is_wrong_in(&peers));
             Ok(ExitKind::Ok.code())
         }
@@ -72,6 +68,26 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
             Ok(ExitKind::Ok.code())
         }
         Some(PeersVerb::Undrain(device)) => order(&mut session, &device, "undrain", Vec::new()).await,
+    }
+}
+
+/// Names the troubles that the list does not show. Only people wait for the stores of all devices.
+async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: OutputFormat) {
+    let mut troubles: Vec<_> = peers.iter().flat_map(health::of_device).collect();
+    if matches!(format, OutputFormat::Table | OutputFormat::Wide) {
+        let stores = TROUBLES.call().query(&TroublesQuery { topics: Some(TroubleTopic::Stores.word().to_owned()) });
+        troubles
+            .extend(tokio::time::timeout(STORES_TIME_MAX, client.call(stores)).await.into_iter().flatten().flatten());
+    }
+    for trouble in troubles.iter().filter(|trouble| trouble.kind != TroubleKind::DeviceOffline) {
+        let mut text = trouble.text();
+        // The name of such a device proves nothing.
+        if let (TroubleKind::DuplicateIdentity | TroubleKind::AwaitsApproval, Some(id)) =
+            (trouble.kind, &trouble.device_id)
+        {
+            text = text.replacen(&trouble.name, &format!("{} ({id})", trouble.name), 1);
+        }
+        ProgressReporter::stderr().notice(&format!("{text}; {}", trouble.advice));
     }
 }
 

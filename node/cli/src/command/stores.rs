@@ -6,8 +6,8 @@ use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableR
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
-use rc_node_doctor::kept_words;
 use rc_node_model::api::{HoldingView, RemoveRequest, StoreView, StoresView, UnreachedReason};
+use rc_node_model::health::kept_words;
 use rc_node_model::routes::{PRUNE_STORES, PruneQuery, REMOVE_FILES, STORES, StoresQuery};
 use serde::Serialize;
 use std::cmp::Reverse;

@@ -45,7 +45,9 @@ impl<N: NodeApi> ClusterService<N> {
         let mut names = distinct(peers.iter().map(|peer| (peer.id, peer.name())));
         let distinct_name = names.remove(&status.id).filter(|shown| *shown != status.name);
         let free = self.node().blobs().and_then(BlobService::disk_free_bytes);
-        let disk_full = free.is_some_and(|free| free < BLOB_SPARE_BYTES);
+        // Counting what the store would drop takes longer.
+        let disk_full = free.is_some_and(|free| free < BLOB_SPARE_BYTES)
+            && self.node().driver_handle().is_none_or(|node| node.stores().summary().is_disk_full());
         let view = ClusterView { distinct_name, disk_full, ..status.into() };
         Ok(match self.node().sandbox() {
             Some(sandbox) => view.with_sandbox(sandbox),

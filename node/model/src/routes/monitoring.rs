@@ -2,12 +2,14 @@
 
 #[cfg(test)]
 use crate::api::SimulateRequest;
-use crate::api::{EventView, SeriesView, SimulateView, StatsView};
+use crate::api::{EventView, SeriesView, SimulateView, StatsView, TroubleView};
 use crate::endpoint::routes;
 use crate::stats::tally::GroupBy;
 use serde::{Deserialize, Serialize};
 
 routes! {
+    /// All that needs attention, the worst first.
+    TROUBLES: Waiting = GET "/v1/troubles" (TroublesQuery) -> Vec<TroubleView>;
     /// Recent values of this device's metrics.
     SERIES: Quick = GET "/v1/series" (SeriesQuery) -> SeriesView;
     /// This device's metrics, for Prometheus.
@@ -18,6 +20,15 @@ routes! {
     STATS: Waiting = GET "/v1/stats" (StatsQuery) -> StatsView;
     /// Simulates adding or removing devices, and replays past tasks.
     SIMULATE: Waiting = POST "/v1/simulate" (; SimulateRequest) -> SimulateView;
+}
+
+/// The query of [`TROUBLES`].
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TroublesQuery {
+    /// The topics to check, separated by commas; by default all.
+    pub topics: Option<String>,
 }
 
 /// The query of [`EVENTS`].

@@ -1,6 +1,5 @@
 // One device: its address, version, hardware, software and stored data, and the owner's rules if it is this one.
 
-import { isFull } from "./attention.js"
 import {
   el,
   empty,
@@ -161,8 +160,10 @@ export function device(body, query, signal) {
               ),
             ),
       )
-    const [all, stores] = await Promise.all(
-      ["software", "stores?limit=8"].map((path) => recent(`/v1/${path}`, 10 * pauseMs, signal)),
+    const [all, stores, full] = await Promise.all(
+      ["software", "stores?limit=8", "troubles?topics=stores"].map((path) =>
+        recent(`/v1/${path}`, 10 * pauseMs, signal),
+      ),
     )
     fill(software, installed(peer, device.name, all))
     const store = stores.devices.find((store) => store.device_id === peer.id)
@@ -172,7 +173,7 @@ export function device(body, query, signal) {
         ? el(
             "p",
             { class: "usage" },
-            meter(store.used / store.max_bytes, isFull(store) ? "failed" : ""),
+            meter(store.used / store.max_bytes, full.some((trouble) => trouble.device_id === peer.id) ? "failed" : ""),
             t("{0} of {1}; results take {2}.", size(store.used), size(store.max_bytes), size(store.results)),
           )
         : empty(t("Unknown while the device does not answer.")),

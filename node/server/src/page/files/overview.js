@@ -131,7 +131,7 @@ export function overview(body, query, signal) {
     const isUrgent = signs !== before
     // A longer pause pays for the checks.
     if (isUrgent && before) rows += 100
-    judge(await troubles({ peers, running: now, pauseMs, isUrgent }, signal), status)
+    judge(await troubles({ pauseMs, isUrgent }, signal), status)
     before = signs
   }
   return { title: t("Overview"), update, rows: () => rows }

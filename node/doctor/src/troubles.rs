@@ -1,0 +1,35 @@
+//! Shows the troubles that the node has found in the cluster.
+
+use crate::facts::DoctorInputs;
+use crate::finding::DoctorFinding;
+use rc_node_model::api::{TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
+
+pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let Some(troubles) = &facts.troubles else {
+        let cause = "the running node is older than this program, so schedules, services and disks were not checked";
+        return vec![DoctorFinding::note("node", cause, "stop it and start it again")];
+    };
+    troubles.iter().filter_map(|trouble| finding(facts, trouble)).collect()
+}
+
+fn finding(facts: &DoctorInputs, trouble: &TroubleView) -> Option<DoctorFinding> {
+    let is_here = trouble.device_id.as_ref() == Some(&facts.status.id);
+    let is_grave = trouble.severity != TroubleSeverity::Note;
+    let (check, problem) = match (trouble.kind, trouble.topic) {
+        // The checks of this device say more about these.
+        (TroubleKind::DiskUnhealthy | TroubleKind::DuplicateIdentity, _) if is_here => return None,
+        (TroubleKind::DeviceOffline, _) if !facts.others().any(|peer| peer.answers()) => return None,
+
+        (TroubleKind::DeviceOffline, _) => ("offline", false),
+        (TroubleKind::AwaitsApproval, _) => ("approval", false),
+        (TroubleKind::DuplicateIdentity, _) => ("identity", true),
+        (TroubleKind::DiskFull, _) if is_here => ("disk", true),
+        (_, TroubleTopic::Schedules) => ("schedule", is_grave),
+        (_, TroubleTopic::Services) => ("service", is_grave),
+        (_, TroubleTopic::Notifications) => ("notify", is_grave),
+        // Neither a single task nor another device's disk decides the exit code.
+        (_, TroubleTopic::Tasks) => ("task", false),
+        _ => ("store", is_here),
+    };
+    Some(DoctorFinding { check, problem, cause: trouble.text(), advice: trouble.advice.clone() })
+}

@@ -1,0 +1,173 @@
+//! Judges devices, stores, schedules, services and the targets of notifications. `doctor`, `peers`, the web page and the
+//! notifications all show these verdicts. Asks nobody.
+
+#[cfg(test)]
+mod tests;
+
+use crate::api::{
+    NotifyTargetView, PeerView, ScheduleTrouble, ScheduleView, ServiceStatus, ServiceView, StoreView, TroubleKind,
+    TroubleSeverity, TroubleView,
+};
+use crate::reasons::ReasonKind;
+use crate::states::DeviceState;
+use rc_node_base::units::show_size;
+use rc_scheduler::service::READY_WORDS;
+use rc_scheduler::shell_word;
+
+/// The fault of a device that has the identity of another one, and its cause.
+pub const DUPLICATE: &str =
+    "a duplicate identity: two devices have copies of one data directory, or an older copy of it was restored";
+/// The way out of that.
+pub const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
+    stop the node, delete its data directory and join again";
+const FREE_RESULTS: &str = "`rc-node blob ls --all` shows the files and their tasks, and `rc-node rm TASK` frees them";
+
+/// A trouble of the thing with this name, without words.
+#[must_use]
+pub fn trouble(kind: TroubleKind, severity: TroubleSeverity, name: &str) -> TroubleView {
+    TroubleView { kind, severity, name: name.to_owned(), ..TroubleView::default() }
+}
+
+impl TroubleView {
+    /// Adds the words.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn saying(self, title: String, cause: &str, advice: impl Into<String>) -> Self {
+        Self { title, cause: cause.to_owned(), advice: advice.into(), ..self }
+    }
+}
+
+/// The troubles of a device.
+#[must_use]
+pub fn of_device(peer: &PeerView) -> Vec<TroubleView> {
+    let (name, word) = (peer.shown_name(), shell_word(peer.shown_name()));
+    let about = |kind, severity| TroubleView { device_id: Some(peer.id.clone()), ..trouble(kind, severity, name) };
+    let is_offline = peer.state() == Some(DeviceState::Offline);
+    let mut found = Vec::new();
+
+    if peer.twins {
+        let twins = about(TroubleKind::DuplicateIdentity, TroubleSeverity::Failure);
+        found.push(twins.saying(format!("{name} has {DUPLICATE}"), "", ONE_EACH));
+    } else if peer.awaits_approval() {
+        let advice =
+            format!("if it is yours, run `rc-node peers approve {word}` on a device whose CLUSTER ROLE is member");
+        let waits = about(TroubleKind::AwaitsApproval, TroubleSeverity::Note);
+        found.push(waits.saying(
+            format!("{name} waits for approval"),
+            "the device that had let it in was revoked",
+            advice,
+        ));
+    } else if is_offline && !peer.only_submits() {
+        let advice = format!(
+            "start the node there, or run `rc-node doctor` on it; if it is gone for good, run `rc-node peers forget {word}`"
+        );
+        let key = Some(format!("{} {}", peer.id, peer.incarnation.as_deref().unwrap_or_default()));
+        let offline = TroubleView { key, ..about(TroubleKind::DeviceOffline, TroubleSeverity::Note) };
+        found.push(offline.saying(format!("{name} is offline"), "", advice));
+    }
+
+    if !is_offline && peer.blocked_causes.iter().any(|it| matches!(it.kind(), ReasonKind::DiskUnhealthy { .. })) {
+        found.push(TroubleView { device_id: Some(peer.id.clone()), ..unhealthy_disk(name) });
+    }
+    found
+}
+
+/// The trouble of a device whose log cannot be written.
+#[must_use]
+pub fn unhealthy_disk(name: &str) -> TroubleView {
+    let (cause, advice) = ("it accepts no new records, and may also be broken", "free some space, and check the disk");
+    let disk = trouble(TroubleKind::DiskUnhealthy, TroubleSeverity::Failure, name);
+    disk.saying(format!("the disk of {name} is full"), cause, advice)
+}
+
+/// The trouble of a store that is full of data that it does not drop by itself, or whose disk is.
+#[must_use]
+pub fn of_store(store: &StoreView) -> Option<TroubleView> {
+    let name = &store.device;
+    let about = |kind| TroubleView {
+        device_id: Some(store.device_id.clone()),
+        ..trouble(kind, TroubleSeverity::Warning, name)
+    };
+
+    if store.is_full() {
+        let cause = format!("its limit is {}, and it keeps {}", show_size(store.max_bytes), kept_words(store));
+        let advice = format!("{FREE_RESULTS}; or raise --blobs-max-bytes on {name}");
+        Some(about(TroubleKind::StoreFull).saying(format!("the blob store of {name} is full"), &cause, advice))
+    } else if store.is_disk_full() {
+        let (free, kept) = (show_size(store.disk_free_bytes?), show_size(store.kept()));
+        let cause = format!("{free} are free, and the blob store keeps {kept}");
+        let advice = format!("{FREE_RESULTS}; or delete other files on {name}");
+        Some(about(TroubleKind::DiskFull).saying(format!("the disk of {name} is full"), &cause, advice))
+    } else {
+        None
+    }
+}
+
+/// The bytes that a store does not drop by itself, in words.
+#[must_use]
+pub fn kept_words(store: &StoreView) -> String {
+    let parts =
+        [(store.results, "of results"), (store.kept().saturating_sub(store.results), "for open tasks and new uploads")];
+    let words =
+        parts.iter().filter(|(bytes, _)| *bytes > 0).map(|(bytes, what)| format!("{} {what}", show_size(*bytes)));
+    words.collect::<Vec<_>>().join(", ")
+}
+
+/// The trouble of a schedule.
+#[must_use]
+pub fn of_schedule(schedule: &ScheduleView) -> Option<TroubleView> {
+    let ScheduleTrouble { kind, detail, due_at, task_id, batch_id, device } = schedule.trouble.clone()?;
+    let (kind, severity) = match kind.as_str() {
+        ScheduleTrouble::LATE => (TroubleKind::RunLate, TroubleSeverity::Warning),
+        ScheduleTrouble::MISSED => (TroubleKind::RunMissed, TroubleSeverity::Warning),
+        _ => (TroubleKind::RunFailed, TroubleSeverity::Failure),
+    };
+
+    let (name, word) = (&schedule.name, shell_word(&schedule.name));
+    let cause = device.map_or_else(|| detail.clone(), |device| format!("{detail} (on {device})"));
+    let advice = format!("see `rc-node schedule history {word}`; `rc-node schedule run {word}` tries again now");
+    let at = due_at.or_else(|| schedule.last.as_ref()?.at.clone());
+    let run = TroubleView { at, task_id, batch_id, ..trouble(kind, severity, name) };
+    Some(run.saying(format!("the schedule {name}"), &cause, advice))
+}
+
+/// The trouble of a service.
+#[must_use]
+pub fn of_service(service: &ServiceView) -> Option<TroubleView> {
+    let ServiceView { name, ready_replicas: ready, replicas, .. } = service;
+    let short = format!("has {ready} of {replicas} replicas");
+    let (kind, severity, state) = match (service.status, ready) {
+        (ServiceStatus::Failing, _) => (TroubleKind::ServiceFailing, TroubleSeverity::Failure, "fails"),
+        (ServiceStatus::Waiting, 0) => (TroubleKind::ServiceWaiting, TroubleSeverity::Failure, "is down"),
+        (ServiceStatus::Waiting, _) => (TroubleKind::ServiceWaiting, TroubleSeverity::Warning, "cannot be updated"),
+        (ServiceStatus::Partial, _) => (TroubleKind::ServiceWaiting, TroubleSeverity::Note, short.as_str()),
+        (ServiceStatus::Starting, _) | (ServiceStatus::Updating, 0) => {
+            (TroubleKind::ServiceStarting, TroubleSeverity::Note, short.as_str())
+        }
+        _ if service.withdrawn.is_some() => {
+            (TroubleKind::UpdateWithdrawn, TroubleSeverity::Note, "runs its earlier revision")
+        }
+        _ => return None,
+    };
+
+    let cause = if kind == TroubleKind::UpdateWithdrawn { &service.withdrawn } else { &service.detail };
+    let advice = format!("see `rc-node serve show {name}` and `rc-node serve logs {name}`");
+    let unready = service.tasks.iter().find(|replica| !READY_WORDS.contains(&replica.state.as_str()));
+    let about = TroubleView {
+        key: cause.clone().filter(|_| kind == TroubleKind::UpdateWithdrawn),
+        count: Some(*ready as usize),
+        total: Some(*replicas as usize),
+        task_id: unready.or(service.tasks.first()).map(|replica| replica.task_id.clone()),
+        ..trouble(kind, severity, name)
+    };
+    Some(about.saying(format!("the service {name} {state}"), cause.as_deref().unwrap_or_default(), advice))
+}
+
+/// The trouble of a target that does not take its messages.
+#[must_use]
+pub fn of_target(NotifyTargetView { name, address, error, .. }: &NotifyTargetView) -> Option<TroubleView> {
+    let advice =
+        "its messages wait; `rc-node notify test` tries now, and `rc-node notify add URL --name NAME` corrects it";
+    let target = trouble(TroubleKind::TargetFailing, TroubleSeverity::Warning, name);
+    Some(target.saying(format!("notifications do not reach {name} at {address}"), error.as_ref()?, advice))
+}

@@ -1,0 +1,51 @@
+//! All commands and notifications agree on what is wrong, and say beforehand what a removal would break.
+
+use crate::trio::{PATIENCE, Trio};
+use rc_rig::device::Device;
+use rc_rig::receiver::WebhookReceiver;
+use rc_rig::served::{SERVING, must, web_until};
+
+/// The titles of the troubles of some topics, which the web page shows.
+fn titles(node: &Device, topics: &str) -> Vec<String> {
+    let all = node.get(&format!("/v1/troubles?topics={topics}")).expect("an answer");
+    all.as_array().expect("a list").iter().map(|it| it["title"].as_str().expect("a title").to_owned()).collect()
+}
+
+#[test]
+fn a_program_that_is_ready_between_its_crashes_is_failing_everywhere() {
+    let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());
+    let attic = &trio.nodes[0];
+    attic.json(&["notify", "add", &receiver.url(), "--name", "hook"]);
+    // The fourth run lasts, so no attempt fails.
+    let script = "echo >>runs; [ $(wc -l <runs) -le 3 ] || exec sleep 600; sleep 4; exit 3";
+    must(attic, &["serve", "add", "web", "-d", "--only-devices", "barn", "--", "sh", "-c", script]);
+    web_until(attic, "it fails and is ready", |view| view["status"] == "failing" && view["ready_replicas"] == 1);
+
+    let cause = "the program ended 3 times in a row; the last time it exited with code 3";
+    assert_eq!(receiver.message("the service web fails on barn")["cause"], cause);
+    assert_eq!(titles(attic, "services"), ["the service web fails"]);
+    let (list, doctor) = (attic.say(&["serve", "ls"]), attic.say(&["doctor"]));
+    assert!(list.out.contains(" failing ") && list.err.contains(cause), "{list:?}");
+    assert!(doctor.code == 1 && doctor.out.contains(&format!("problem: the service web fails: {cause}")), "{doctor:?}");
+}
+
+#[test]
+fn a_full_store_has_the_same_words_everywhere() {
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        node.flags.extend((node.name == "barn").then(|| "--blobs-max-bytes=2MiB".to_owned()));
+    });
+    let (attic, receiver) = (&trio.nodes[0], WebhookReceiver::start());
+    attic.json(&["notify", "add", &receiver.url(), "--name", "hook"]);
+    let payload = r#"{"argv": ["sh", "-c", "head -c 2000000 /dev/zero > a"], "out": ["a"]}"#;
+    let task = trio.nodes[1].submit(&["command", "--payload", payload, "--only-devices", "barn"]);
+    trio.nodes[1].result(&task, PATIENCE);
+
+    let title = "the blob store of barn is full";
+    receiver.message(title);
+    assert_eq!(titles(attic, "stores"), [title]);
+    rc_rig::wait::until("peers names it", PATIENCE, || {
+        Some(attic.say(&["peers"]).err).filter(|said| said.contains(title)).ok_or_else(String::new)
+    });
+    let doctor = attic.say(&["doctor"]);
+    assert!(doctor.out.contains(title) && !doctor.out.contains("no problem found"), "{doctor:?}");
+}
