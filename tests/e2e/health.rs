@@ -49,3 +49,43 @@ fn a_full_store_has_the_same_words_everywhere() {
     let doctor = attic.say(&["doctor"]);
     assert!(doctor.out.contains(title) && !doctor.out.contains("no problem found"), "{doctor:?}");
 }
+
+#[test]
+fn a_removal_names_what_it_breaks_and_nothing_else() {
+    let mut trio = Trio::start(&SERVING);
+    let attic = &trio.nodes[0];
+    for (name, devices) in [("ALONE", "attic"), ("SHARED", "attic,barn")] {
+        let set = attic.command(&["secret", "set", name, "--for", devices, "--force"]);
+        assert_eq!(rc_rig::device::finish(set, b"some-long-value").code, 0);
+        must(attic, &["schedule", "add", &name.to_lowercase(), "@yearly", "--secret", name, "--", "true"]);
+    }
+    must(attic, &["schedule", "add", "anywhere", "@yearly", "--", "true"]);
+    must(attic, &["serve", "add", "bot", "--only-devices", "cellar", "--", "sleep", "600"]);
+    must(attic, &["serve", "add", "web", "--secret", "SHARED", "--", "sleep", "600"]);
+    let broken = |node: &Device, args: &[&str]| {
+        Vec::from_iter(must(node, args).lines().filter(|line| line.contains(" would ")).map(str::to_owned))
+    };
+
+    trio.nodes[2].kill();
+    rc_rig::wait::until("it is offline", PATIENCE, || {
+        if trio.nodes[0].sees().len() == 2 { Ok(()) } else { Err(String::new()) }
+    });
+    assert_eq!(
+        broken(&trio.nodes[0], &["peers", "forget", "cellar"]),
+        ["the service bot would stop working: only cellar can run it"]
+    );
+    assert_eq!(
+        broken(&trio.nodes[0], &["leave"]),
+        [
+            "the secret ALONE would be lost: only attic has it",
+            "the schedule alone would stop working: it needs the secret ALONE"
+        ]
+    );
+    assert_eq!(
+        broken(&trio.nodes[1], &["secret", "rm", "SHARED"]),
+        [
+            "the schedule shared would stop working: it needs the secret SHARED",
+            "the service web would stop working: it needs the secret SHARED"
+        ]
+    );
+}

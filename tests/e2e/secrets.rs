@@ -117,7 +117,11 @@ fn a_secret_is_set_changed_shared_and_removed() {
     assert_fails(&shell(barn, "exec --secret KEY", REVEAL), "this device may not use the secret KEY");
 
     let said = cellar.say(&["secret", "rm", "KEY"]);
-    assert_eq!(said.err, "KEY is removed from cellar\nthese schedules do not get it until you add them again: job\n");
+    assert_eq!(
+        said.err,
+        "the schedule job would stop working: it needs the secret KEY\n\
+         KEY is removed from cellar\nthese schedules do not get it until you add them again: job\n"
+    );
     assert_eq!([attic, barn].map(|node| node.json(&["secret", "ls"])), [json!([]), json!([])]);
     assert_fails(&shell(attic, "exec --secret KEY", REVEAL), "no secret is named KEY");
     assert_fails(&attic.say(&["secret", "rm", "KEY"]), "no secret is named");

@@ -3,6 +3,7 @@
 mod attach;
 mod batch;
 mod blob;
+mod breakage;
 mod cancel;
 mod catalog;
 mod completions;

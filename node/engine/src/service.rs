@@ -4,6 +4,7 @@
 mod accept;
 mod barriers;
 pub mod batches;
+mod breakage;
 mod catalog;
 mod concurrently;
 mod convert;

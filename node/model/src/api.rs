@@ -61,7 +61,7 @@ pub use command_line::{input, is_long, shorten};
 pub use event::EventView;
 pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow};
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
-pub use health::{TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
+pub use health::{BreakageView, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
 pub use log::{LogLines, LogView};
 pub use log_place::LogPlace;
 pub use names::{distinct, matching};

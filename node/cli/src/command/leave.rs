@@ -1,5 +1,6 @@
 //! `leave`: takes this device out of its cluster, after the other devices have everything that it stores.
 
+use super::breakage;
 use crate::args::LeaveArgs;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
@@ -8,7 +9,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_device::identity::{self, LeaveError};
 use rc_node_doctor::is_out;
 use rc_node_model::reports::LeaveProgress;
-use rc_node_model::routes::{LEAVE, LeaveQuery, PEERS, SHUTDOWN};
+use rc_node_model::routes::{CLUSTER, LEAVE, LeaveQuery, PEERS, SHUTDOWN};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,13 @@ async fn prepare(
     args: &LeaveArgs,
     progress: &mut ProgressReporter,
 ) -> Result<LeaveProgress, CliError> {
+    let removal = breakage::of_device(&session.client.call(CLUSTER.call()).await?.id);
+    if args.force {
+        breakage::tell(&mut session.client, &removal).await;
+    } else {
+        breakage::confirm(&mut session.client, &removal).await?;
+    }
+
     let began = Instant::now();
     loop {
         let told = session.client.call(LEAVE.call().query(&LeaveQuery { force: args.force })).await?;

@@ -1,5 +1,6 @@
 //! The verbs of `peers` that decide who belongs to a certified cluster.
 
+use super::breakage;
 use crate::args::ChangeArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
@@ -54,6 +55,7 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
         let hint = "to take it out of the cluster, run `rc-node leave`; if it was stolen, revoke it on another device";
         return Err(CliError::new(ExitKind::Usage, "this is the device that you are typing on", "", hint));
     }
+    breakage::confirm(&mut session.client, &breakage::of_device(name)).await?;
     let let_in: Vec<&PeerView> = target
         .map_or(Vec::new(), |target| peers.iter().filter(|peer| peer.let_in_by.as_ref() == Some(&target.id)).collect());
     let keep = match &keep[..] {
@@ -116,6 +118,9 @@ pub(super) async fn approve(session: &mut NodeSession, args: &ChangeArgs) -> Res
 }
 
 pub(super) async fn role(session: &mut NodeSession, args: &ChangeArgs, role: String) -> Result<u8, CliError> {
+    if MembershipRole::from_word(&role) == Some(MembershipRole::SubmitOnly) {
+        breakage::confirm(&mut session.client, &breakage::of_device(&args.device.device)).await?;
+    }
     let done = format!("is a {role}");
     change(session, &SET_ROLE, args, MemberChangeRequest { role: Some(role), ..MemberChangeRequest::default() }, &done)
         .await

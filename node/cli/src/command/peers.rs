@@ -1,6 +1,6 @@
 //! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
 
-use super::{doctor, members};
+use super::{breakage, doctor, members};
 use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -54,6 +54,7 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         Some(PeersVerb::Approve(change)) => members::approve(&mut session, &change).await,
         Some(PeersVerb::Role { change, role }) => members::role(&mut session, &change, role).await,
         Some(PeersVerb::Forget(args)) => {
+            breakage::confirm(&mut session.client, &breakage::of_device(&args.device)).await?;
             let forgotten = session.client.call(FORGET.of(&args.device)).await?;
             match args.output.output {
                 OutputFormat::Table | OutputFormat::Wide => {

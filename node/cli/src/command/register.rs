@@ -1,13 +1,13 @@
 //! Registers WebAssembly modules as task types, in the catalog. Any device that accepts a task of a registered type turns
 //! it into a `wasm` task.
 
-use super::{blob, catalog};
+use super::{blob, breakage, catalog};
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api::{BUILT_IN_TYPES, PeerView, RegisteredModule, check_type};
 use rc_node_model::catalog::{CatalogKind, ModuleKind, NewEntry};
-use rc_node_model::routes::PEERS;
+use rc_node_model::routes::{BreakageQuery, PEERS};
 use rc_node_model::task_types::is_type_name;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -55,6 +55,8 @@ pub(super) async fn unregister(place: &NodePaths, name: &str) -> Result<u8, CliE
     let mut session = NodeSession::daemon(place).await?;
     let all =
         catalog::versions::<ModuleKind>(&mut session, name, format!("no module is registered as {name:?}")).await?;
+    let removal = BreakageQuery { task_type: Some(name.to_owned()), ..BreakageQuery::default() };
+    breakage::confirm(&mut session.client, &removal).await?;
     catalog::remove(&mut session, all).await?;
     Ok(ExitKind::Ok.code())
 }

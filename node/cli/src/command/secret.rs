@@ -2,6 +2,7 @@
 
 mod value;
 
+use super::breakage;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
@@ -9,7 +10,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{SecretRequest, SecretView};
-use rc_node_model::routes::{REMOVE_SECRET, SECRETS, SET_SECRET, SHARE_SECRET};
+use rc_node_model::routes::{BreakageQuery, REMOVE_SECRET, SECRETS, SET_SECRET, SHARE_SECRET};
 use rc_node_model::secrets::{check_name, looks_secret};
 
 #[derive(Args, Debug)]
@@ -81,6 +82,9 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
             SecretVerb::Share(args) => (SHARE_SECRET.of(&args.name).body(body), args.output.output),
             SecretVerb::Rm { name, output } => (REMOVE_SECRET.of(name), output.output),
         };
+        if let Some(removal) = removal(&verb) {
+            breakage::confirm(&mut session.client, &removal).await?;
+        }
         let view = session.client.call(call).await?;
         match output {
             OutputFormat::Table | OutputFormat::Wide => tell(&view, matches!(verb, SecretVerb::Rm { .. })),
@@ -92,6 +96,16 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
     let done = done.await;
     session.close();
     done.map(|()| ExitKind::Ok.code())
+}
+
+/// The devices from which a verb takes the secret.
+fn removal(verb: &SecretVerb) -> Option<BreakageQuery> {
+    let (name, kept_on) = match verb {
+        SecretVerb::Rm { name, .. } => (name, None),
+        SecretVerb::Set(args) if !args.devices.is_empty() => (&args.name, Some(args.devices.join(","))),
+        _ => return None,
+    };
+    Some(BreakageQuery { secret: Some(name.clone()), kept_on, ..BreakageQuery::default() })
 }
 
 fn tell(view: &SecretView, is_removed: bool) {

@@ -1,6 +1,6 @@
 //! `software`: lists, updates and removes the software that commands have named.
 
-use super::CliVerb;
+use super::{CliVerb, breakage};
 use crate::args::{BatchVerb, CommandFlags, OutputArgs, ScheduleVerb};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
@@ -10,7 +10,7 @@ use crate::software::{expand_script, expanded, resolving};
 use clap::{Args, Subcommand};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{SoftwareList, SoftwarePackageView, SoftwareUpdated, SoftwareView};
-use rc_node_model::routes::{REMOVE_SOFTWARE, SOFTWARE, UPDATE_SOFTWARE};
+use rc_node_model::routes::{BreakageQuery, REMOVE_SOFTWARE, SOFTWARE, UPDATE_SOFTWARE};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Stdout;
@@ -129,6 +129,8 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
                 print_done(&mut out, &updated, &updated.now.id, &changes(&updated))
             }
             SoftwareVerb::Rm(_) => {
+                let removal = BreakageQuery { software: Some(entry.with.join(" ")), ..BreakageQuery::default() };
+                breakage::confirm(&mut session.client, &removal).await?;
                 // A request stands for its replaced versions, too.
                 for earlier in list.software.iter().filter(|other| other.with == with && other.id != entry.id) {
                     session.client.call(REMOVE_SOFTWARE.of(&earlier.id)).await?;

@@ -6,6 +6,8 @@ mod runs;
 mod trouble;
 mod work;
 
+pub(super) use work::scheduled_requests;
+
 use super::ClusterService;
 use super::concurrently::each;
 use crate::node::api::NodeApi;

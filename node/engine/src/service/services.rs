@@ -25,8 +25,8 @@ const SERVICES_MAX: usize = 64;
 type ServiceEntry = CatalogEntry<ServiceKind>;
 
 /// The definitions of one service.
-struct ServiceVersions {
-    newest: ServiceEntry,
+pub(super) struct ServiceVersions {
+    pub(super) newest: ServiceEntry,
     /// The oldest first.
     older: Vec<ServiceEntry>,
 }
@@ -36,7 +36,7 @@ impl<N: NodeApi> ClusterService<N> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
     }
 
-    async fn all_services(&self) -> Result<BTreeMap<String, ServiceVersions>, ApiProblem> {
+    pub(super) async fn all_services(&self) -> Result<BTreeMap<String, ServiceVersions>, ApiProblem> {
         let (mut entries, mut all) = (self.catalog().versions::<ServiceKind>().await?, BTreeMap::new());
         entries.sort_by_key(|entry| (entry.metadata.version, entry.stored_as));
         for newest in entries {

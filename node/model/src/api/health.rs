@@ -131,3 +131,17 @@ impl TroubleView {
         if self.cause.is_empty() { self.title.clone() } else { format!("{}: {}", self.title, self.cause) }
     }
 }
+
+/// Something that would stop working, or be lost, after a removal.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct BreakageView {
+    /// `schedule`, `service` or `secret`.
+    pub kind: String,
+    /// Its name.
+    pub name: String,
+    /// What would happen to it, as a sentence.
+    pub text: String,
+}

@@ -2,7 +2,7 @@
 
 #[cfg(test)]
 use crate::api::SimulateRequest;
-use crate::api::{EventView, SeriesView, SimulateView, StatsView, TroubleView};
+use crate::api::{BreakageView, EventView, SeriesView, SimulateView, StatsView, TroubleView};
 use crate::endpoint::routes;
 use crate::stats::tally::GroupBy;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 routes! {
     /// All that needs attention, the worst first.
     TROUBLES: Waiting = GET "/v1/troubles" (TroublesQuery) -> Vec<TroubleView>;
+    /// The schedules, services and secrets that a removal would break. Removes nothing.
+    BREAKAGE: Waiting = GET "/v1/breakage" (BreakageQuery) -> Vec<BreakageView>;
     /// Recent values of this device's metrics.
     SERIES: Quick = GET "/v1/series" (SeriesQuery) -> SeriesView;
     /// This device's metrics, for Prometheus.
@@ -29,6 +31,23 @@ routes! {
 pub struct TroublesQuery {
     /// The topics to check, separated by commas; by default all.
     pub topics: Option<String>,
+}
+
+/// The query of [`BREAKAGE`]: the things that would be removed.
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BreakageQuery {
+    /// The name or the id of a device.
+    pub device: Option<String>,
+    /// The name of a secret.
+    pub secret: Option<String>,
+    /// The devices that would still have that secret, separated by commas.
+    pub kept_on: Option<String>,
+    /// The entries of `with` that make up some software, separated by spaces.
+    pub software: Option<String>,
+    /// The name of a registered task type.
+    pub task_type: Option<String>,
 }
 
 /// The query of [`EVENTS`].

@@ -75,6 +75,14 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequ
     }
 }
 
+/// The requests for the tasks of a run.
+pub(in crate::service) fn scheduled_requests(
+    name: &str,
+    work: &ScheduledWork,
+) -> Result<Vec<TaskRequest>, InvalidRequest> {
+    Ok(requests(name, work)?.tasks)
+}
+
 /// The work of a new schedule, which is valid.
 pub(super) struct CheckedWork {
     /// The blobs that it uses.

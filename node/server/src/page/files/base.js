@@ -232,6 +232,25 @@ export const removal = (warning, name, ...request) =>
     order(t("Remove for good"), name, ...request),
   )
 
+// When a removal is opened, adds the schedules, services and secrets that it would break.
+export function withBreakage(details, query) {
+  const [list, confirm] = [el("div"), details.lastChild]
+  const show = (texts) =>
+    fill(
+      list,
+      texts.map((text) => el("p", { class: "alert bad" }, text)),
+    )
+  details.insertBefore(list, confirm)
+  details.addEventListener("toggle", async () => {
+    if (!details.open) return
+    confirm.disabled = true
+    const broken = await get(`/v1/breakage?${new URLSearchParams(query)}`).catch((error) => [{ text: error.message }])
+    show(broken.map(({ text }) => text))
+    confirm.disabled = false
+  })
+  return details
+}
+
 export const ENDED = ["completed", "failed", "timeout", "cancelled"]
 
 const WORDS = {

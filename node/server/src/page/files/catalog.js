@@ -16,6 +16,7 @@ import {
   size,
   state,
   table,
+  withBreakage,
 } from "./base.js"
 import { t } from "./words.js"
 
@@ -96,7 +97,9 @@ export function software(body, _query, signal) {
           "div",
           { class: "buttons" },
           one.current && order(t("Update"), name(one), "POST", `/v1/software/${one.id}/update`),
-          removal(t("It is deleted from every device."), name(one), "DELETE", `/v1/software/${one.id}`),
+          withBreakage(removal(t("It is deleted from every device."), name(one), "DELETE", `/v1/software/${one.id}`), {
+            software: name(one),
+          }),
         ),
     ],
   ])

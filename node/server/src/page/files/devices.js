@@ -1,6 +1,6 @@
 // The devices as cards, with their load and what every member may order.
 
-import { el, get, heading, keep, link, meter, order, removal, search, state } from "./base.js"
+import { el, get, heading, keep, link, meter, order, removal, search, state, withBreakage } from "./base.js"
 import { t } from "./words.js"
 
 // Rows of a label, a share and a text. The last readings of an offline device say nothing about now.
@@ -57,7 +57,8 @@ export function orders() {
         is("draining") ? own(t("Take work again"), "undrain") : own(t("Drain"), "drain"),
       ]
     const warning = t("For a device that never comes back. Tasks that only it has are lost.")
-    if (!made.has(id)) made.set(id, removal(warning, name, "POST", `/v1/peers/${id}/forget`))
+    if (!made.has(id))
+      made.set(id, withBreakage(removal(warning, name, "POST", `/v1/peers/${id}/forget`), { device: id }))
     return made.get(id)
   }
 }
