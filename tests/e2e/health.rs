@@ -1,5 +1,6 @@
 //! All commands and notifications agree on what is wrong, and say beforehand what a removal would break.
 
+use crate::map::shell;
 use crate::trio::{PATIENCE, Trio};
 use rc_rig::device::Device;
 use rc_rig::receiver::WebhookReceiver;
@@ -88,4 +89,27 @@ fn a_removal_names_what_it_breaks_and_nothing_else() {
             "the service web would stop working: it needs the secret SHARED"
         ]
     );
+}
+
+#[test]
+fn a_typo_that_was_seen_at_the_terminal_is_no_alarm() {
+    rc_rig::needs!(Program("script"));
+    let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());
+    let (attic, here) = (&trio.nodes[0], tempfile::tempdir().expect("a temporary directory"));
+    attic.json(&["notify", "add", &receiver.url(), "--name", "hook"]);
+    let flow = r#"{"tasks": {"a": {"task_type": "command", "payload": {"argv": ["false"]}}}}"#;
+    let typed = r#"rc-node exec -- false; rc-node map 'false {}' flow.json; rc-node flow run flow.json --wait
+        rc-node submit command -p command=false --wait; rc-node batch submit --array 1-2 --wait -- false
+        rc-node serve add typo --only-devices attic -- false"#;
+    for (name, text) in [("flow.json", flow), ("typed", typed)] {
+        std::fs::write(here.path().join(name), text).expect("room");
+    }
+    let screen = rc_rig::device::finish(shell(attic, here.path(), "script -qec 'sh typed' /dev/null"), b"");
+    assert!(screen.out.contains("typo did not become ready"), "{screen:?}");
+    assert_eq!(attic.json(&["ps", "--status", "failed"]).as_array().map(Vec::len), Some(6), "{screen:?}");
+
+    attic.say(&["exec", "--name", "unseen", "--", "false"]);
+    receiver.message("unseen failed");
+    assert_eq!(receiver.titles().len(), 1, "{:?}", receiver.titles());
+    assert_eq!(titles(attic, "tasks"), ["unseen has failed"]);
 }

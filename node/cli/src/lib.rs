@@ -25,6 +25,7 @@ mod screen;
 mod session;
 mod software;
 mod watch;
+mod watched;
 mod width;
 
 pub use error::{CliError, ExitKind};

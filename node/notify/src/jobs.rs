@@ -39,6 +39,9 @@ impl TaskJob {
     pub fn of(task: TaskId, spec: &TaskSpec) -> Self {
         let mut labels = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read().unwrap_or_default();
         let (map, wish) = (labels.remove(MAP_LABEL), labels.remove(NOTIFY_LABEL));
+        // The later parts of a large batch are submitted when nobody watches any more.
+        let is_later = spec.batch.is_some_and(|place| place.batch.part().is_some_and(|part| part > 1));
+        let wish = wish.filter(|wish| !is_later || wish != NOTIFY_IF_LONG);
         let batch = spec.batch.map(|place| place.batch.whole());
         let run = match (batch, &map) {
             (Some(batch), _) => format!("batch/{batch}"),

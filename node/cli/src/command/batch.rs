@@ -138,6 +138,9 @@ pub(super) async fn list(
 }
 
 async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
+    if args.submission.wait.wait.is_some() && !args.argv.is_empty() {
+        crate::watched::mark(&mut args.task);
+    }
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     // With a key, the request must equal one that an earlier version may have sent.

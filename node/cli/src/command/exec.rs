@@ -25,7 +25,6 @@ use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, Wat
 use choice::{InterruptChoice, ask};
 use rc_node_model::api::{AcceptedView, ResultView};
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
 use rc_node_model::removal::files_removed;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::CANCEL;
@@ -139,9 +138,7 @@ fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut task = awaited_command(&payload);
     task.retry.max_retries = args.terminal.then_some(0);
     task.keep_files = (is_attended(args) && !files.spec.is_empty()).then_some(false);
-    if is_attended(args) && std::io::stderr().is_terminal() {
-        task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_IF_LONG.to_owned());
-    }
+    task.labels.extend(crate::watched::label().filter(|_| is_attended(args)));
     if args.all {
         // Each task is called by this and its device: `df-attic`.
         let program = args.argv.first().and_then(|word| word.rsplit('/').next());

@@ -185,6 +185,20 @@ pub(super) fn body(flow: DocumentNode, set: &SetFlags, submitter: Option<&String
     body.map_err(|error| CliError::usage(error.to_string(), ""))
 }
 
+/// Gives a label to the tasks of a flow whose defaults have no labels.
+fn with_label(flow: DocumentNode, (name, value): (String, String)) -> DocumentNode {
+    let place = flow.place;
+    let field = |name: &str, kind| DocumentField { place, name: name.to_owned(), value: DocumentNode { place, kind } };
+    let (rest, defaults) = without(flow, "defaults");
+    let mut defaults = defaults.map_or_else(Vec::new, |defaults| defaults.fields().to_vec());
+    if defaults.iter().all(|field| field.name != "labels") {
+        defaults.push(field("labels", DocumentValue::Map(vec![field(&name, DocumentValue::Text(value))])));
+    }
+
+    let fields = rest.fields().iter().cloned().chain([field("defaults", DocumentValue::Map(defaults))]);
+    DocumentNode { place, kind: DocumentValue::Map(fields.collect()) }
+}
+
 /// Submits a flow.
 pub(super) async fn run(
     session: &mut NodeSession,
@@ -192,8 +206,9 @@ pub(super) async fn run(
     set: &SetFlags,
     flags: &RunFlags,
 ) -> Result<u8, CliError> {
-    let body = body(flow, set, flags.submitter.as_ref())?;
     let key = flags.idempotency_key.as_deref();
+    let label = crate::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
+    let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
     let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
     let accepted = send_batch(session, call, key, flags.traceparent).await?;
     let mut output = FormatPrinter::stdout(flags.submission.output.output);

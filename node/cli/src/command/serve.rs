@@ -150,7 +150,10 @@ impl ServeArgs {
     }
 }
 
-pub(super) async fn serve(place: &NodePaths, args: ServeArgs) -> Result<u8, CliError> {
+pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, CliError> {
+    if let Some(args) = args.added().filter(|args| !args.wait.detach) {
+        crate::watched::mark(&mut args.task);
+    }
     if let ServeVerb::Add(args) = &args.verb
         && args.files.dry_run
     {

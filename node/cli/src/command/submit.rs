@@ -18,7 +18,11 @@ use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
-pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
+    // A file may have keys of its own.
+    if args.wait.is_some() && args.file.is_none() {
+        crate::watched::mark(&mut args.task);
+    }
     let input = SubmitInput::read(place, &args).await?;
     let mut files = request::files_of(&args, &input)?;
     let body = request::of_submit(&args, &input, &files)?;

@@ -352,6 +352,7 @@ impl FileCommand {
         task.keep_files = (!self.watches).then_some(false);
         // The tasks of `watch` have keys, and must stay the same in every version.
         task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
+        task.labels.extend(crate::watched::label().filter(|_| !self.watches));
         task.labels.extend((files.following > 0).then(|| (FOLLOWING_LABEL.to_owned(), files.following.to_string())));
         let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
