@@ -75,6 +75,10 @@ fn a_removal_names_what_it_breaks_and_nothing_else() {
         broken(&trio.nodes[0], &["peers", "forget", "cellar"]),
         ["the service bot would stop working: only cellar can run it"]
     );
+    rc_rig::wait::until("the service says why it waits", PATIENCE, || {
+        let said = must(&trio.nodes[0], &["serve", "ls"]);
+        if said.contains("bot: every device that it may run on has left") { Ok(()) } else { Err(said) }
+    });
     assert_eq!(
         broken(&trio.nodes[0], &["leave"]),
         [
@@ -112,4 +116,24 @@ fn a_typo_that_was_seen_at_the_terminal_is_no_alarm() {
     receiver.message("unseen failed");
     assert_eq!(receiver.titles().len(), 1, "{:?}", receiver.titles());
     assert_eq!(titles(attic, "tasks"), ["unseen has failed"]);
+}
+
+#[test]
+fn a_task_names_the_service_that_has_its_slot_and_an_offline_device_has_its_name() {
+    let mut trio = Trio::start_with(&SERVING, |node| node.flags.push("--max-concurrent-tasks=1".to_owned()));
+    must(&trio.nodes[2], &["name", "Küche"]);
+    let attic = &trio.nodes[0];
+    must(attic, &["serve", "add", "web", "--only-devices", "attic", "--", "sleep", "600"]);
+    attic.submit(&["echo", "--only-devices", "attic"]);
+    let says = |node: &Device, args: &[&str], words: &str| {
+        rc_rig::wait::until(words, PATIENCE, || {
+            let said = must(node, args);
+            if said.contains(words) { Ok(()) } else { Err(said) }
+        })
+    };
+    says(attic, &["ps", "-o", "json"], "beside its services (web)");
+
+    says(attic, &["peers"], "Küche");
+    trio.nodes[2].kill();
+    says(&trio.nodes[0], &["ps"], "offline: Küche;");
 }

@@ -7,7 +7,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use rc_node_model::api::ForwardView;
-use rc_node_model::routes::{FORWARD, ForwardQuery};
+use rc_node_model::routes::{FORWARD, ForwardQuery, SERVICE};
 use rc_node_model::serve::listen_address;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -32,6 +32,15 @@ pub(crate) struct ForwardArgs {
 pub(super) async fn forward(place: &NodePaths, args: ForwardArgs) -> Result<u8, CliError> {
     let mut client = NodeSession::daemon(place).await?.client;
     let (mut listen, mut has_opened) = (args.listen.map(|address| address.to_string()), false);
+    if let Ok(view) = client.call(SERVICE.of(&args.service)).await
+        && view.ready_replicas == 0
+        && view.port.is_some()
+    {
+        let why = view.detail.map(|detail| format!(": {detail}")).unwrap_or_default();
+        ProgressReporter::stderr()
+            .notice(&format!("rc-node: connections wait until a replica of {} is ready{why}", view.name));
+    }
+
     // The last notice, so that none is repeated.
     let mut said = String::new();
     loop {

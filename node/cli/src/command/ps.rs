@@ -9,7 +9,7 @@ use crate::progress::ProgressReporter;
 use crate::screen::{self, RefreshPlan, ScreenRows};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api::TaskView;
-use rc_node_model::routes::{EventsQuery, TASKS, TaskListQuery};
+use rc_node_model::routes::{EventsQuery, PEERS, TASKS, TaskListQuery};
 use std::time::Duration;
 
 /// Refresh interval for tasks that this device has no record of, and therefore gets no events for.
@@ -47,8 +47,14 @@ async fn list(client: &mut ApiClient, query: &TaskListQuery) -> Result<ScreenRow
     let call = TASKS.call().query(query);
     let answer = client.request(call.method, &call.uri, None).await?;
     let header = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());
-    let silent =
-        header("rc-silent").map(|silent| format!("offline: {silent}; tasks that only they have stored are not listed"));
+    let mut silent = header("rc-silent").map(str::to_owned);
+    if let Some(silent) = &mut silent {
+        // The header has the id of a device whose name is not plain ASCII.
+        for peer in client.call(PEERS.call()).await.unwrap_or_default() {
+            *silent = silent.replace(&peer.id, peer.shown_name());
+        }
+    }
+    let silent = silent.map(|silent| format!("offline: {silent}; tasks that only they have stored are not listed"));
     let searched = header("rc-searched").map(|tasks| format!("only the newest {tasks} tasks were searched"));
     let more = header("rc-more").map(|_| "there are more tasks; use --limit to show them".to_owned());
     let notes: Vec<_> = silent.into_iter().chain(searched).chain(more).collect();

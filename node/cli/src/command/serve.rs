@@ -15,7 +15,10 @@ use rc_node_model::api::{REPLICAS_MAX, ServiceRequest};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{ADD_SERVICE, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// A script hears what its service waits for only after this time.
+const QUIET_TIME: Duration = Duration::from_secs(5);
 
 /// The flags of tasks that mean nothing for a service. The node refuses them with the reason.
 const HIDDEN_FLAGS: [&str; 15] = [
@@ -186,8 +189,13 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     };
     let stored = session.client.call(call).await?;
     if !wait.detach {
-        let mut progress = ProgressReporter::terminal_only();
-        let view = rollout::wait(&mut session.client, &stored, move |text| progress.tell(text, "")).await?;
+        let (mut progress, begun) = (ProgressReporter::stderr(), Instant::now());
+        let tell = move |text: &str| {
+            if progress.is_terminal() || begun.elapsed() >= QUIET_TIME {
+                progress.tell(text, "");
+            }
+        };
+        let view = rollout::wait(&mut session.client, &stored, tell).await?;
         ProgressReporter::stderr().notice(&rollout::summary(&view));
     }
     Ok(ExitKind::Ok.code())

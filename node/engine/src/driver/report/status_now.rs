@@ -6,6 +6,7 @@ use rc_node_base::units::show_size;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::software_notes::software_wait;
 use rc_scheduler::reservation::{Reservation, ReservationNote};
+use rc_scheduler::service::{ReplicaId, listed_replicas};
 use rc_scheduler::{
     Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
     Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
@@ -114,9 +115,15 @@ pub(super) fn by_facts(
     }
 }
 
-/// The reservations that keep a task from starting on a device.
+/// The services and reservations that keep a task from starting on a device.
 fn lack_of_room(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId) -> Option<ReasonKind> {
     let rc_scheduler::DeviceRecord { capacity: has, active_tasks, queued_tasks, .. } = record_of(view, device)?;
+    let services: Vec<_> =
+        listed_replicas(has).filter(|(id, _)| Some(*id) != ReplicaId::of(spec)).map(|(id, _)| id.service).collect();
+    if services.len() >= has.max_concurrent_tasks.max(1) as usize {
+        let unmet = vec![ReasonKind::HeldByServices { services: services.join(", ") }.into()];
+        return Some(ReasonKind::ClosestDevice { device: has.name.clone(), unmet });
+    }
     if spec.requirements.exclusive && *active_tasks.min(queued_tasks) > 0 {
         return Some(ReasonKind::WaitsToBeAlone { device: has.name.clone() });
     }

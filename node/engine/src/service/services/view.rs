@@ -71,6 +71,13 @@ async fn awaited<N: NodeApi>(node: &N, task: TaskId, seen: &SeenReplica, options
     })
 }
 
+/// Whether a service may only run on devices that have left. Its replicas then fail at once, and none is there to ask.
+async fn is_deserted<N: NodeApi>(service: &ClusterService<N>, name: &str) -> Option<bool> {
+    let template = service.catalog().payload(&service.service_named(name).await.ok()?.newest).await.ok()?;
+    let (only, peers) = (template.spec()?.requirements.only_devices, service.node().peers().await.ok()?);
+    Some(!only.is_empty() && !peers.iter().any(|peer| only.contains(&peer.id)))
+}
+
 /// The view of a service; `replicas` are those of all services.
 pub(super) async fn of<N: NodeApi>(
     service: &ClusterService<N>,
@@ -111,6 +118,9 @@ pub(super) async fn of<N: NodeApi>(
         view.tasks.push(row);
     }
     view.tasks.sort_by(|a, b| (b.revision, &a.device).cmp(&(a.revision, &b.device)));
+    if spec.replicas > 0 && view.tasks.is_empty() && is_deserted(service, name).await == Some(true) {
+        waits.push((ReplicaWait::Unfit, Some("every device that it may run on has left the cluster".to_owned())));
+    }
     let is_unfit = waits.iter().any(|(wait, _)| *wait == ReplicaWait::Unfit);
     let stuck = waits.iter().filter(|(wait, _)| *wait != ReplicaWait::Passing).count();
     let is_stopping = view.tasks.iter().any(|row| row.state == ReplicaPhase::Stopping.word());
