@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_scheduler::DeviceId;
@@ -193,20 +193,17 @@ impl ServiceForwarder {
         let (mut tasks, open) = (JoinSet::new(), ConnectionSet::new(CONNECTIONS_MAX));
         loop {
             tokio::select! {
-                            Some(_) = tasks.join_next() => {}
-                            accepted = listener.accept() => match accepted {
-                                Ok((client, _)) => {
-                                    let connection = WatchedConnection::new();
-                                    let place = open.admit(&connection).await;
-                                    let carry = self.clone().carry(client, connection, Arc::clone(&service), Arc::clone(&directory));
-                                    tasks.spawn(async move {
-            carry.await;
-            drop(place);
-            });
-                                }
-                                Err(_) => sleep(RETRY_PAUSE).await,
-                            },
-                        }
+                Some(_) = tasks.join_next() => {}
+                accepted = listener.accept() => match accepted {
+                    Ok((client, _)) => {
+                        let connection = WatchedConnection::new();
+                        let place = open.admit(&connection).await;
+                        let carry = self.clone().carry(client, connection, Arc::clone(&service), Arc::clone(&directory));
+                        tasks.spawn(carry.map(|()| drop(place)));
+                    }
+                    Err(_) => sleep(RETRY_PAUSE).await,
+                },
+            }
         }
     }
 
