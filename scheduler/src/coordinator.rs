@@ -11,6 +11,7 @@ mod jobs;
 mod lease;
 mod live;
 mod locality;
+mod mistaken;
 mod next_action;
 mod offer;
 mod overtaken;

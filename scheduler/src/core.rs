@@ -21,7 +21,7 @@ use crate::id::{DeviceId, TaskId};
 use crate::input::SchedulerInput;
 use crate::message::PeerMessage;
 use crate::replication::ReplicationState;
-use crate::session::PeerSessions;
+use crate::session::{Absence, PeerSessions};
 use crate::store::{EndChange, RecordStore};
 use crate::task::{DataReader, TaskSpec};
 use crate::time::ClockTimes;
@@ -117,6 +117,7 @@ impl Scheduler {
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
         self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
         if overslept && self.peers.knows_any() {
+            self.peers.note_absence(Absence::Stopped);
             self.wake();
         }
         while let Some(timer) = self.agenda.next_due(self.env.now()) {
@@ -169,8 +170,10 @@ impl Scheduler {
                 self.disk.stage(DiskEntry::Forget(task, key));
             }
             self.replicator().refresh_replica_set(task);
-            // Before the holder would stop the newer attempt.
+            // Before the holder would stop an attempt that should go on.
+            self.reopen_if_mistaken(task);
             self.reopen_if_overtaken(task);
+            self.keep_attempt(task);
             self.hold(task);
             // First, because a device that is about to receive the record may be the one that has to act.
             self.replicator().push(task);
@@ -300,6 +303,7 @@ impl Scheduler {
         if !self.is_disk_healthy() {
             self.suspend_isolated();
         } else if self.peers.knows_any() {
+            self.peers.note_absence(Absence::Stopped);
             self.wake();
         }
         self.dirty_open();

@@ -9,6 +9,7 @@ mod readings;
 mod reopen;
 mod restore;
 mod submit;
+mod withdraw;
 
 pub(crate) use accepted::AcceptanceLog;
 pub use query::FOUND_MAX;

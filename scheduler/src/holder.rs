@@ -5,6 +5,7 @@ mod decide;
 mod gpus;
 mod hand_back;
 mod held;
+mod keep;
 mod kept_slot;
 mod reclaim;
 mod reserved;

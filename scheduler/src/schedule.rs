@@ -6,7 +6,7 @@
 
 mod runs;
 
-pub use runs::{RunStanding, ScheduleEdit, done_here};
+pub use runs::{RunStanding, ScheduleEdit, done_here, is_left_to_others};
 
 use crate::id::{DeviceId, TaskId};
 use crate::replication::rendezvous;
@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 // The names of earlier releases.
 pub use self::{ScheduleState as Sight, ScheduleStep as Step};
 
+/// The beginning of the idempotency keys of runs.
+pub const RUN_KEY_PREFIX: &str = "schedule/";
 /// How long a device waits for each one before it in line, milliseconds; less if due times are close together.
 pub const TURN_MS: u64 = 5_000;
 /// All devices behind this place act together with it: those before it may run a version without schedules.

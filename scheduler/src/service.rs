@@ -3,7 +3,9 @@
 
 mod keeper;
 
-pub use keeper::{KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices};
+pub use keeper::{
+    KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices, may_be_well_elsewhere,
+};
 
 use crate::device::Capacity;
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
@@ -87,6 +89,6 @@ pub fn could_run(spec: &TaskSpec, record: &DeviceRecord) -> bool {
 }
 
 /// Whether a device takes work, or will when its own tasks use less of its CPU.
-fn is_available(has: &Capacity) -> bool {
+pub(crate) fn is_available(has: &Capacity) -> bool {
     has.blocked.iter().all(|by| *by == Blocked::Busy)
 }

@@ -12,6 +12,7 @@ mod peer;
 mod sync;
 mod term;
 
+pub(crate) use lost::Absence;
 pub(crate) use peer::{PeerLiveness, PeerSession};
 
 use crate::core::LocalContext;
@@ -36,6 +37,8 @@ pub(crate) struct PeerSessions {
     departures: BTreeMap<DeviceId, MonoTime>,
     /// When a lost device last came back.
     returned: Option<MonoTime>,
+    /// How this device has been away since a peer last answered its questions.
+    absence: Absence,
     by_id: BTreeMap<DeviceId, PeerSession>,
     terms: KnownTerms,
     sync: SyncRound,
@@ -52,6 +55,7 @@ impl PeerSessions {
             members_changed: MonoTime(0),
             departures: BTreeMap::new(),
             returned: None,
+            absence: Absence::Stopped,
             by_id: BTreeMap::new(),
             terms: KnownTerms::default(),
             sync: SyncRound::default(),

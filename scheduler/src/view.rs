@@ -89,6 +89,13 @@ impl<'a> SchedulerView<'a> {
         self.0.peers.is_synced()
     }
 
+    /// Whether it hears nobody, although a member that runs tasks may be at work (rule 21a).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hears_nobody(&self) -> bool {
+        self.0.peers.hears_nobody()
+    }
+
     /// Whether the readings of sensors in the records of other devices are current. In a large cluster they are only
     /// after a [`SchedulerInput::RefreshReadings`](crate::SchedulerInput::RefreshReadings), once the devices have
     /// answered.

@@ -11,7 +11,8 @@ use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::placement::{PlacementCandidate, fits};
 use crate::record::{AttemptOutcome, ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact};
-use crate::service::could_run;
+use crate::schedule::RUN_KEY_PREFIX;
+use crate::service::{could_run, is_replica};
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::{RecordEntry, RecordStore};
 use crate::task::{TaskNeeds, TaskSpec};
@@ -306,6 +307,14 @@ impl DecisionInputs<'_> {
             .then(|| NextAction::Wait(now + self.env.config().dead))
     }
 
+    /// Whether other devices may run the task without this one: it came from them, went to them, or is theirs to submit.
+    fn may_run_elsewhere(&self) -> bool {
+        let (me, spec) = (self.env.me(), self.entry.spec());
+        let is_scheduled = spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+        let has_left = self.entry.record().leases().any(|lease| lease.to != me);
+        !is_replica(spec) && (is_scheduled || has_left || self.entry.acceptors().any(|by| by != me))
+    }
+
     /// Whether another device should be tried: placement would choose one that was not at fault with the task.
     fn other_device(&self) -> AlternativeDevice {
         let objections = self.coordinator.objections(self.env, self.peers, self.entry);
@@ -319,6 +328,7 @@ impl DecisionInputs<'_> {
             fit.map(|record| objections.against(record)).min().is_some_and(|least| least & TRIED == 0)
         };
         let peer = |device| self.peers.get(device);
+        let is_left_to_others = self.peers.hears_nobody() && self.may_run_elsewhere();
         if is_best_new(true, &|device| device == self.env.me() || peer(device).is_some_and(|peer| peer.is_up())) {
             AlternativeDevice::Ready
         } else if is_best_new(false, &|device| {
@@ -327,7 +337,8 @@ impl DecisionInputs<'_> {
         }) {
             AlternativeDevice::Silent
         } else if is_best_new(true, &|device| {
-            peer(device).and_then(PeerSession::silent_since).is_some_and(|since| self.env.now() < since + ABSENCE_MAX)
+            let is_awaited = |since| self.env.now() < since + ABSENCE_MAX || is_left_to_others;
+            peer(device).and_then(PeerSession::silent_since).is_some_and(is_awaited)
         }) {
             AlternativeDevice::Absent
         } else {

@@ -14,6 +14,8 @@ enum LeasePurpose {
     Copy,
     /// The running attempt goes on under a lease of this device.
     Continuation,
+    /// The same above the leases of others, with these numbers.
+    Kept { attempt: u32, losses: u32 },
 }
 
 impl Scheduler {
@@ -32,6 +34,11 @@ impl Scheduler {
         self.grant(task, self.env.me(), lease.score_ppm, LeasePurpose::Continuation)
     }
 
+    /// Leases a task to this device again, whose attempt goes on in place of all others (rule 27c). Returns the new epoch.
+    pub(crate) fn lease_kept(&mut self, task: TaskId, attempt: u32, losses: u32) -> Option<Epoch> {
+        self.grant(task, self.env.me(), 0, LeasePurpose::Kept { attempt, losses })
+    }
+
     fn grant(&mut self, task: TaskId, to: DeviceId, score_ppm: u32, kind: LeasePurpose) -> Option<Epoch> {
         let is_copy = kind == LeasePurpose::Copy;
         let to_inc = if to == self.env.me() { Some(self.env.inc()) } else { self.peers.inc_of(to) }?;
@@ -48,7 +55,9 @@ impl Scheduler {
         }
         let copy_of = state.lease.filter(|_| is_copy).map(|first| first.epoch);
         let handed_over = self.coordinator.handed_over(&self.env, &self.peers, &self.devices, entry, to);
-        if let Some(last) = state.lease {
+        if let LeasePurpose::Kept { attempt: kept, losses: lost } = kind {
+            (attempt, losses) = (kept, lost);
+        } else if let Some(last) = state.lease {
             let close = state.closed.map(|closed| &closed.close);
             (attempt, losses) = match close {
                 // Neither an attempt nor a loss.

@@ -215,6 +215,9 @@ impl DecisionInputs<'_> {
         {
             return duty;
         }
+        if let Some(until) = self.earlier_holder_may_answer_until().filter(|_| duty == NextAction::Lease) {
+            return NextAction::Wait(until);
+        }
         match self.peers.is_cut_off_until(self.env).filter(|_| !is_replica(entry.spec())) {
             // The others go on with the task, unless it has only been here.
             Some(until)
@@ -224,6 +227,14 @@ impl DecisionInputs<'_> {
             }
             _ => duty,
         }
+    }
+
+    /// When a split has just ended, the holder of an earlier lease that is still open may keep its attempt (rule 27c).
+    fn earlier_holder_may_answer_until(&self) -> Option<MonoTime> {
+        let until = Some(self.peers.returned()? + self.env.config().beat).filter(|until| self.env.now() < *until)?;
+        let (record, current) = (self.entry.record(), self.state.lease?.epoch);
+        let is_open = |it: &LeasedFact| it.epoch < current && it.to != self.env.me() && record.close_of(it).is_none();
+        record.leases().any(is_open).then_some(until)
     }
 
     /// Whether no other device can store anything of the task: neither a host of replicas nor another device that it

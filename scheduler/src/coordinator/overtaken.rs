@@ -8,7 +8,7 @@ use crate::id::{Epoch, TaskId};
 use crate::record::{CancelAsked, Fact, ReopenedFact, TaskVerdict};
 
 /// From this round on, a decision that is made again stands, so that no two devices take turns for ever.
-const REPEAT_ROUNDS_MAX: u32 = 16;
+pub(super) const REPEAT_ROUNDS_MAX: u32 = 16;
 
 impl DecisionInputs<'_> {
     /// The result that replaces a decision about this lease, if it is known yet; `None` if the decision stands.

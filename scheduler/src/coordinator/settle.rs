@@ -181,7 +181,7 @@ impl Scheduler {
         }
     }
 
-    pub(super) fn settle(&mut self, task: TaskId, verdict: TaskVerdict) {
+    pub(crate) fn settle(&mut self, task: TaskId, verdict: TaskVerdict) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
         let seen = state.settled.map_or(0, |settled| settled.term.saturating_add(1));

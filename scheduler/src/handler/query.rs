@@ -33,6 +33,7 @@ const QUERIES_MAX: usize = 1_024;
 enum QueryPurpose {
     Read(TaskId),
     Cancel(TaskId),
+    Withdraw(TaskId),
     Reopen(TaskId),
     Many(usize),
 }
@@ -215,6 +216,11 @@ impl Scheduler {
         self.ask_everybody(command, QueryPurpose::Cancel(task), QuerySubject::Task(task));
     }
 
+    /// Fetches a record in order to withdraw its task.
+    pub(super) fn fetch_and_withdraw(&mut self, command: CommandId, task: TaskId) {
+        self.ask_everybody(command, QueryPurpose::Withdraw(task), QuerySubject::Task(task));
+    }
+
     /// Fetches a record in order to retry its task.
     pub(super) fn fetch_and_reopen(&mut self, command: CommandId, task: TaskId) {
         self.ask_everybody(command, QueryPurpose::Reopen(task), QuerySubject::Task(task));
@@ -302,7 +308,7 @@ impl Scheduler {
     /// Handles a peer's answer.
     pub(crate) fn handle_query_reply(&mut self, from: DeviceId, reply: QueryReply) {
         let Some(purpose) = self.commands.queries.add_reply(from, &reply) else { return };
-        if matches!(purpose, QueryPurpose::Cancel(_) | QueryPurpose::Reopen(_)) {
+        if matches!(purpose, QueryPurpose::Cancel(_) | QueryPurpose::Withdraw(_) | QueryPurpose::Reopen(_)) {
             for (task, fact) in reply.facts {
                 self.learn_told(from, task, fact);
             }
@@ -345,16 +351,20 @@ impl Scheduler {
                 self.ask_cancel(task);
                 CommandReply::Status(task, self.store.entries()[&task].record().resolve().status())
             }
+            QueryPurpose::Withdraw(task) if self.store.entries().contains_key(&task) => {
+                return self.write_withdrawal(pending.command, task);
+            }
             QueryPurpose::Reopen(task) if self.store.entries().contains_key(&task) => {
                 return self.reopen(pending.command, task, true);
             }
-            QueryPurpose::Read(task) | QueryPurpose::Cancel(task) | QueryPurpose::Reopen(task) => {
-                match pending.found.get(&task) {
-                    Some(record) => CommandReply::Found(found(task, record)),
-                    None if silent.is_empty() => CommandReply::NotFound,
-                    None => CommandReply::Unknown(silent),
-                }
-            }
+            QueryPurpose::Read(task)
+            | QueryPurpose::Cancel(task)
+            | QueryPurpose::Withdraw(task)
+            | QueryPurpose::Reopen(task) => match pending.found.get(&task) {
+                Some(record) => CommandReply::Found(found(task, record)),
+                None if silent.is_empty() => CommandReply::NotFound,
+                None => CommandReply::Unknown(silent),
+            },
             QueryPurpose::Many(limit) => {
                 let more = pending.more || pending.found.len() > limit;
                 let newest = newest_first(&pending.found).into_iter().take(limit);

@@ -2,9 +2,8 @@
 
 use crate::core::Scheduler;
 use crate::effect::{CommandRefusal, CommandReply};
-use crate::id::{Epoch, TaskId};
+use crate::id::TaskId;
 use crate::input::CommandId;
-use crate::record::{Fact, ReopenedFact};
 use crate::replication::LoadPurpose;
 use crate::task::Status;
 
@@ -21,18 +20,14 @@ impl Scheduler {
             }
             return;
         };
-        let state = entry.record().resolve();
-        let status = state.status();
-        let Some(settled) = state.settled.filter(|_| status.is_terminal() && status != Status::Completed) else {
+        let status = entry.record().resolve().status();
+        if !status.is_terminal() || status == Status::Completed {
             if asked || status.is_terminal() {
                 return self.agenda.reply(id, CommandReply::Refused(CommandRefusal::NotFailed { status }));
             }
             return self.fetch_and_reopen(id, task);
-        };
-        let (round, settled_term) = (state.round + 1, settled.term);
-        let epoch = state.fence.map_or(Epoch(0), |lease| lease.epoch);
-        let by = self.env.me();
-        self.write(task, Fact::Reopened(ReopenedFact { round, by, settled_term, epoch }));
+        }
+        self.begin_round(task);
         self.settle_dirty();
         let status = self.store.get(task).map_or(status, |entry| entry.record().resolve().status());
         self.agenda.reply(id, CommandReply::Status(task, status));

@@ -58,11 +58,13 @@ impl FactRecord {
         earlier.map(|earlier| earlier.epoch).min().unwrap_or(epoch)
     }
 
-    fn leases(&self) -> impl Iterator<Item = &LeasedFact> {
+    /// The leases of all rounds.
+    pub(crate) fn leases(&self) -> impl Iterator<Item = &LeasedFact> {
         self.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(lease) } else { None })
     }
 
-    fn close_of(&self, lease: &LeasedFact) -> Option<&LeaseEnd> {
+    /// The end of a lease, if its holder has closed it.
+    pub(crate) fn close_of(&self, lease: &LeasedFact) -> Option<&LeaseEnd> {
         self.facts().find_map(|fact| match fact {
             Fact::Closed(closed) if closed.epoch == lease.epoch => Some(&closed.close),
             _ => None,

@@ -1,7 +1,9 @@
-//! Decides how the runs of a schedule treat each other, and what a pause survives (rules 32b to 32d).
+//! Decides how the runs of a schedule treat each other, and what a pause survives (rules 32b to 32e).
 
 use super::Overlap;
-use crate::task::{Reason, Status};
+use crate::SchedulerView;
+use crate::service::{could_run, is_available};
+use crate::task::{Reason, Status, TaskSpec};
 
 /// The state of a run, or of one of its tasks. A run has the highest state of its tasks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -57,6 +59,14 @@ impl RunStanding {
     pub fn holds_back_a_run_by_hand(self, overlap: Overlap) -> bool {
         self.is_going() && !self.gives_way(overlap)
     }
+}
+
+/// Whether this device leaves the due time of a run with these tasks to the others (rule 32e). If it hears nobody, a run
+/// that it cannot start would wait for their return, although they may have done it or changed the schedule.
+#[doc(hidden)]
+pub fn is_left_to_others<'a>(view: SchedulerView<'_>, mut tasks: impl Iterator<Item = &'a TaskSpec>) -> bool {
+    let own = view.own();
+    view.hears_nobody() && !(is_available(&own.capacity) && tasks.all(|spec| could_run(spec, own)))
 }
 
 /// The time up to which due times are done here, after a device has acted on `due_ms`. The offsets from UTC are those

@@ -6,7 +6,8 @@ use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
 use crate::task::{ErrorClass, TaskSpec};
-use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, SchedulerView};
+use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, PeerSnapshot, SchedulerView};
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -72,7 +73,7 @@ impl<'a> ReplicaState<'a> {
         let lease = state.lease.filter(|_| state.closed.is_none());
         let holder = lease.and_then(|lease| online(view).find(|record| record.device == lease.to));
         let note = holder.and_then(|record| listed_replicas(&record.capacity).find(|(other, _)| *other == id));
-        let is_ready = note.is_some_and(|(_, note)| READY_WORDS.iter().any(|word| note.starts_with(word)));
+        let is_ready = note.is_some_and(|(_, note)| is_ready_note(note));
         // In the first attempt, a device that lacks the program only hands the task on.
         let is_first = state.lease.is_none_or(|lease| lease.attempt == 1);
         let failure = state.failure().filter(|(_, end)| !is_first || end.device_fault() != Some(DeviceFault::Unable));
@@ -129,6 +130,24 @@ pub fn lacking_devices(view: SchedulerView<'_>, task: TaskId) -> impl Iterator<I
     keepers(view).filter(move |to| *to != view.me() && is_concerned(*to) && !view.is_stored_by(task, *to))
 }
 
+/// Whether this device hears nobody, and an offline device may run a replica of the service: it had a ready one when it
+/// was last heard, or has not been heard since the start. Then a failure here says nothing about the service (rule 33i).
+#[must_use]
+pub fn may_be_well_elsewhere(view: SchedulerView<'_>, replicas: &[ReplicaState<'_>]) -> bool {
+    let may_have = |peer: &PeerSnapshot<'_>, it: &ReplicaState<'_>| {
+        let is_ready = |(id, note): (ReplicaId<'_>, &String)| id.service == it.id.service && is_ready_note(note);
+        peer.record.is_some_and(|record| {
+            listed_replicas(&record.capacity).any(is_ready) || peer.rtt.is_none() && could_run(it.spec, record)
+        })
+    };
+    let mut others = view.peers().filter(|peer| !view.members().has_left(peer.device));
+    view.hears_nobody() && others.any(|peer| replicas.iter().any(|it| may_have(&peer, it)))
+}
+
+fn is_ready_note(note: &str) -> bool {
+    READY_WORDS.iter().any(|word| note.starts_with(word))
+}
+
 /// The next steps for one service. `versions` are its definitions, the newest last.
 #[must_use]
 pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[ReplicaState<'_>]) -> Vec<KeeperStep> {
@@ -145,6 +164,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready).count());
 
     let before = older.iter().rfind(|version| version.revision != newest.revision);
+    let before = before.filter(|_| !may_be_well_elsewhere(view, all));
     let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
     let has_moved = staying.iter().any(|it| it.has_moved);
     if is_short && ready == 0 && staying.iter().any(|it| it.is_own_failure || it.failure.is_some() && !has_moved) {

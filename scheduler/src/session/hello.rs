@@ -1,6 +1,6 @@
 //! Opens sessions: checks a peer's incarnation and rejects outdated ones (rules 1, 20).
 
-use super::{PeerLiveness, PeerSessions};
+use super::{Absence, PeerLiveness, PeerSessions};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
@@ -65,6 +65,7 @@ impl Scheduler {
         // Its process has just answered the transport, and its hello follows.
         peer.answered = now;
         if self.peers.sync.alone {
+            self.peers.note_absence(Absence::Alone);
             self.wake();
         } else {
             self.peers.say_hello(&self.env, &mut self.agenda, device, true);

@@ -7,7 +7,38 @@ use crate::id::DeviceId;
 use crate::time::MonoTime;
 use crate::timers::TimerKind;
 
+/// How a device has been away from the others (rule 27c).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Absence {
+    /// It has heard some of them all the time.
+    None,
+    /// It has worked on, and heard nobody.
+    Alone,
+    /// It was off or asleep, or its disk did not work.
+    Stopped,
+}
+
 impl PeerSessions {
+    /// How this device has been away since a peer last answered its questions.
+    pub(crate) const fn absence(&self) -> Absence {
+        self.absence
+    }
+
+    /// Notes that this device was away.
+    pub(crate) fn note_absence(&mut self, absence: Absence) {
+        self.absence = self.absence.max(absence);
+    }
+
+    /// Whether this device hears nobody, although a member that runs tasks may be at work (rule 21a).
+    pub(crate) fn hears_nobody(&self) -> bool {
+        let may_work = |(device, peer): (&DeviceId, &PeerSession)| {
+            !matches!(peer.life, PeerLiveness::Lost { proven: true, .. })
+                && self.members.may_run(*device)
+                && !self.members.has_left(*device)
+        };
+        self.up().next().is_none() && self.by_id.iter().any(may_work)
+    }
+
     /// If several peers fell silent at the same time and nobody else is heard, it is this device that is cut off. Returns
     /// until when it leaves the work of the others alone.
     pub(crate) fn is_cut_off_until(&self, env: &LocalContext) -> Option<MonoTime> {

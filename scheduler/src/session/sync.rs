@@ -1,7 +1,7 @@
 //! Asks before acting: after a start, a wake or a loss, a device acts on other devices' tasks only when every reachable
 //! peer has told it what it missed, and none still hears the device that was lost (rules 20, 21).
 
-use super::{PeerLiveness, PeerSession, PeerSessions};
+use super::{Absence, PeerLiveness, PeerSession, PeerSessions};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::disk::WriteTracker;
 use crate::effect::SchedulerEvent;
@@ -257,6 +257,9 @@ impl PeerSessions {
         // A device that was alone asks again before it acts beside others, but does not make the others start over.
         let alone = self.sync.answered == 0 && self.members.present().any(|device| device != self.me);
         self.sync.alone = alone;
+        if !alone {
+            self.absence = Absence::None;
+        }
         let mut gone = Vec::new();
         for (device, peer) in self.by_id.iter_mut().filter(|(_, peer)| is_uncertain(peer)) {
             let (PeerLiveness::Lost { proven, .. } | PeerLiveness::Vetoed { proven, .. }) = peer.life else { continue };

@@ -8,6 +8,7 @@ pub mod a_device_is_not_leased_more_than_it_takes;
 pub mod a_device_never_exceeds_its_slots;
 pub mod a_device_runs_one_replica_of_a_revision;
 pub mod a_device_that_failed_a_task_gets_it_last;
+pub mod a_device_that_was_away_overrules_nothing;
 pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_hungry_job_learns;
 pub mod a_lease_is_started_once;
@@ -16,6 +17,7 @@ pub mod a_paused_schedule_submits_nothing;
 pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
+pub mod a_reported_success_stays;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
@@ -114,6 +116,9 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     if let Err(text) = a_reclaimed_device_lets_go_of_its_work::starts(world, start, started) {
         world.fail("a_reclaimed_device_lets_go_of_its_work", text);
     }
+    if let Err(text) = a_device_that_was_away_overrules_nothing::starts(world, start, started) {
+        world.fail("a_device_that_was_away_overrules_nothing", text);
+    }
     if let Err(text) = an_overloaded_device_starts_nothing::starts(world, start, started) {
         world.fail("an_overloaded_device_starts_nothing", text);
     }
@@ -128,6 +133,7 @@ pub(crate) fn effect(world: &mut SimWorld, device: usize, effect: &Effect) {
 /// Checks an attempt that is told to stop.
 pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
     require!(world, a_short_silence_costs_no_work, device, task, epoch, why);
+    require!(world, a_device_that_was_away_overrules_nothing, device, task, why);
     the_result_is_what_a_fenced_resource_keeps::stopped(world, device, task, epoch, why);
 }
 

@@ -142,6 +142,12 @@ fn live(world: &mut SimWorld) {
         "the_result_is_what_a_fenced_resource_keeps",
         invariants::the_result_is_what_a_fenced_resource_keeps::check,
     );
+    require(world, "a_reported_success_stays", invariants::a_reported_success_stays::check);
+    require(
+        world,
+        "a_device_that_was_away_overrules_nothing",
+        invariants::a_device_that_was_away_overrules_nothing::ended,
+    );
     require(world, "batch_reports_are_true", invariants::batch_reports_are_true::answers);
     require(world, "reclaiming_devices_changes_no_result", invariants::reclaiming_devices_changes_no_result::check);
     require(world, "a_hungry_job_learns", invariants::a_hungry_job_learns::check);

@@ -1,5 +1,6 @@
 //! Defines scenes: runs built around one situation that the classes draw too rarely. The details are drawn from a seed.
 
+mod away;
 mod crashes;
 mod data;
 mod faults;
@@ -411,6 +412,14 @@ pub const ALL: &[Scene] = &[
     Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },
     Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },
     Scene { name: "service-in-a-split", about: "a service is changed on both sides", draw: services::a_split },
+    Scene { name: "away-with-tasks", about: "a laptop leaves, and fails the others' tasks", draw: away::with_tasks },
+    Scene { name: "away-with-a-schedule", about: "a laptop leaves during a run", draw: away::with_a_schedule },
+    Scene { name: "away-with-a-service", about: "a laptop leaves, and runs the replicas", draw: away::with_a_service },
+    Scene {
+        name: "away-during-an-update",
+        about: "a laptop leaves, and fails an update",
+        draw: away::during_an_update,
+    },
 ];
 
 /// The run that a scene draws from a seed.

@@ -3,7 +3,7 @@
 
 use super::answer::answer;
 use super::handle::NodeHandle;
-use super::pending::why_not;
+use super::pending::{PendingCommand, why_not};
 use super::report::{self, DependencyEnds};
 use super::schedules::LocalSchedules;
 use super::task_data::sizes_here;
@@ -15,6 +15,7 @@ use rc_node_model::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
 use rc_node_model::stats::report::{StatsAsk, StatsReport};
 use rc_node_model::task_data::note_input_sizes;
 use rc_node_secrets::DeviceKey;
+use rc_scheduler::schedule::is_left_to_others;
 use rc_scheduler::{
     BatchFound, BatchId, Bytes, CommandReply, DeviceId, FactRecord, NewTask, PAYLOAD_BYTES_MAX, SchedulerInput,
     SchedulerView, Status, TaskId, UserCommand,
@@ -45,6 +46,26 @@ impl NodeHandle {
     /// Requests cancellation of a task. Returns its status after that (`Cancelling` until its device has stopped it).
     pub async fn cancel(&self, task: TaskId) -> Result<Status, DriverError> {
         self.command(UserCommand::Cancel(task), read_status).await
+    }
+
+    /// Ends a task as cancelled, unless it turns out to run or to have succeeded.
+    pub(crate) async fn withdraw(&self, task: TaskId) -> Result<Status, DriverError> {
+        self.call(move |driver, to| {
+            let done = move |view: SchedulerView<'_>, reply| answer(to, read_status(view, reply));
+            driver.withdraw(task, PendingCommand::Other(Box::new(done)));
+        })
+        .await
+    }
+
+    /// Whether this device hears nobody, although other members may be at work.
+    pub(crate) async fn hears_nobody(&self) -> bool {
+        self.query(|driver| driver.core.view().hears_nobody()).await.unwrap_or(false)
+    }
+
+    /// Whether this device leaves the due time of a run with these tasks to the others.
+    pub(crate) async fn leaves_run_to_others(&self, tasks: Vec<NewTask>) -> bool {
+        let left = self.query(move |driver| is_left_to_others(driver.core.view(), tasks.iter().map(|task| &task.spec)));
+        left.await.unwrap_or(false)
     }
 
     /// Retries a task that ended without a result. Returns its status after that.

@@ -53,6 +53,13 @@ impl Driver {
         self.feed_command(command, PendingCommand::Other(Box::new(move |view, reply| answer(to, read(view, reply)))));
     }
 
+    /// Ends a task as cancelled, unless it turns out to run or to have succeeded.
+    pub(super) fn withdraw(&mut self, task: TaskId, pending: PendingCommand) {
+        let id = self.requests.add(pending);
+        self.core.withdraw(id, task);
+        self.drain();
+    }
+
     /// Gets a task's facts from the disk or from other devices, and answers with what `read` makes of them.
     pub(super) fn read_record<T: Send + 'static>(
         &mut self,
@@ -84,7 +91,7 @@ impl Driver {
             if matches!(view.status(task), Some(Status::Pending | Status::Queued)) {
                 tracing::info!(%task, trace_id = %trace_id(view, task), "cancelling: it has not started in time");
                 // Nobody waits for the reply.
-                self.feed_command(UserCommand::Cancel(task), PendingCommand::Other(Box::new(|_, _| {})));
+                self.withdraw(task, PendingCommand::Other(Box::new(|_, _| {})));
             }
         }
     }

@@ -11,7 +11,7 @@ use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceKind, ServiceSpec};
 use rc_node_serve::{ListedReplica, ServiceDirectory};
 use rc_scheduler::service::{
     KeeperStep, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn, lacking_devices,
-    listed_replicas,
+    listed_replicas, may_be_well_elsewhere,
 };
 use rc_scheduler::{
     BlobRef, DeviceFault, DeviceId, DeviceRecord, Epoch, Fact, LeaseEnd, Liveness, NewTask, SchedulerView, TaskId,
@@ -74,6 +74,8 @@ pub(crate) struct KeptService {
     /// All replicas that have a device are ready.
     pub(crate) is_steady: bool,
     pub(crate) failures: Vec<ReplicaFailure>,
+    /// This device hears nobody, and cannot tell how the service is.
+    pub(crate) may_be_well_elsewhere: bool,
 }
 
 /// The last attempt of a replica that has failed.
@@ -148,6 +150,7 @@ impl Driver {
             let (versions, live) =
                 (Vec::from_iter(versions.into_values()), || replicas.iter().filter(|it| !it.is_ending));
             KeptService {
+                may_be_well_elsewhere: may_be_well_elsewhere(view, &replicas),
                 name,
                 steps: if may_act { keeper_steps(view, &versions, &replicas) } else { Vec::new() },
                 wanted: versions.last().map(|newest| newest.replicas),

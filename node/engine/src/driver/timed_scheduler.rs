@@ -3,7 +3,8 @@
 use super::task_data::DATA_READER;
 use rc_node_base::clock;
 use rc_scheduler::{
-    ClockTimes, DeviceId, Effect, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView, TaskId,
+    ClockTimes, CommandId, DeviceId, Effect, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView,
+    TaskId,
 };
 
 /// The scheduler, with the times of its last input and of its next tick.
@@ -35,6 +36,12 @@ impl TimedScheduler {
     pub(super) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
         self.fed_at = clock::now();
         self.core.share(self.fed_at, tasks, device);
+    }
+
+    /// Withdraws a task; an input like any other.
+    pub(super) fn withdraw(&mut self, id: CommandId, task: TaskId) {
+        self.fed_at = clock::now();
+        self.core.withdraw(self.fed_at, id, task);
     }
 
     /// Adds facts of the node's own to records; an input like any other.

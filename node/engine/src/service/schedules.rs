@@ -194,6 +194,13 @@ impl<N: NodeApi> ClusterService<N> {
         }
     }
 
+    async fn hears_nobody(&self) -> bool {
+        match self.node().driver_handle() {
+            Some(node) => node.hears_nobody().await,
+            None => false,
+        }
+    }
+
     async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {
         self.catalog().get(name, ErrorCode::NoSchedule).await
     }

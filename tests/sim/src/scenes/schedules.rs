@@ -16,7 +16,7 @@ const EVERY: u64 = 120 * SECOND;
 const RUNS: u64 = 3;
 
 /// Due times of a schedule, each followed by its log.
-fn due_times(scenario: &mut Scenario, rng: &mut SimRng) {
+pub(super) fn due_times(scenario: &mut Scenario, rng: &mut SimRng) {
     scenario.scripts.clear();
     // Logs are no work for any device.
     let nowhere = Requirements { only_devices: [DeviceId([0xee; 16])].into(), ..Requirements::default() };
@@ -92,7 +92,7 @@ fn three_devices(seed: u64, class: FaultClass) -> (Scenario, SimRng) {
     (scenario, rng)
 }
 
-fn due_of(scenario: &Scenario, run: usize) -> u64 {
+pub(super) fn due_of(scenario: &Scenario, run: usize) -> u64 {
     scenario.scripts[&(2 * run)].due.unwrap_or_default()
 }
 

@@ -16,7 +16,7 @@ const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
 const FOR_EVER: TrueMicros = 100_000 * SECOND;
 
 /// The time of the change with this number.
-const fn step(number: u64) -> TrueMicros {
+pub(super) const fn step(number: u64) -> TrueMicros {
     CALM_BEFORE + number * STEP
 }
 
@@ -26,7 +26,13 @@ fn add(scenario: &mut Scenario, role: ServiceRole, script: TaskScript) -> &mut T
 }
 
 /// A user stores a definition at a device.
-fn define(scenario: &mut Scenario, at: TrueMicros, device: usize, revision: u64, replicas: usize) -> &mut TaskScript {
+pub(super) fn define(
+    scenario: &mut Scenario,
+    at: TrueMicros,
+    device: usize,
+    revision: u64,
+    replicas: usize,
+) -> &mut TaskScript {
     let spec = TaskSpec { task_type: DEFINITION_TYPE.to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::default() };
     add(
         scenario,
@@ -36,7 +42,7 @@ fn define(scenario: &mut Scenario, at: TrueMicros, device: usize, revision: u64,
 }
 
 /// Devices with a service of revision 1, and the replicas of the revisions up to 3, of which the last always fails.
-fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
+pub(super) fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
     let (mut scenario, mut rng) = stage(seed, class, devices, steps * STEP / SECOND);
     scenario.scripts.clear();
     scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (3, (0..devices).collect()));

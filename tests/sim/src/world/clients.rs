@@ -116,6 +116,17 @@ impl SimWorld {
         self.ask(device, ClientCommandKind::Submit(script), UserCommand::Submit { tasks, disks: None });
     }
 
+    /// A device withdraws a task of its schedule.
+    pub(crate) fn withdraw(&mut self, device: usize, task: TaskId) {
+        self.oracle.cancels.entry(task).or_insert(self.now);
+        self.next_command += 1;
+        let (id, now) = (self.next_command, self.devices[device].clock.read(self.now));
+        self.pending
+            .insert(id, PendingClientCommand { device, kind: ClientCommandKind::Cancel(task), since: self.now });
+        self.devices[device].core.iter_mut().for_each(|core| core.withdraw(now, id, task));
+        self.drain(device);
+    }
+
     fn ask(&mut self, device: usize, kind: ClientCommandKind, command: UserCommand) {
         self.next_command += 1;
         let id = self.next_command;

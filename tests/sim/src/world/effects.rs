@@ -64,6 +64,9 @@ impl SimWorld {
             Effect::Continue { task, epoch, later } => {
                 self.oracle.began.insert((task, later), epoch);
                 self.devices[device].executor.continue_as(task, epoch, later);
+                if let Some(run) = self.devices[device].executor.runs.get(&(task, later)) {
+                    self.queue.push(run.at, SimEvent::Stage { device, task, epoch: later, stamp: run.stamp });
+                }
             }
             Effect::Reply { id, reply } => self.reply(device, id, reply),
             Effect::Notify(notice) => match notice {
@@ -279,8 +282,9 @@ impl SimWorld {
         if let Some(speed) = self.devices[device].capacity.speed_permille {
             length = length * 1_000 / u64::from(speed);
         }
-        // A replica never ends otherwise.
-        let cannot_start = self.scripts[script].in_service.is_some() && self.scripts[script].fails_on == Some(device);
+        // A replica never ends otherwise, and a device that is away lacks the network.
+        let fails_at_once = self.scripts[script].in_service.is_some() || self.scripts[script].away.is_some();
+        let cannot_start = fails_at_once && self.scripts[script].fails_on == Some(device);
         let neighbours = self.devices[device].executor.runs.values().filter(|run| run.outcome.is_ok());
         let used: u64 = neighbours.filter_map(|run| self.scripts[run.script].hunger_bytes).sum();
         let is_starved = self.scripts[script].hunger_bytes.map(|own| own + used)

@@ -8,7 +8,9 @@ use super::event::SimEvent;
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
 use crate::workload::{ClientOp, ScheduleRole};
-use rc_scheduler::schedule::{Missed, Overlap, RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, done_here, turn};
+use rc_scheduler::schedule::{
+    Missed, Overlap, RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, done_here, is_left_to_others, turn,
+};
 use rc_scheduler::{Fact, FoundTask, Incarnation, Liveness, TaskId, UserCommand, wire};
 
 /// The schedule's own task. All devices store it, so that the run does not depend on how records spread.
@@ -88,6 +90,9 @@ impl SimWorld {
         }
         let next_ms = dues.iter().map(|(due_ms, _)| *due_ms).filter(|due_ms| *due_ms > now_ms).min();
         let (due_ms, script) = latest?;
+        if is_left_to_others(view, [&self.scripts[script].spec].into_iter()) {
+            return None;
+        }
         let online: Vec<_> =
             view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device).collect();
         let sight = ScheduleState {

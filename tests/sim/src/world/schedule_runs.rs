@@ -4,7 +4,7 @@
 use super::SimWorld;
 use crate::clock::{MS, TrueMicros};
 use crate::invariants;
-use crate::workload::{ClientOp, ScheduleRole};
+use crate::workload::ScheduleRole;
 use rc_scheduler::schedule::{Overlap, RunStanding, ScheduleEdit};
 use rc_scheduler::{Liveness, Status, TaskId};
 
@@ -36,12 +36,12 @@ impl SimWorld {
         runs.map(|run| (run, RunStanding::of_run(self.tasks_of_run(run).into_iter().filter_map(of_task)))).collect()
     }
 
-    /// Cancels the runs that give way to the one of this script.
+    /// Withdraws the runs that give way to the one of this script.
     pub(super) fn make_way(&mut self, device: usize, script: usize) {
         invariants::a_run_begins(self, device, script);
         for (run, standing) in self.runs_seen_by(device) {
             if run != script && standing.gives_way(Overlap::Skip) {
-                self.tasks_of_run(run).into_iter().for_each(|task| self.client(ClientOp::Cancel(task, device)));
+                self.tasks_of_run(run).into_iter().for_each(|task| self.withdraw(device, task));
             }
         }
     }

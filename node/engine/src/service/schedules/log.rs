@@ -9,7 +9,7 @@ use rc_node_model::problem::ApiProblem;
 use rc_node_model::schedule::DueTimes;
 use rc_node_model::states::SkippedRun;
 use rc_scheduler::TaskId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Runs that a log keeps.
 const RUNS_KEPT: usize = 30;
@@ -53,6 +53,10 @@ impl ScheduleLog {
         let is_missed = |run: &ScheduleRun| run.end.as_ref().is_some_and(|end| end.0 == SkippedRun::Missed.word());
         self.runs.sort_by_cached_key(|run| (key(run), run.end.is_none(), is_missed(run), run.at_ms));
         self.runs.dedup_by_key(|run| key(run));
+        // The same if one side has left out a due time for which the other one has submitted a run.
+        let submitted: BTreeSet<_> =
+            self.runs.iter().filter(|run| run.skipped.is_none()).map(|run| run.due_ms).collect();
+        self.runs.retain(|run| run.skipped.is_none() || !submitted.contains(&run.due_ms));
         self.runs.sort_by_key(|run| run.at_ms);
         // The due times that a long run holds back must not push it out.
         let mut old = self.runs.len().saturating_sub(RUNS_KEPT);
@@ -106,7 +110,9 @@ mod tests {
     fn a_run_that_one_side_of_a_split_has_done_was_not_missed() {
         let missed = ScheduleRun { end: Some(("missed".to_owned(), String::new())), ..run(1) };
         let done = ScheduleRun { at_ms: 2, ..ended(1) };
-        let mut log = ScheduleLog { runs: vec![missed, done.clone()], ..ScheduleLog::default() };
+        let skipped = Some((rc_node_model::states::StateWord::Known(SkippedRun::Busy), String::new()));
+        let left_out = ScheduleRun { task: None, skipped, ..run(1) };
+        let mut log = ScheduleLog { runs: vec![missed, left_out, done.clone()], ..ScheduleLog::default() };
         log.tidy();
         assert_eq!(log.runs, [done]);
     }

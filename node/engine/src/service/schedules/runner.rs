@@ -4,7 +4,7 @@
 use super::log::{ScheduleLog, logs};
 use super::runs::{make_way, seen_runs, with_ends};
 use super::trouble::ScheduleHealth;
-use super::work::submit;
+use super::work::{is_left_to_others, submit};
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use rc_node_base::clock;
@@ -106,7 +106,8 @@ impl ScheduleRunner {
                 let runs = seen_runs(service, spec, &log).await;
                 let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
                 let trouble = health.trouble();
-                if trouble.is_some() || health.has_recovered() {
+                let is_doubtful = trouble.is_some() && !health.is_running() && service.hears_nobody().await;
+                if !is_doubtful && (trouble.is_some() || health.has_recovered()) {
                     service.schedule_trouble_seen(name, trouble.as_ref());
                 }
                 known.look = (health.next_look_ms(), *stored_as);
@@ -164,6 +165,9 @@ impl ScheduleRunner {
         let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
         known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
         sight.done_ms = known.done_ms;
+        if sight.done_ms < sight.due_ms && is_left_to_others(service, &schedule.name, &work()?).await {
+            return Ok(now_ms + PAUSE_MS_MAX);
+        }
         let mut runs = if sight.done_ms < sight.due_ms { seen_runs(service, spec, &log).await } else { Vec::new() };
         let going = runs.iter().map(|seen| seen.standing).filter(|standing| standing.is_going()).max();
         if going.is_some() {

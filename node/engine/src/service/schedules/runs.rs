@@ -16,7 +16,7 @@ use rc_node_model::reasons::optional_words;
 use rc_node_model::reports::TaskReport;
 use rc_node_model::states::SkippedRun;
 use rc_scheduler::schedule::{Overlap, RunStanding};
-use rc_scheduler::{BatchId, Status};
+use rc_scheduler::{BatchId, Status, TaskId};
 
 /// Most open tasks of a run that are asked why they wait.
 const ASKED_MAX: usize = 1_000;
@@ -32,6 +32,8 @@ pub(super) struct SeenRun {
     pub(super) run: ScheduleRun,
     pub(super) standing: RunStanding,
     pub(super) view: ScheduleRunView,
+    /// Its tasks that have not ended, in their order.
+    open: Vec<TaskId>,
 }
 
 impl SeenRun {
@@ -51,7 +53,7 @@ impl SeenRun {
             cause: None,
             was_going: false,
         };
-        Self { run, standing: RunStanding::Ended, view }
+        Self { run, standing: RunStanding::Ended, view, open: Vec::new() }
     }
 
     /// Whether the log or a device has told its state.
@@ -75,6 +77,7 @@ impl SeenRun {
             && let Ok(report) = service.node().task(task).await
         {
             (seen.standing, seen.view.status) = (standing(&report, is_current), report.status.word().to_owned());
+            seen.open = vec![task];
             seen.describe(service, report).await;
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
             seen.read_batch(service, batch, is_current).await;
@@ -103,6 +106,7 @@ impl SeenRun {
         if !counts.is_over() {
             let asked = each(state.wanted.clone().into_iter(), |(_, task)| service.node().task(task));
             let reports: Vec<_> = asked.await.into_iter().flatten().collect();
+            self.open = reports.iter().map(|report| report.id).collect();
             // The batch is open, whatever its tasks have said a moment later.
             let unasked = if counts.more { RunStanding::Waiting } else { RunStanding::Follows };
             self.standing = RunStanding::of_run(reports.iter().map(|it| standing(it, is_current)).chain([unasked]));
@@ -151,7 +155,12 @@ pub(super) async fn make_way<N: NodeApi>(
         if !seen.standing.gives_way(overlap) {
             continue;
         }
-        if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse()) {
+        if let Some(node) = service.node().driver_handle().filter(|_| seen.standing == RunStanding::Stranded) {
+            // Its device may only be out of reach.
+            for task in seen.open.iter().rev() {
+                node.withdraw(*task).await?;
+            }
+        } else if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse()) {
             service.node().cancel(task).await?;
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
             cancel_all(service, batch).await?;

@@ -44,6 +44,11 @@ impl ScheduleHealth<'_> {
         self.spec.paused || last_end.is_some_and(|seen| Status::from_word(&seen.view.status) == Some(Status::Completed))
     }
 
+    /// Whether a device that answers has a run. Otherwise one that does not answer may have it, or may have had it.
+    pub(super) fn is_running(&self) -> bool {
+        self.runs.iter().any(|seen| seen.standing == RunStanding::Running)
+    }
+
     /// The time of the next look at which the answer may differ without a due time being done.
     pub(super) fn next_look_ms(&self) -> u64 {
         let soon = |since_ms: u64| self.now_ms + (self.now_ms.saturating_sub(since_ms) / 4).clamp(LOOK_MS.0, LOOK_MS.1);

@@ -139,6 +139,35 @@ pub(super) async fn devices<N: NodeApi>(
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }
 
+/// The tasks of a run, with the devices and the approvals that the schedule has stored.
+fn stored_requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequest> {
+    let RunRequests { mut tasks, head } = requests(name, work)?;
+    tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
+    let approvals = Some(std::sync::Arc::new(work.approvals.clone().unwrap_or_default()));
+    tasks.iter_mut().for_each(|task| task.approvals.clone_from(&approvals));
+    Ok(RunRequests { tasks, head })
+}
+
+/// Whether this device hears nobody, and cannot do a run by itself (rule 32e).
+pub(super) async fn is_left_to_others<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    work: &ScheduledWork,
+) -> bool {
+    let Some(node) = service.node().driver_handle() else { return false };
+    if !node.hears_nobody().await {
+        return false;
+    }
+
+    let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work) else { return false };
+    tasks.iter_mut().for_each(|task| task.each_device = None);
+    match convert(service, tasks, &|error, _| error).await {
+        Ok(tasks) => node.leaves_run_to_others(tasks).await,
+        // The others may know the module or the software that it names.
+        Err(_) => true,
+    }
+}
+
 /// Submits a run. With the same key, it is the same run on every device.
 pub(super) async fn submit<N: NodeApi>(
     service: &ClusterService<N>,
@@ -146,10 +175,7 @@ pub(super) async fn submit<N: NodeApi>(
     work: &ScheduledWork,
     key: Option<&str>,
 ) -> Result<SubmittedRun, ApiProblem> {
-    let RunRequests { mut tasks, head } = requests(name, work)?;
-    tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
-    let approvals = Some(std::sync::Arc::new(work.approvals.clone().unwrap_or_default()));
-    tasks.iter_mut().for_each(|task| task.approvals.clone_from(&approvals));
+    let RunRequests { mut tasks, head } = stored_requests(name, work)?;
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
         let accepted = accept_batch(service, tasks, head, &options, &InvalidRequest::of_tasks).await?;

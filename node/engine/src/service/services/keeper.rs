@@ -76,9 +76,10 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
             sleep(SYNC_PAUSE).await;
             continue;
         };
-        keeper.states.retain(|name, _| turn == 0 && here.services.iter().any(|service| service.name == *name));
-        keeper.failed.retain(|name, _| turn == 0 && here.services.iter().any(|service| service.name == *name));
-        for service in here.services.iter().filter(|_| turn == 0) {
+        let judged = || here.services.iter().filter(|service| turn == 0 && !service.may_be_well_elsewhere);
+        keeper.states.retain(|name, _| judged().any(|service| service.name == *name));
+        keeper.failed.retain(|name, _| judged().any(|service| service.name == *name));
+        for service in judged() {
             keeper.report(&cluster, service).await;
         }
         for step in keeper.due_steps(&here, turn) {

@@ -1,0 +1,55 @@
+//! Keeps an attempt running that a device on the other side of a split has given up or replaced (rule 27c).
+
+use super::LeasePhase;
+use crate::core::Scheduler;
+use crate::id::TaskId;
+use crate::record::{Fact, FactKey, LeasedFact, ResolvedState, TaskVerdict};
+use crate::service::is_replica;
+use crate::session::Absence;
+use crate::store::RecordEntry;
+
+impl Scheduler {
+    /// Leases a task to this device again, above all other leases, if its attempt here should go on.
+    pub(crate) fn keep_attempt(&mut self, task: TaskId) {
+        let Some(run) = self.holder.runs.get(task).filter(|run| run.phase == LeasePhase::Running) else { return };
+        let Some(entry) = self.store.get(task).filter(|_| !run.is_copy) else { return };
+        let (record, state) = (entry.record(), entry.record().resolve());
+        if state.cancel_asked || self.peers.absence() == Absence::Stopped || !self.is_disk_healthy() {
+            return;
+        }
+
+        // After many other leases, the record has dropped this one.
+        let (attempt, losses) = match record.slot_of(&FactKey::Leased(run.epoch)).and_then(|slot| record.get(slot)) {
+            Some(Fact::Leased(own)) => (own.attempt, own.losses),
+            _ => (1, 0),
+        };
+        let goes_on = match (state.settled, state.lease) {
+            (Some(settled), _) if matches!(settled.verdict, TaskVerdict::Result(_)) => false,
+            (Some(_), _) => record.is_withdrawn() || state.committed.is_some_and(|committed| committed.disks == 1),
+            (None, Some(rival)) if rival.to != self.env.me() => self.wins_over(entry, &state, rival, losses),
+            (None, _) => false,
+        };
+        if !goes_on {
+            return;
+        }
+
+        // With a loss, the lease counts as the newest attempt, so that its success is the result (rule 24).
+        let losses = losses.saturating_add(u32::from(!is_replica(entry.spec())));
+        self.begin_round(task);
+        if let Some(epoch) = self.lease_kept(task, attempt, losses) {
+            self.holder.continue_as(&self.env, &mut self.agenda, task, epoch);
+        }
+    }
+
+    /// Whether the attempt here, whose lease followed so many losses, wins over a higher lease of another device.
+    fn wins_over(&self, entry: &RecordEntry, state: &ResolvedState<'_>, rival: &LeasedFact, losses: u32) -> bool {
+        let was_alone = self.peers.absence() == Absence::Alone;
+        let was_rival_away = self.peers.inc_of(rival.to) > Some(rival.to_inc);
+        let is_rival_over = state.closed.is_some() && state.good.is_none();
+        if is_replica(entry.spec()) {
+            is_rival_over || (was_alone, losses) < (was_rival_away, rival.losses)
+        } else {
+            is_rival_over && rival.by == rival.to && (was_rival_away || !was_alone)
+        }
+    }
+}
