@@ -11,6 +11,8 @@ extern crate alloc;
 
 mod blob;
 mod bytes;
+#[doc(hidden)]
+pub mod catalog;
 mod config;
 mod coordinator;
 mod core;

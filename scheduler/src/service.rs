@@ -4,7 +4,8 @@
 mod keeper;
 
 pub use keeper::{
-    KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices, may_be_well_elsewhere,
+    KeeperStep, ReplicaState, StoredService, is_on_standby, keeper_steps, keeper_turn, lacking_devices,
+    may_be_well_elsewhere,
 };
 
 use crate::device::Capacity;

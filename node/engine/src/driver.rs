@@ -93,7 +93,7 @@ pub(crate) use pending::PendingRequests;
 pub use queries::BatchList;
 pub(crate) use run::{DriverLoop, EventSources};
 pub use schedules::LocalSchedules;
-pub(crate) use schedules::ScheduleSignals;
+pub(crate) use schedules::{ON_STANDBY, ScheduleSignals};
 pub(crate) use services::{KeptService, KeptServices, SeenReplica, ServiceIndex};
 pub(crate) use shutdown::ShutdownState;
 pub(crate) use state::Driver;

@@ -1,10 +1,12 @@
 //! The catalog: named things that the cluster stores, such as templates, modules and schedules. An entry is an open task
 //! of a type that no device runs, so it is on as many disks as any task, outlives the device where it was made, and
-//! keeps its blobs. Cancelling that task removes the entry. Of several entries with one name, the newest counts.
+//! keeps its blobs. Each change is a further task, and [`rc_scheduler::catalog`] merges the versions of a name.
 
 mod schedule;
+mod stamps;
 
 pub use schedule::{DoneMark, ScheduleRun, ScheduleSpec, StoredScheduleLog};
+pub use stamps::{removal_request, version_of};
 
 use super::task_metadata::TaskMetadata;
 use crate::api::ScheduledWork;
@@ -13,6 +15,7 @@ use crate::request::number::InvalidRequest;
 use crate::request::registered::RegisteredModule;
 use crate::serve::ServiceKind;
 use rc_node_base::suggest::nearest;
+use rc_scheduler::catalog::{EntryHistory, EntryStamps};
 use rc_scheduler::{BlobRef, Status, TaskId, TaskSpec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -101,6 +104,9 @@ pub trait CatalogKind {
             .map_err(|error| InvalidRequest::new(Self::NOUN, format!("cannot be read: {error}")))
     }
 
+    /// Gives a version the setting of another one.
+    fn take_setting(_metadata: &mut Self::Metadata, _from: &Self::Metadata) {}
+
     /// The hint for a name that is not among the `known` ones.
     fn unknown_name_hint<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
         match nearest(name, known) {
@@ -149,6 +155,10 @@ impl CatalogKind for ScheduleKind {
     const LIST_COMMAND: &'static str = "rc-node schedule ls";
     type Metadata = ScheduleSpec;
     type Payload = ScheduledWork;
+
+    fn take_setting(metadata: &mut ScheduleSpec, from: &ScheduleSpec) {
+        metadata.set_paused(from.paused, from.after_ms);
+    }
 }
 
 /// The logs of schedules. Two devices may write one at the same time, so readers merge all its versions.
@@ -192,8 +202,8 @@ pub struct LockRecord {
 pub struct CatalogEntry<K: CatalogKind> {
     /// The task that stores it.
     pub stored_as: TaskId,
-    /// The tasks with older entries of its name, oldest first. Both sides of a split network may have stored one.
-    pub replaces: Vec<TaskId>,
+    /// The other entries of its name that were not removed, oldest first. Both sides of a split may have stored one.
+    pub replaces: Vec<Self>,
     /// Its name.
     pub name: String,
     /// Its metadata.
@@ -209,10 +219,15 @@ pub type CatalogEntries<K> = BTreeMap<String, CatalogEntry<K>>;
 pub type ScheduleEntry = CatalogEntry<ScheduleKind>;
 
 impl<K: CatalogKind> CatalogEntry<K> {
+    /// The entries that it replaces, which would take its place, and then itself.
+    pub fn versions(&self) -> impl Iterator<Item = &Self> {
+        self.replaces.iter().chain([self])
+    }
+
     /// The entry that a task of its kind stores. `None` if it is invalid or the task has ended; not every device may
     /// have heard of that end yet.
     pub fn of(report: &TaskReport) -> Option<Self> {
-        let spec = report.spec.as_ref().filter(|_| matches!(report.status, Status::Pending | Status::Queued))?;
+        let spec = open_spec(report)?;
         let TaskMetadata { name, metadata, .. } = TaskMetadata::of(spec);
         // A kind without metadata has `()`, which is read from `null`.
         let (name, metadata) = (name.read()?, metadata.read_as().or_else(|| serde_json::from_str("null").ok())?);
@@ -220,22 +235,35 @@ impl<K: CatalogKind> CatalogEntry<K> {
     }
 }
 
-/// The newest entry of each name in these tasks.
-pub fn newest_entries<'a, K: CatalogKind>(reports: impl Iterator<Item = &'a TaskReport>) -> CatalogEntries<K> {
-    newest_of(reports.filter_map(CatalogEntry::of).collect())
+/// The versions in these tasks by name, in one Unicode form.
+pub fn histories<'a>(reports: impl Iterator<Item = &'a TaskReport>) -> BTreeMap<String, EntryHistory> {
+    let mut histories = BTreeMap::<_, EntryHistory>::new();
+    for report in reports {
+        if let Some((name, version)) = open_spec(report).and_then(|it| version_of(report.id, &it.task_type, &it.extra))
+        {
+            histories.entry(name).or_default().add(version);
+        }
+    }
+    histories
 }
 
-fn newest_of<K: CatalogKind>(mut versions: Vec<CatalogEntry<K>>) -> CatalogEntries<K> {
-    versions.sort_by_key(|entry| entry.stored_as);
-    let mut newest = CatalogEntries::<K>::new();
-    for mut entry in versions {
-        if let Some(older) = newest.remove(&entry.name) {
-            entry.replaces = older.replaces;
-            entry.replaces.push(older.stored_as);
+/// The entry of each name in these tasks: the definition that counts, with the setting that counts.
+pub fn newest_entries<'a, K: CatalogKind>(reports: impl Iterator<Item = &'a TaskReport> + Clone) -> CatalogEntries<K> {
+    let mut stored: BTreeMap<_, _> =
+        reports.clone().filter_map(CatalogEntry::<K>::of).map(|entry| (entry.stored_as, entry)).collect();
+    let merged = |history: EntryHistory| {
+        let mut older: Vec<_> = history.standing().iter().filter_map(|version| stored.remove(&version.task)).collect();
+        let mut newest = older.pop()?;
+        if let Some(setting) = older.iter().find(|it| Some(it.stored_as) == history.setting().map(|it| it.task)) {
+            K::take_setting(&mut newest.metadata, &setting.metadata);
         }
-        newest.insert(entry.name.clone(), entry);
-    }
-    newest
+        Some((newest.name.clone(), CatalogEntry { replaces: older, ..newest }))
+    };
+    histories(reports).into_values().filter_map(merged).collect()
+}
+
+fn open_spec(report: &TaskReport) -> Option<&TaskSpec> {
+    report.spec.as_ref().filter(|_| matches!(report.status, Status::Pending | Status::Queued))
 }
 
 /// An entry to store.
@@ -251,12 +279,14 @@ pub struct NewEntry<'a, K: CatalogKind> {
 }
 
 impl<K: CatalogKind> NewEntry<'_, K> {
-    /// The request for the task that stores it, as JSON.
-    pub fn task_request(&self) -> Result<Vec<u8>, InvalidRequest> {
+    /// The request for the task that stores it, as JSON. Kinds with their own rule for versions have no stamps.
+    pub fn task_request(&self, stamps: Option<EntryStamps>) -> Result<Vec<u8>, InvalidRequest> {
         #[derive(Serialize)]
         struct EntryRequest<'a> {
             task_type: &'a str,
             name: &'a str,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            labels: Option<BTreeMap<&'a str, String>>,
             #[serde(skip_serializing_if = "Option::is_none")]
             metadata: Option<Box<RawValue>>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -268,6 +298,7 @@ impl<K: CatalogKind> NewEntry<'_, K> {
             serde_json::to_vec(&EntryRequest {
                 task_type: K::TASK_TYPE,
                 name: self.name,
+                labels: stamps.map(stamps::labels),
                 metadata: unless_unit(to_raw_value(self.metadata)?),
                 payload: unless_unit(to_raw_value(self.payload)?),
                 blobs: self.blobs,
@@ -284,7 +315,7 @@ mod tests {
 
     /// The `extra` and the payload of the task that stores an entry.
     fn stored<K: CatalogKind>(entry: &NewEntry<'_, K>) -> [String; 2] {
-        let request: TaskRequest = serde_json::from_slice(&entry.task_request().unwrap()).unwrap();
+        let request: TaskRequest = serde_json::from_slice(&entry.task_request(None).unwrap()).unwrap();
         let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
         assert!(is_system_task(&task.spec.task_type));
         [&task.spec.extra[..], &task.payload[..]].map(|json| String::from_utf8_lossy(json).into_owned())
@@ -301,21 +332,33 @@ mod tests {
     }
 
     #[test]
+    fn stamps_are_read_as_they_were_stored_and_a_removal_has_no_name() {
+        let read = |json: Vec<u8>| {
+            let request: TaskRequest = serde_json::from_slice(&json).unwrap();
+            let spec = request.into_task(&|name| Err(name.to_owned())).unwrap().spec;
+            let (name, version) = version_of(TaskId::default(), &spec.task_type, &spec.extra).unwrap();
+            (name, version.stamps, version.is_removal, TaskMetadata::of(&spec).name.read().is_some())
+        };
+        let (flow, stamps) = (to_raw_value(&[1]).unwrap(), EntryStamps { defined: 1, revision: 2, set: 3 });
+        let template = NewEntry::<TemplateKind> { name: "a", metadata: &(), payload: &flow, blobs: &[] };
+        assert_eq!(read(template.task_request(Some(stamps)).unwrap()), ("a".to_owned(), stamps, false, true));
+        assert_eq!(read(removal_request(TEMPLATE_KEPT_AS, "a", stamps)), ("a".to_owned(), stamps, true, false));
+    }
+
+    #[test]
     fn the_newest_entry_of_a_name_counts_and_knows_the_older_ones() {
-        let id = |n: u8| {
-            let mut id = TaskId::default();
-            id.0[0] = n;
-            id
+        let id = |n: u8| TaskId([n; 16]);
+        let version = |(n, name): (u8, &str)| {
+            version_of(id(n), TEMPLATE_KEPT_AS, format!(r#"{{"name":"{name}"}}"#).as_bytes()).unwrap().1
         };
-        let entry = |(n, name): (u8, &str)| CatalogEntry::<TemplateKind> {
-            stored_as: id(n),
-            replaces: Vec::new(),
-            name: name.to_owned(),
-            metadata: (),
-            blobs: Vec::new(),
-        };
-        let newest = newest_of([(2, "a"), (4, "a"), (3, "b"), (1, "a")].map(entry).into());
-        let found: Vec<_> = newest.into_values().map(|entry| (entry.stored_as, entry.replaces)).collect();
-        assert_eq!(found, [(id(4), vec![id(1), id(2)]), (id(3), vec![])]);
+        let mut history = EntryHistory::default();
+        [(2, "a"), (4, "a"), (1, "a")].into_iter().for_each(|entry| history.add(version(entry)));
+        assert_eq!(Vec::from_iter(history.standing().iter().map(|it| it.task)), [id(1), id(2), id(4)]);
+    }
+
+    #[test]
+    fn the_scheduler_knows_the_types_of_entries() {
+        let types = [SCHEDULE_KEPT_AS, ServiceKind::TASK_TYPE, TEMPLATE_KEPT_AS, MODULE_KEPT_AS];
+        assert_eq!(types, rc_scheduler::catalog::ENTRY_TYPES);
     }
 }

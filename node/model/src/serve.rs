@@ -60,14 +60,18 @@ impl CatalogKind for ServiceKind {
     const LIST_COMMAND: &'static str = "rc-node serve ls";
     type Metadata = ServiceSpec;
     type Payload = ReplicaTemplate;
+
+    fn take_setting(metadata: &mut ServiceSpec, from: &ServiceSpec) {
+        metadata.replicas = from.replicas;
+    }
 }
 
 /// A service without its task.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ServiceSpec {
-    /// Orders the versions of a service: the time of the change in milliseconds since 1970, or more than the one before.
+    /// Orders the versions of a service for earlier releases. Only a new command sets it to the time of the change.
     pub version: u64,
-    /// The version that last changed its replicas; scaling does not.
+    /// When its replicas were last changed, in milliseconds since 1970; scaling does not change them.
     pub revision: u64,
     /// The number of replicas.
     pub replicas: u32,

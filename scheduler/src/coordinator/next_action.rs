@@ -3,6 +3,7 @@
 
 use super::Coordinator;
 use super::crash::crashed_too_often;
+use crate::catalog::ENTRY_TYPES;
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
 use crate::holder::{LeaseHolder, LeasePhase};
@@ -11,7 +12,7 @@ use crate::record::{
     AttemptOutcome, ClosedFact, CommittedFact, DepDone, Fact, LeaseEnd, LeasedFact, ResolvedState, TaskVerdict,
 };
 use crate::replication::{push_targets, rendezvous};
-use crate::service::{DEFINITION_TYPE, is_replica};
+use crate::service::is_replica;
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::RecordEntry;
 use crate::task::ErrorClass;
@@ -199,7 +200,7 @@ impl DecisionInputs<'_> {
         }
         let duty = match (end, state.lease) {
             // No device runs it, and in the queue it would wake this one twice a second.
-            (AttemptState::NoLease, _) if entry.spec().task_type == DEFINITION_TYPE => NextAction::Nothing,
+            (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
             (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {

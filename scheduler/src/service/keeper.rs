@@ -11,6 +11,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+/// Most devices that check each due time of a schedule. Each of them asks all others.
+const ACTING_MAX: usize = 8;
+
 /// A version of a service's definition.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredService {
@@ -22,15 +25,17 @@ pub struct StoredService {
     pub replicas: usize,
 }
 
-/// A change to the tasks of a service.
+/// A change to the tasks of a service, or of another entry of the catalog.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum KeeperStep {
     /// Submit the replica with this number of the definition that this task stores; retry it if it has ended.
     Start(TaskId, u32),
     /// Cancel a replica, or remove a definition.
     Cancel(TaskId),
-    /// Cancel a replica without a definition, unless that arrives soon.
+    /// Cancel a replica without a definition, or a replaced version of an entry, unless more is known soon.
     CancelOrphan(TaskId),
+    /// Store the definition that this task has again, with the latest setting (rule 34a).
+    Merge(TaskId),
 }
 
 impl KeeperStep {
@@ -123,11 +128,25 @@ pub fn keeper_turn(view: SchedulerView<'_>) -> usize {
     crate::schedule::turn(view.me(), keepers(view), TaskId::default())
 }
 
-/// The devices to which this one sends the record of a definition or a replica (rule 33c).
-pub fn lacking_devices(view: SchedulerView<'_>, task: TaskId) -> impl Iterator<Item = DeviceId> {
-    let first = keepers(view).max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
-    let is_concerned = move |device: DeviceId| first == Some(view.me()) || first == Some(device);
-    keepers(view).filter(move |to| *to != view.me() && is_concerned(*to) && !view.is_stored_by(task, *to))
+/// The pairs of a task and a device to which this one sends its record: for replicas, and for the versions of entries
+/// (rule 33c).
+pub fn lacking_devices(view: SchedulerView<'_>, tasks: impl Iterator<Item = TaskId>) -> Vec<(TaskId, DeviceId)> {
+    let all: Vec<_> = keepers(view).collect();
+    let first = all.iter().copied().max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
+    // The first one may have a version that passes on only services.
+    let is_accepted =
+        |task| view.record(task).and_then(|it| it.resolve().submitted).is_some_and(|it| it.by == view.me());
+    let is_concerned = |task, device| first == Some(view.me()) || first == Some(device) || is_accepted(task);
+
+    let pairs = tasks.flat_map(|task| all.iter().map(move |to| (task, *to)));
+    pairs.filter(|(task, to)| *to != view.me() && is_concerned(*task, *to) && !view.is_stored_by(*task, *to)).collect()
+}
+
+/// Whether so many devices that act on schedules are before this one in line that it need not look (rule 32).
+#[must_use]
+pub fn is_on_standby(view: SchedulerView<'_>, stored_as: TaskId) -> bool {
+    view.peers().nth(ACTING_MAX - 1).is_some()
+        && crate::schedule::turn(view.me(), keepers(view), stored_as) >= ACTING_MAX
 }
 
 /// Whether this device hears nobody, and an offline device may run a replica of the service: it had a ready one when it

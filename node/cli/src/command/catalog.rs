@@ -2,13 +2,18 @@
 //! node of any release has.
 
 use crate::error::{CliError, ExitKind};
+use crate::progress::ProgressReporter;
 use crate::request;
 use crate::session::NodeSession;
 use crate::watch::waits_for_device;
-use rc_node_base::names::is_same;
+use rc_node_base::clock;
+use rc_node_base::names::composed;
 use rc_node_model::api::AcceptedView;
-use rc_node_model::catalog::{CatalogKind, NewEntry};
-use rc_node_model::routes::{CANCEL, SUBMIT, TASKS, TaskListQuery};
+use rc_node_model::catalog::{CatalogKind, NewEntry, removal_request, version_of};
+use rc_node_model::routes::{CANCEL, NOT_LIVE, SUBMIT, TASK, TASKS, TaskListQuery};
+use rc_scheduler::TaskId;
+use rc_scheduler::catalog::{EntryEdit, EntryHistory};
+use std::collections::BTreeMap;
 
 /// An entry in a list.
 pub(super) struct ListedEntry {
@@ -17,33 +22,50 @@ pub(super) struct ListedEntry {
     pub(super) task_id: String,
 }
 
-/// The entries of a kind, newest first.
-pub(super) async fn list<K: CatalogKind>(session: &mut NodeSession) -> Result<Vec<ListedEntry>, CliError> {
+/// The versions of each name of a kind.
+async fn histories<K: CatalogKind>(session: &mut NodeSession) -> Result<BTreeMap<String, EntryHistory>, CliError> {
     let query =
         TaskListQuery { open_of: Some(K::TASK_TYPE.to_owned()), limit: Some(1_000), ..TaskListQuery::default() };
     let open = session.client.call(TASKS.call().query(&query)).await?;
-    let mut entries: Vec<_> = open
-        .into_iter()
-        .filter(|task| waits_for_device(task.status()))
-        .filter_map(|task| Some(ListedEntry { name: task.name?, task_id: task.task_id }))
-        .collect();
-    entries.sort_by(|a, b| b.task_id.cmp(&a.task_id));
-    Ok(entries)
+
+    let mut histories = BTreeMap::<_, EntryHistory>::new();
+    for task in open.iter().filter(|task| waits_for_device(task.status())) {
+        // Lists have no labels.
+        let extra = session.client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await?.extra;
+        let stored = task.task_id.parse().ok().zip(extra);
+        if let Some((name, version)) =
+            stored.and_then(|(id, extra)| version_of(id, K::TASK_TYPE, extra.get().as_bytes()))
+        {
+            histories.entry(name).or_default().add(version);
+        }
+    }
+    Ok(histories)
 }
 
-/// The entries of a name, newest first. If there is none, `missing` is the message of the error.
-pub(super) async fn versions<K: CatalogKind>(
+/// The entries of a kind, by name.
+pub(super) async fn list<K: CatalogKind>(session: &mut NodeSession) -> Result<Vec<ListedEntry>, CliError> {
+    let listed = |(name, history): (String, EntryHistory)| {
+        Some(ListedEntry { name, task_id: history.standing().last()?.task.to_string() })
+    };
+    Ok(histories::<K>(session).await?.into_iter().filter_map(listed).collect())
+}
+
+/// The versions of a name, and the task of the one that counts. If there is none, `missing` is the message of the error.
+pub(super) async fn find<K: CatalogKind>(
     session: &mut NodeSession,
     name: &str,
     missing: String,
-) -> Result<Vec<ListedEntry>, CliError> {
-    let (named, others): (Vec<_>, Vec<_>) =
-        list::<K>(session).await?.into_iter().partition(|entry| is_same(&entry.name, name));
-    if named.is_empty() {
-        let hint = K::unknown_name_hint(name, others.iter().map(|entry| entry.name.as_str()));
-        return Err(CliError::new(ExitKind::NotFound, missing, String::new(), hint));
+) -> Result<(EntryHistory, TaskId), CliError> {
+    let mut all = histories::<K>(session).await?;
+    all.retain(|_, history| !history.standing().is_empty());
+    let history = all.remove(&composed(name)).unwrap_or_default();
+    match history.standing().last().map(|newest| newest.task) {
+        Some(task) => Ok((history, task)),
+        None => {
+            let hint = K::unknown_name_hint(name, all.keys().map(String::as_str));
+            Err(CliError::new(ExitKind::NotFound, missing, String::new(), hint))
+        }
     }
-    Ok(named)
 }
 
 /// Stores an entry, and then removes the older ones of its name.
@@ -51,19 +73,34 @@ pub(super) async fn put<K: CatalogKind>(
     session: &mut NodeSession,
     entry: &NewEntry<'_, K>,
 ) -> Result<AcceptedView, CliError> {
-    let mut older = list::<K>(session).await?;
-    older.retain(|older| is_same(&older.name, entry.name));
-    let body = request::check(entry.task_request().map_err(|error| CliError::usage(error.to_string(), ""))?)?;
-    let stored = session.client.call(SUBMIT.call().body(body.bytes)).await?;
-    remove(session, older).await?;
+    let older = histories::<K>(session).await?.remove(&composed(entry.name)).unwrap_or_default();
+    let stamps = older.stamps_after(EntryEdit::Define, clock::now().wall_ms);
+    let request = entry.task_request(Some(stamps)).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let stored = session.client.call(SUBMIT.call().body(request::check(request)?.bytes)).await?;
+    cancel(session, &older).await?;
     Ok(stored)
 }
 
-/// Removes entries that are listed newest first. Begins with the oldest, which could otherwise take the place of a newer
-/// one after an interruption.
-pub(super) async fn remove(session: &mut NodeSession, entries: Vec<ListedEntry>) -> Result<(), CliError> {
-    for entry in entries.into_iter().rev() {
-        session.client.call(CANCEL.of(&entry.task_id)).await?;
+/// Removes an entry, and stores its removal for the devices that are away. `missing` is as for [`find`].
+pub(super) async fn remove<K: CatalogKind>(
+    session: &mut NodeSession,
+    name: &str,
+    missing: String,
+) -> Result<(), CliError> {
+    let (history, _) = find::<K>(session, name, missing).await?;
+    let stamps = history.stamps_after(EntryEdit::Remove, clock::now().wall_ms);
+    let body = request::check(removal_request(K::TASK_TYPE, name, stamps))?;
+    // A removal may be what makes room in a full queue.
+    if session.client.call(SUBMIT.call().body(body.bytes)).await.is_err() {
+        ProgressReporter::stderr().notice("cannot store the removal for devices that are offline");
+    }
+    cancel(session, &history).await
+}
+
+/// Begins with the oldest version, which could otherwise take the place of a newer one after an interruption.
+async fn cancel(session: &mut NodeSession, history: &EntryHistory) -> Result<(), CliError> {
+    for version in history.standing() {
+        session.client.call(CANCEL.of(&version.task.to_string())).await?;
     }
     Ok(())
 }

@@ -53,9 +53,7 @@ pub(super) async fn register(
 
 pub(super) async fn unregister(place: &NodePaths, name: &str) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let all =
-        catalog::versions::<ModuleKind>(&mut session, name, format!("no module is registered as {name:?}")).await?;
-    catalog::remove(&mut session, all).await?;
+    catalog::remove::<ModuleKind>(&mut session, name, format!("no module is registered as {name:?}")).await?;
     Ok(ExitKind::Ok.code())
 }
 

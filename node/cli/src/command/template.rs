@@ -75,8 +75,7 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
         }
         TemplateVerb::Rm { name } => {
             let mut session = NodeSession::daemon(place).await?;
-            let all = versions(&mut session, &name).await?;
-            catalog::remove(&mut session, all).await?;
+            catalog::remove::<TemplateKind>(&mut session, &name, missing(&name)).await?;
             Ok(ExitKind::Ok.code())
         }
     }
@@ -103,12 +102,11 @@ async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> 
 
 /// The task that holds the newest template of this name.
 pub(super) async fn find(session: &mut NodeSession, name: &str) -> Result<String, CliError> {
-    Ok(versions(session, name).await?.remove(0).task_id)
+    Ok(catalog::find::<TemplateKind>(session, name, missing(name)).await?.1.to_string())
 }
 
-/// The templates of this name, newest first; at least one.
-async fn versions(session: &mut NodeSession, name: &str) -> Result<Vec<ListedEntry>, CliError> {
-    catalog::versions::<TemplateKind>(session, name, format!("there is no template {name:?}")).await
+fn missing(name: &str) -> String {
+    format!("there is no template {name:?}")
 }
 
 /// Fetches a template's flow.

@@ -5,10 +5,15 @@ use super::answer::{ReplySender, answer};
 use super::report;
 use super::system_tasks::SystemTasks;
 use rc_node_base::clock;
+use rc_node_model::catalog::{SCHEDULE_KEPT_AS, version_of};
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::schedule::turn;
+use rc_scheduler::service::is_on_standby;
 use rc_scheduler::{DeviceId, Incarnation, Liveness, MonoTime, SchedulerView};
 use tokio::sync::{Mutex, Notify};
+
+/// The turn of a device that is so far back in line that it does not look at a schedule.
+pub(crate) const ON_STANDBY: usize = usize::MAX;
 
 /// The schedules that this device stores.
 #[derive(Debug)]
@@ -51,7 +56,11 @@ impl ScheduleWatch {
         system_tasks: &SystemTasks,
     ) {
         let here = self.schedules(task_type, view, system_tasks);
-        if here.stored.is_empty() {
+        let is_removal = |report: &TaskReport| {
+            let stored = report.spec.as_ref().and_then(|spec| version_of(report.id, task_type, &spec.extra));
+            stored.is_some_and(|(_, version)| version.is_removal)
+        };
+        if here.stored.iter().all(|(report, _)| is_removal(report)) {
             self.waits.push((task_type, to));
         } else {
             answer(to, Ok(here));
@@ -87,7 +96,8 @@ impl ScheduleWatch {
             _ => view.members().replica_hosts().filter(|device| is_online(*device)).collect(),
         };
         let place = |report: TaskReport| {
-            let turn = turn(view.me(), others.iter().copied(), report.id);
+            let is_far_back = task_type == SCHEDULE_KEPT_AS && is_on_standby(view, report.id);
+            let turn = if is_far_back { ON_STANDBY } else { turn(view.me(), others.iter().copied(), report.id) };
             (report, turn)
         };
         let stored = open.into_iter().map(place).collect();

@@ -1,59 +1,67 @@
-//! Finds the services and replicas whose records are on this device, and reads from the device records where replicas
-//! run. `service` acts on them.
+//! Finds the entries of the catalog and the replicas whose records are on this device, and reads from the device records
+//! where replicas run. `service` acts on them.
 
 use super::handle::NodeHandle;
 use super::request::DriverRequest;
 use super::state::Driver;
 use async_trait::async_trait;
-use rc_node_model::catalog::CatalogKind;
+use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
-use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceKind, ServiceSpec};
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceSpec};
 use rc_node_serve::{ListedReplica, ServiceDirectory};
+use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
 use rc_scheduler::service::{
-    KeeperStep, ReplicaState, StoredService, could_run, is_replica, keeper_steps, keeper_turn, lacking_devices,
-    listed_replicas, may_be_well_elsewhere,
+    DEFINITION_TYPE, KeeperStep, ReplicaState, could_run, is_replica, keeper_turn, lacking_devices, listed_replicas,
+    may_be_well_elsewhere,
 };
 use rc_scheduler::{
     BlobRef, DeviceFault, DeviceId, DeviceRecord, Epoch, Fact, LeaseEnd, Liveness, NewTask, SchedulerView, TaskId,
+    TaskSpec,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 
-/// The definitions and replicas that were open when they were last looked at.
+/// The entries and replicas that were open when they were last looked at.
 pub(crate) struct ServiceIndex {
-    tasks: BTreeSet<TaskId>,
+    tasks: BTreeMap<TaskId, Option<NamedVersion>>,
     /// Signals that one of them, or a device, has changed.
     changes: watch::Sender<()>,
     /// Notified of a new one, so that a device without services is not woken by `changes`.
     arrived: Arc<Notify>,
 }
 
-fn is_of_service(view: SchedulerView<'_>, task: TaskId) -> bool {
-    view.spec(task).is_some_and(|spec| is_replica(spec) || spec.task_type == ServiceKind::TASK_TYPE)
+/// A version with the name of its entry.
+type NamedVersion = (String, EntryVersion);
+
+/// A task as the index has it: a version, or `None` for a replica.
+fn indexed(view: SchedulerView<'_>, task: TaskId) -> Option<(TaskId, Option<NamedVersion>)> {
+    let spec = view.spec(task)?;
+    if ENTRY_TYPES.contains(&spec.task_type.as_str()) {
+        return Some((task, Some(version_of(task, &spec.task_type, &spec.extra)?)));
+    }
+    is_replica(spec).then_some((task, None))
 }
 
 impl ServiceIndex {
     /// Looks through the tasks that the last run of the node left.
     pub(crate) fn new(view: SchedulerView<'_>, changes: watch::Sender<()>) -> Self {
-        Self {
-            tasks: view.tasks().filter(|task| is_of_service(view, *task)).collect(),
-            changes,
-            arrived: Arc::default(),
-        }
+        Self { tasks: view.tasks().filter_map(|task| indexed(view, task)).collect(), changes, arrived: Arc::default() }
     }
 
     /// A fact is about to be stored.
     pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
-        if matches!(fact, Fact::Submitted(_) | Fact::Reopened(_)) && is_of_service(view, task) {
-            self.tasks.insert(task);
+        if matches!(fact, Fact::Submitted(_) | Fact::Reopened(_))
+            && let Some((task, version)) = indexed(view, task)
+        {
+            self.tasks.insert(task, version);
             self.arrived.notify_one();
         }
         self.task_changed(task);
     }
 
     pub(super) fn task_changed(&self, task: TaskId) {
-        if self.tasks.contains(&task) {
+        if self.tasks.contains_key(&task) {
             self.device_changed();
         }
     }
@@ -67,7 +75,6 @@ impl ServiceIndex {
 /// One service, as its keeper sees it.
 pub(crate) struct KeptService {
     pub(crate) name: String,
-    pub(crate) steps: Vec<KeeperStep>,
     /// The number of replicas that should run; `None` without a definition.
     pub(crate) wanted: Option<usize>,
     pub(crate) ready: usize,
@@ -103,6 +110,10 @@ fn last_failure(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<R
 /// The services on this device.
 pub(crate) struct KeptServices {
     pub(crate) services: Vec<KeptService>,
+    /// The steps for them, and for the other entries of the catalog.
+    pub(crate) steps: Vec<KeeperStep>,
+    /// This device has neither entries nor replicas.
+    pub(crate) is_empty: bool,
     /// The number of devices that act before this one; `None` until it has learned what the others did.
     pub(crate) turn: Option<usize>,
     /// The blobs of the replicas that this device could run.
@@ -128,44 +139,50 @@ fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
 }
 
 impl Driver {
-    /// Sends the records of services to the devices that lack them, and decides what is to be done.
+    /// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
     fn keep_services(&mut self) -> KeptServices {
-        let (view, index) = (self.core.view(), &mut self.tasks.services);
-        index.tasks.retain(|task| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
-        let (mut lacked, mut standby) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let mut by_name = BTreeMap::<String, (BTreeMap<_, _>, Vec<_>)>::new();
-        let may_act = view.members().may_serve(view.me());
-        for (task, spec) in index.tasks.iter().filter_map(|task| Some((*task, view.spec(*task)?))) {
-            lacking_devices(view, task).for_each(|device| lacked.entry(device).or_default().push(task));
-            let is_current = || view.record(task).map(|it| it.resolve()).is_some_and(|it| !it.cancel_asked);
-            if let Some(replica) = ReplicaState::of(view, task) {
-                standby.extend(could_run(spec, view.own()).then(|| spec.all_blobs()).into_iter().flatten());
-                by_name.entry(replica.id.service.to_owned()).or_default().1.push(replica);
-            } else if let Some((name, it)) = ServiceSpec::of(spec).filter(|_| is_current()) {
-                let stored = StoredService { task, revision: it.revision, replicas: it.replicas as usize };
-                by_name.entry(name).or_default().0.insert((it.version, task), stored);
+        let (view, index, revoked) = (self.core.view(), &mut self.tasks.services, &self.tasks.revoked);
+        index.tasks.retain(|task, _| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
+
+        let (mut catalog, mut standby) = (LocalCatalog::default(), BTreeSet::new());
+        for (task, version) in index.tasks.iter().filter(|(task, _)| !revoked.bars(view, **task)) {
+            match (version, view.spec(*task)) {
+                (Some((name, version)), _) => catalog.add_version(view, name, *version),
+                (None, spec) => {
+                    standby.extend(
+                        spec.filter(|spec| could_run(spec, view.own())).into_iter().flat_map(TaskSpec::all_blobs),
+                    );
+                    catalog.add_replica(view, *task);
+                }
             }
         }
-        let kept = |(name, (versions, replicas)): (String, (BTreeMap<_, StoredService>, Vec<ReplicaState<'_>>))| {
-            let (versions, live) =
-                (Vec::from_iter(versions.into_values()), || replicas.iter().filter(|it| !it.is_ending));
+
+        let count_of = |task| Some(ServiceSpec::of(view.spec(task)?)?.1.replicas as usize);
+        let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
+            let live = || replicas.iter().filter(|it| !it.is_ending);
             KeptService {
-                may_be_well_elsewhere: may_be_well_elsewhere(view, &replicas),
-                name,
-                steps: if may_act { keeper_steps(view, &versions, &replicas) } else { Vec::new() },
-                wanted: versions.last().map(|newest| newest.replicas),
+                may_be_well_elsewhere: may_be_well_elsewhere(view, replicas),
+                name: str::to_owned(name),
+                wanted: catalog.history(DEFINITION_TYPE, name).and_then(|history| count_of(history.setting()?.task)),
                 ready: live().filter(|it| it.is_ready).count(),
                 is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none())),
                 failures: live().filter_map(|it| last_failure(view, it)).collect(),
             }
         };
         let kept = KeptServices {
-            services: by_name.into_iter().map(kept).collect(),
+            services: catalog.services().map(kept).collect(),
+            steps: if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() },
+            is_empty: index.tasks.is_empty(),
             turn: view.is_synced().then(|| keeper_turn(view)),
             standby,
             is_working: view.own().capacity.blocked.is_empty(),
             arrived: Arc::clone(&index.arrived),
         };
+
+        let mut lacked = BTreeMap::<_, Vec<_>>::new();
+        for (task, device) in lacking_devices(view, index.tasks.keys().copied()) {
+            lacked.entry(device).or_default().push(task);
+        }
         lacked.into_iter().for_each(|(device, tasks)| self.share(&tasks, device));
         kept
     }
@@ -173,7 +190,7 @@ impl Driver {
     /// A guest stores no records of others, and knows only the replicas that devices list.
     fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
         let (view, mut seen) = (self.core.view(), BTreeMap::new());
-        for replica in self.tasks.services.tasks.iter().filter_map(|task| ReplicaState::of(view, *task)) {
+        for replica in self.tasks.services.tasks.keys().filter_map(|task| ReplicaState::of(view, *task)) {
             let (service, revision) = (replica.id.service.to_owned(), replica.id.revision);
             let (device, failure) = (replica.holder.map(|record| record.device), replica.failure.map(str::to_owned));
             let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);

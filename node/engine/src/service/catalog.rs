@@ -3,11 +3,15 @@
 use super::ClusterService;
 use super::accept::accept;
 use crate::node::api::NodeApi;
-use rc_node_base::names::is_same;
+use rc_node_base::clock;
+use rc_node_base::names::{composed, is_same};
 use rc_node_model::api::{AcceptedView, InvalidRequest, TaskRequests, parse_tasks};
-use rc_node_model::catalog::{CatalogEntries, CatalogEntry, CatalogKind, NewEntry, newest_entries};
+use rc_node_model::catalog::{
+    CatalogEntries, CatalogEntry, CatalogKind, NewEntry, histories, newest_entries, removal_request,
+};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_scheduler::TaskId;
+use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 
 /// The named things that the cluster stores, as far as the devices that answer know them.
 pub(crate) struct Catalog<'a, N>(&'a ClusterService<N>);
@@ -38,12 +42,7 @@ impl<N: NodeApi> Catalog<'_, N> {
         name: &str,
         missing: ErrorCode,
     ) -> Result<CatalogEntry<K>, ApiProblem> {
-        let mut all = self.list::<K>().await?;
-        let stored_name = all.keys().find(|known| is_same(known, name)).cloned();
-        all.remove(name).or_else(|| all.remove(&stored_name?)).ok_or_else(|| {
-            let hint = K::unknown_name_hint(name, all.keys().map(String::as_str));
-            ApiProblem::new(missing, format!("no {} is named {name:?}", K::NOUN)).hint(hint)
-        })
+        take_entry(self.list::<K>().await?, name, |text| ApiProblem::new(missing, text))
     }
 
     /// Fetches the payload of an entry.
@@ -51,31 +50,47 @@ impl<N: NodeApi> Catalog<'_, N> {
         Ok(K::read_payload(&self.0.node().task(entry.stored_as).await?.payload)?)
     }
 
-    /// Stores an entry, and then removes the older ones of its name.
-    pub(crate) async fn put<K: CatalogKind>(&self, entry: &NewEntry<'_, K>) -> Result<AcceptedView, ApiProblem> {
-        let older = self.list::<K>().await?.remove(entry.name);
-        let stored = self.add(entry).await?;
-        if let Some(older) = older {
-            self.remove(older).await?;
-        }
-        Ok(stored)
+    /// The entries, and the stamps that a change gives the one of this name. Both come from one answer, so that the
+    /// change claims no part that it has not seen.
+    pub(crate) async fn begin_edit<K: CatalogKind>(
+        &self,
+        name: &str,
+        edit: EntryEdit,
+    ) -> Result<(CatalogEntries<K>, EntryStamps), ApiProblem> {
+        let (reports, _) = self.0.node().open_of(K::TASK_TYPE.to_owned()).await?;
+        let history = histories(reports.iter()).remove(&composed(name)).unwrap_or_default();
+        Ok((newest_entries(reports.iter()), history.stamps_after(edit, clock::now().wall_ms)))
     }
 
     /// Stores an entry beside the others of its name.
-    pub(crate) async fn add<K: CatalogKind>(&self, entry: &NewEntry<'_, K>) -> Result<AcceptedView, ApiProblem> {
-        let TaskRequests::One(request) = parse_tasks(&entry.task_request()?)? else {
-            return Err(InvalidRequest::new(K::NOUN, "is a list").into());
+    pub(crate) async fn add<K: CatalogKind>(
+        &self,
+        entry: &NewEntry<'_, K>,
+        stamps: Option<EntryStamps>,
+    ) -> Result<AcceptedView, ApiProblem> {
+        self.store(K::NOUN, &entry.task_request(stamps)?).await
+    }
+
+    async fn store(&self, noun: &str, request: &[u8]) -> Result<AcceptedView, ApiProblem> {
+        let TaskRequests::One(request) = parse_tasks(request)? else {
+            return Err(InvalidRequest::new(noun, "is a list").into());
         };
         let task = request.into_task(&|name| Err(format!("an entry cannot name the device {name:?}")))?;
         let stored = accept(self.0, vec![task], None, None).await?.pop();
-        stored.ok_or_else(|| InvalidRequest::new(K::NOUN, "was not stored").into())
+        stored.ok_or_else(|| InvalidRequest::new(noun, "was not stored").into())
     }
 
-    /// Removes an entry, after the older ones of its name, which would take its place.
-    pub(crate) async fn remove<K: CatalogKind>(&self, entry: CatalogEntry<K>) -> Result<(), ApiProblem> {
-        let mut tasks = entry.replaces;
-        tasks.push(entry.stored_as);
-        self.remove_versions(tasks).await
+    /// Removes an entry, and stores its removal for the devices that are away.
+    pub(crate) async fn remove<K: CatalogKind>(
+        &self,
+        entry: &CatalogEntry<K>,
+        stamps: EntryStamps,
+    ) -> Result<(), ApiProblem> {
+        // A removal may be what makes room in a full queue.
+        if let Err(problem) = self.store(K::NOUN, &removal_request(K::TASK_TYPE, &entry.name, stamps)).await {
+            tracing::warn!(name = entry.name, error = %problem.detail, "cannot store a removal for offline devices");
+        }
+        self.remove_versions(entry.versions().map(|it| it.stored_as).collect()).await
     }
 
     /// Removes the entries that these tasks store.
@@ -85,4 +100,17 @@ impl<N: NodeApi> Catalog<'_, N> {
         }
         Ok(())
     }
+}
+
+/// The entry of this name, in any Unicode form; otherwise the problem that `missing` makes of a text.
+pub(super) fn take_entry<K: CatalogKind>(
+    mut all: CatalogEntries<K>,
+    name: &str,
+    missing: impl FnOnce(String) -> ApiProblem,
+) -> Result<CatalogEntry<K>, ApiProblem> {
+    let stored_name = all.keys().find(|known| is_same(known, name)).cloned();
+    stored_name.and_then(|name| all.remove(&name)).ok_or_else(|| {
+        let hint = K::unknown_name_hint(name, all.keys().map(String::as_str));
+        missing(format!("no {} is named {name:?}", K::NOUN)).hint(hint)
+    })
 }

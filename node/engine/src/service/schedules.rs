@@ -7,6 +7,7 @@ mod trouble;
 mod work;
 
 use super::ClusterService;
+use super::catalog::take_entry;
 use super::concurrently::each;
 use crate::node::api::NodeApi;
 use log::{ScheduleLog, logs};
@@ -22,6 +23,7 @@ use rc_node_model::conventions::SECONDS_MAX;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::request::quantities::with_numbers;
 use rc_node_model::schedule::{DueTimes, canonical, own_zone};
+use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 use rc_scheduler::schedule::{Missed, Overlap, ScheduleEdit};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use runs::{SeenRun, make_way, seen_runs, with_ends};
@@ -49,7 +51,7 @@ impl<N: NodeApi> ClusterService<N> {
         if times.next(now_ms).is_none() {
             return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
         }
-        let all = self.catalog().list::<ScheduleKind>().await?;
+        let (all, stamps) = self.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define).await?;
         let older = all.get(&request.name);
         if older.is_none() && all.len() >= SCHEDULES_MAX {
             return Err(
@@ -74,7 +76,7 @@ impl<N: NodeApi> ClusterService<N> {
             first_ms: times.next(now_ms),
             added_by: Some(self.node().status().await?.name),
         };
-        let stored = store(self, &request.name, &spec, &work, &blobs).await?;
+        let stored = store(self, &request.name, (&spec, stamps), &work, &blobs, older).await?;
         let mut view = view(self, &request.name, &spec, None).await;
         view.ack_devices = stored.ack_devices;
         Ok(view)
@@ -123,20 +125,38 @@ impl<N: NodeApi> ClusterService<N> {
     /// # Errors
     /// There is no such schedule, or the node is stopping.
     pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
-        let schedule = self.schedule_entry(name).await?;
+        let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Set).await?;
         let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
         let log = logs(self).await?.remove(&spec.id);
         let paused = if paused { ScheduleEdit::Pause } else { ScheduleEdit::Resume }.leaves_paused(spec.paused);
-        if spec.paused != paused {
-            // A due time during the pause is not missed, but not meant.
-            spec.after_ms = spec.after_ms.max(clock::now().wall_ms);
-            spec.first_ms = spec.due_times().ok().and_then(|times| times.next(spec.after_ms));
-            spec.paused = paused;
-            let work = self.catalog().payload(&schedule).await?;
-            ack_devices = store(self, &schedule.name, &spec, &work, &schedule.blobs).await?.ack_devices;
+        // The others may have changed it meanwhile.
+        if spec.paused != paused || self.hears_nobody().await {
+            spec.set_paused(paused, clock::now().wall_ms);
+            ack_devices = self.store_again(&schedule, &spec, stamps).await?.ack_devices;
         }
         let view = view(self, &schedule.name, &spec, log.as_ref()).await;
         Ok(ScheduleView { ack_devices, ..view })
+    }
+
+    /// Stores the definition and the pause that count as one version.
+    pub(super) async fn merge_schedule(&self, name: &str) -> Result<(), ApiProblem> {
+        let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Merge).await?;
+        self.store_again(&schedule, &schedule.metadata, stamps).await.map(drop)
+    }
+
+    async fn store_again(
+        &self,
+        schedule: &ScheduleEntry,
+        spec: &ScheduleSpec,
+        stamps: EntryStamps,
+    ) -> Result<AcceptedView, ApiProblem> {
+        let work = self.catalog().payload(schedule).await?;
+        store(self, &schedule.name, (spec, stamps), &work, &schedule.blobs, Some(schedule)).await
+    }
+
+    async fn edit_schedule(&self, name: &str, edit: EntryEdit) -> Result<(ScheduleEntry, EntryStamps), ApiProblem> {
+        let (all, stamps) = self.catalog().begin_edit(name, edit).await?;
+        Ok((take_entry(all, name, |text| ApiProblem::new(ErrorCode::NoSchedule, text))?, stamps))
     }
 
     /// Removes a schedule; the runs that it has submitted go on.
@@ -144,11 +164,11 @@ impl<N: NodeApi> ClusterService<N> {
     /// # Errors
     /// There is no such schedule, or the node is stopping.
     pub async fn remove_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
-        let schedule = self.schedule_entry(name).await?;
+        let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Remove).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id);
         let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
         let key = rc_node_notify::TaskJob::key_of_schedule(&schedule.metadata.id);
-        self.catalog().remove(schedule).await?;
+        self.catalog().remove(&schedule, stamps).await?;
         if let Some(node) = self.node().driver_handle() {
             node.notifier().end_job(&key, "was removed");
         }
@@ -219,9 +239,10 @@ fn portable(request: NewSchedule) -> Result<NewSchedule, InvalidRequest> {
 async fn store<N: NodeApi>(
     service: &ClusterService<N>,
     name: &str,
-    spec: &ScheduleSpec,
+    (spec, stamps): (&ScheduleSpec, EntryStamps),
     work: &ScheduledWork,
     blobs: &[BlobRef],
+    older: Option<&ScheduleEntry>,
 ) -> Result<AcceptedView, ApiProblem> {
     let bytes = [&work.task, &work.flow].into_iter().flatten().map(|raw| raw.get().len()).sum::<usize>();
     let bytes = bytes + work.approvals.iter().flat_map(serde_json::to_vec).map(|json| json.len()).sum::<usize>();
@@ -230,8 +251,10 @@ async fn store<N: NodeApi>(
         return Err(InvalidRequest::too_large("schedule", why).into());
     }
     let blobs: Vec<_> = blobs.iter().map(|blob| blob.hash.to_string()).collect();
-    let stored =
-        service.catalog().put(&NewEntry::<ScheduleKind> { name, metadata: spec, payload: work, blobs: &blobs }).await?;
+    let entry = NewEntry::<ScheduleKind> { name, metadata: spec, payload: work, blobs: &blobs };
+    let stored = service.catalog().add(&entry, Some(stamps)).await?;
+    let replaced = older.into_iter().flat_map(ScheduleEntry::versions).map(|it| it.stored_as);
+    service.catalog().remove_versions(replaced.collect()).await?;
     service.0.schedule_signals.stored.notify_one();
     Ok(stored)
 }

@@ -168,7 +168,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         }
         let head = version.head.clone();
         let entry = NewEntry::<SecretKind> { name, metadata: &head, payload: &version.content, blobs: &[] };
-        service.catalog().add(&entry).await?;
+        service.catalog().add(&entry, None).await?;
         secrets::adopt(node, version).await?;
         let is_replaced = |head: &SecretHead| {
             if head.is_removal() { head.number < now_ms.saturating_sub(REMOVAL_KEPT_MS) } else { head.name == name }

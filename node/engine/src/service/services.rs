@@ -9,50 +9,35 @@ pub(super) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
 
 use super::ClusterService;
+use super::catalog::take_entry;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
-use rc_node_base::{clock, names};
+use rc_node_base::clock;
 use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
-use rc_node_model::catalog::{CatalogEntry, CatalogKind, NewEntry};
+use rc_node_model::catalog::{CatalogEntry, NewEntry};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::{ReplicaTemplate, ServiceKind, ServiceSpec, checked_name};
 use rc_scheduler::PAYLOAD_BYTES_MAX;
-use std::collections::BTreeMap;
+use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 
 /// Most services of a cluster: a device lists its replicas in its record.
 const SERVICES_MAX: usize = 64;
 
 type ServiceEntry = CatalogEntry<ServiceKind>;
 
-/// The definitions of one service.
-struct ServiceVersions {
-    newest: ServiceEntry,
-    /// The oldest first.
-    older: Vec<ServiceEntry>,
-}
-
 impl<N: NodeApi> ClusterService<N> {
     fn serving_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
     }
 
-    async fn all_services(&self) -> Result<BTreeMap<String, ServiceVersions>, ApiProblem> {
-        let (mut entries, mut all) = (self.catalog().versions::<ServiceKind>().await?, BTreeMap::new());
-        entries.sort_by_key(|entry| (entry.metadata.version, entry.stored_as));
-        for newest in entries {
-            let before = all.remove(&newest.name);
-            let older = before.into_iter().flat_map(|it: ServiceVersions| it.older.into_iter().chain([it.newest]));
-            all.insert(newest.name.clone(), ServiceVersions { newest, older: older.collect() });
-        }
-        Ok(all)
+    async fn service_named(&self, name: &str) -> Result<ServiceEntry, ApiProblem> {
+        take_entry(self.catalog().list().await?, name, ApiProblem::service_not_found)
     }
 
-    async fn service_named(&self, name: &str) -> Result<ServiceVersions, ApiProblem> {
-        let mut all = self.all_services().await?;
-        all.remove(&names::composed(name)).ok_or_else(|| {
-            let hint = ServiceKind::unknown_name_hint(name, all.keys().map(String::as_str));
-            ApiProblem::service_not_found(format!("no service is named {name:?}")).hint(hint)
-        })
+    async fn edit_service(&self, name: &str, edit: EntryEdit) -> Result<(ServiceEntry, EntryStamps), ApiProblem> {
+        clock::confirmed().await;
+        let (all, stamps) = self.catalog().begin_edit(name, edit).await?;
+        Ok((take_entry(all, name, ApiProblem::service_not_found)?, stamps))
     }
 
     /// Stores a service, or replaces the one of its name.
@@ -62,54 +47,53 @@ impl<N: NodeApi> ClusterService<N> {
         let name = checked_name(&request.name).map_err(invalid)?;
         let (options, replicas) = (template::options(&request)?, request.replicas.map(checked_count).transpose()?);
         let (template, what) = template::of(self, &name, &request.task, &options).await?;
-        let mut all = self.all_services().await?;
+        let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
+        clock::confirmed().await;
+        let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit).await?;
         let before = all.remove(&name);
         if all.len() >= SERVICES_MAX {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
         }
-        let replicas = replicas.or(before.as_ref().map(|before| before.newest.metadata.replicas)).unwrap_or(1);
-        let version = next_version(before.as_ref()).await;
-        self.store_service(
-            &name,
-            ServiceSpec { version, revision: version, replicas, what, options },
-            &template,
-            before,
-        )
-        .await
+        let replicas = replicas.or(before.as_ref().map(|before| before.metadata.replicas)).unwrap_or(1);
+        let version = next_version(before.as_ref()).max(stamps.defined);
+        let spec = ServiceSpec { version, revision: stamps.revision, replicas, what, options };
+        self.store_service(&name, (spec, stamps), &template, before).await
     }
 
     /// Changes the number of replicas.
     #[doc(hidden)]
     pub async fn scale_service(&self, name: &str, replicas: u32) -> Result<ServiceView, ApiProblem> {
         let replicas = checked_count(replicas)?;
-        self.change_service(name, |spec| spec.replicas = replicas).await
+        self.change_service(name, EntryEdit::Set, Some(replicas)).await
     }
 
     /// Begins a new revision with the same command.
     #[doc(hidden)]
     pub async fn restart_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
-        self.change_service(name, |spec| spec.revision = spec.version).await
+        self.change_service(name, EntryEdit::Restart, None).await
     }
 
+    /// Stores a service again with the command that it has.
     async fn change_service(
         &self,
         name: &str,
-        change: impl FnOnce(&mut ServiceSpec),
+        edit: EntryEdit,
+        replicas: Option<u32>,
     ) -> Result<ServiceView, ApiProblem> {
-        let before = self.service_named(name).await?;
-        let (name, template) = (before.newest.name.clone(), self.catalog().payload(&before.newest).await?);
-        let mut spec = ServiceSpec { version: next_version(Some(&before)).await, ..before.newest.metadata.clone() };
-        change(&mut spec);
-        self.store_service(&name, spec, &template, Some(before)).await
+        let (before, stamps) = self.edit_service(name, edit).await?;
+        let (name, template) = (before.name.clone(), self.catalog().payload(&before).await?);
+        let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(before.metadata.replicas));
+        let spec = ServiceSpec { version, revision: stamps.revision, replicas, ..before.metadata.clone() };
+        self.store_service(&name, (spec, stamps), &template, Some(before)).await
     }
 
     /// Only the oldest of the other revisions stays: its replicas run until a later one is ready.
     async fn store_service(
         &self,
         name: &str,
-        spec: ServiceSpec,
+        (spec, stamps): (ServiceSpec, EntryStamps),
         template: &ReplicaTemplate,
-        before: Option<ServiceVersions>,
+        before: Option<ServiceEntry>,
     ) -> Result<ServiceView, ApiProblem> {
         let bytes = serde_json::to_vec(template).map_or(0, |json| json.len());
         if bytes > PAYLOAD_BYTES_MAX {
@@ -118,8 +102,8 @@ impl<N: NodeApi> ClusterService<N> {
         }
         let blobs: Vec<_> = template.spec().iter().flat_map(|it| &it.blobs).map(|blob| blob.hash.to_string()).collect();
         let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
-        let stored = self.catalog().add(&entry).await?;
-        let older: Vec<_> = before.into_iter().flat_map(|it| it.older.into_iter().chain([it.newest])).collect();
+        let stored = self.catalog().add(&entry, Some(stamps)).await?;
+        let older: Vec<_> = before.iter().flat_map(ServiceEntry::versions).collect();
         let fallback = older.first().map(|it| it.metadata.revision).filter(|revision| *revision != spec.revision);
         let outdated = older.iter().filter(|it| Some(it.metadata.revision) != fallback).map(|it| it.stored_as);
         self.catalog().remove_versions(outdated.collect()).await?;
@@ -131,10 +115,10 @@ impl<N: NodeApi> ClusterService<N> {
     /// The cluster's services by name.
     #[doc(hidden)]
     pub async fn list_services(&self) -> Result<Vec<ServiceView>, ApiProblem> {
-        let (all, mut views) = (self.all_services().await?, Vec::new());
+        let (all, mut views) = (self.catalog().list::<ServiceKind>().await?, Vec::new());
         let replicas = self.serving_node()?.seen_replicas().await?;
-        for (name, versions) in all {
-            views.push(view::of(self, &name, versions.newest.metadata, &replicas).await);
+        for (name, service) in all {
+            views.push(view::of(self, &name, service.metadata, &replicas).await);
         }
         Ok(views)
     }
@@ -142,15 +126,15 @@ impl<N: NodeApi> ClusterService<N> {
     /// A service with its replicas.
     #[doc(hidden)]
     pub async fn show_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
-        let ServiceEntry { name, metadata, .. } = self.service_named(name).await?.newest;
+        let ServiceEntry { name, metadata, .. } = self.service_named(name).await?;
         Ok(view::of(self, &name, metadata, &self.serving_node()?.seen_replicas().await?).await)
     }
 
     /// Removes a service, and cancels its replicas.
     #[doc(hidden)]
     pub async fn remove_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
-        let (ServiceVersions { newest, older }, node) = (self.service_named(name).await?, self.serving_node()?);
-        self.catalog().remove_versions(older.iter().chain([&newest]).map(|it| it.stored_as).collect()).await?;
+        let ((newest, stamps), node) = (self.edit_service(name, EntryEdit::Remove).await?, self.serving_node()?);
+        self.catalog().remove(&newest, stamps).await?;
         for (task, _) in node.seen_replicas().await?.into_iter().filter(|(_, it)| it.service == newest.name) {
             node.cancel(task).await?;
         }
@@ -176,9 +160,13 @@ fn checked_count(replicas: u32) -> Result<u32, InvalidRequest> {
     (replicas <= REPLICAS_MAX).then_some(replicas).ok_or_else(|| InvalidRequest::new("replicas", why()))
 }
 
-/// A change counts even if this device's clock is behind that of the one before.
-async fn next_version(before: Option<&ServiceVersions>) -> u64 {
-    let least = before.map_or(0, |before| before.newest.metadata.version.saturating_add(1));
-    clock::confirmed().await;
-    least.max(clock::now().wall_ms)
+/// The version after those of a service. A change that keeps the command takes no later one, so that earlier releases
+/// prefer a new command from the other side of a split.
+fn next_version(before: Option<&ServiceEntry>) -> u64 {
+    before
+        .into_iter()
+        .flat_map(ServiceEntry::versions)
+        .map(|it| it.metadata.version.saturating_add(1))
+        .max()
+        .unwrap_or(0)
 }

@@ -22,7 +22,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a lock stays after it was replaced or removed.
+/// How long a lock stays after it was replaced.
 const RETIRED_MS: u64 = 30 * 24 * 3_600_000;
 /// Longest blob of a lock.
 const LOCK_BYTES_MAX: u64 = 9 << 20;
@@ -154,8 +154,9 @@ impl LockCatalog {
         for locks in self.requests.values() {
             let old = locks.iter().position(|lock| is_old(lock.record.resolved_ms));
             let replaced = old.map_or(locks.len(), |at| at + 1);
+            // The removal itself stays, for a device that returns with the lock.
             let is_gone = locks[0].record.is_removed && is_old(locks[0].stored_as.wall_ms());
-            garbage.extend(locks[if is_gone { 0 } else { replaced }..].iter().rev().map(|lock| lock.stored_as));
+            garbage.extend(locks[if is_gone { 1 } else { replaced }..].iter().rev().map(|lock| lock.stored_as));
         }
         garbage
     }
@@ -166,7 +167,7 @@ pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, B
     let service = ClusterService::new(node.detached());
     for (metadata, blob) in entries {
         let blobs = &[blob.to_string()];
-        service.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }).await?;
+        service.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }, None).await?;
     }
     let garbage = LockCatalog::list(node).await?.garbage(clock::now().wall_ms);
     // The next change removes what is left.
@@ -293,7 +294,7 @@ mod tests {
         assert_eq!(outcome(vec![entry(1, "a", 0, 1), extended]), (is("a", 2), vec![1]), "a new platform");
         let history = |days| vec![entry(1, "a", 0, 50), entry(2, "b", 1, days), removed(entry(3, "b", 1, days))];
         assert_eq!(outcome(history(1)), (None, vec![2]), "no older lock takes the place of a removed one");
-        assert_eq!(outcome(history(40)), (None, vec![2, 1, 3]));
+        assert_eq!(outcome(history(40)), (None, vec![2, 1]), "the removal stays");
         assert_eq!(outcome(vec![removed(entry(1, "a", 0, 2)), entry(2, "a", 1, 1)]), (is("a", 2), vec![1]));
     }
 }

@@ -54,6 +54,16 @@ impl ScheduleSpec {
         self.zone.strip_suffix(WITH_DATA).unwrap_or(&self.zone)
     }
 
+    /// Pauses the schedule or ends its pause, at a time in milliseconds since 1970.
+    pub fn set_paused(&mut self, paused: bool, at_ms: u64) {
+        if self.paused != paused {
+            // A due time during the pause is not missed, but not meant.
+            self.after_ms = self.after_ms.max(at_ms);
+            self.first_ms = self.due_times().ok().and_then(|times| times.next(self.after_ms));
+            self.paused = paused;
+        }
+    }
+
     /// The due times.
     pub fn due_times(&self) -> Result<DueTimes, InvalidRequest> {
         DueTimes::read(&self.when, self.zone_name(), self.begun_ms)

@@ -17,7 +17,7 @@ mutations! {
     }
 
     "a service stays on the devices that store any task" breaks "33c" in Scene("service-on-the-last-device") => {
-        "service/keeper.rs": "*to != view.me() && is_concerned(*to)" => "*to != view.me() && !MUTANT && is_concerned(*to)";
+        "service/keeper.rs": "*to != view.me() && is_concerned(" => "*to != view.me() && !MUTANT && is_concerned(";
     }
 
     "a surplus replica of a service stays" breaks "33d" in Scene("service-in-a-split") => {

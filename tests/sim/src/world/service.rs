@@ -93,8 +93,7 @@ impl SimWorld {
         if self.healed {
             return open.into_iter().for_each(|task| self.client(ClientOp::Cancel(task, device)));
         }
-        let share = |task: TaskId| lacking_devices(view, task).map(move |to| (task, to));
-        let shares = open.iter().copied().flat_map(share);
+        let shares = lacking_devices(view, open.iter().copied()).into_iter();
         let mut requests: Vec<_> =
             shares.filter_map(|(task, to)| Some(ClientOp::Share(task, device, self.names.index(to)?))).collect();
         let (steps, turn) = (self.keeper_steps(view, &open), keeper_turn(view));
@@ -110,6 +109,8 @@ impl SimWorld {
                 KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => {
                     requests.push(ClientOp::Cancel(task, device))
                 }
+                // These definitions have no stamps.
+                KeeperStep::Merge(_) => {}
                 KeeperStep::Start(definition, number) => {
                     let Some(script) = self.script_of_replica(definition, number) else { continue };
                     let is_here =

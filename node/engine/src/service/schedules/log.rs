@@ -79,7 +79,7 @@ impl ScheduleLog {
         self.tidy();
         let metadata = StoredScheduleLog { schedule: schedule.metadata.id.clone(), mark: self.mark, runs: self.runs };
         let entry = NewEntry::<ScheduleLogKind> { name: &schedule.name, metadata: &metadata, payload: &(), blobs: &[] };
-        service.catalog().add(&entry).await?;
+        service.catalog().add(&entry, None).await?;
         service.catalog().remove_versions(self.stored_as).await
     }
 }

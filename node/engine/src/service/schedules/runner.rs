@@ -5,6 +5,7 @@ use super::log::{ScheduleLog, logs};
 use super::runs::{make_way, seen_runs, with_ends};
 use super::trouble::ScheduleHealth;
 use super::work::{is_left_to_others, submit};
+use crate::driver::ON_STANDBY;
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use rc_node_base::clock;
@@ -59,7 +60,10 @@ impl<N: NodeApi> ClusterService<N> {
             let knows = here.is_synced && clock::known_ms().is_some();
             let mut next_ms = now_ms + if knows { PAUSE_MS_MAX } else { PAUSE_MS_AGAIN };
             let mut logs = None;
-            let stored = newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
+            let mut stored =
+                newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
+            let on_standby = here.stored.iter().filter(|(_, turn)| *turn == ON_STANDBY);
+            on_standby.for_each(|(report, _)| stored.retain(|_, schedule| schedule.stored_as != report.id));
             for schedule in stored.values() {
                 let Some((report, turn)) = here.stored.iter().find(|(report, _)| report.id == schedule.stored_as)
                 else {

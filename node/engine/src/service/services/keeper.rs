@@ -1,16 +1,17 @@
-//! Carries out the steps of `rc_scheduler::service`, keeps the files of services on the devices that could run them, and
-//! reports services in trouble. Sleeps while nothing changes.
+//! Carries out the steps of `rc_scheduler::service` and `rc_scheduler::catalog`, keeps the files of services on the devices
+//! that could run them, and reports services in trouble. Sleeps while nothing changes.
 
 use crate::driver::{KeptService, KeptServices, NodeHandle};
 use crate::service::ClusterService;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;
-use rc_node_model::catalog::CatalogKind;
+use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ServiceKind, ServiceSpec};
 use rc_node_notify::TroubleReport;
 use rc_node_store::blobs::BlobService;
+use rc_scheduler::catalog::EntryEdit;
 use rc_scheduler::service::{KeeperStep, ReplicaId};
 use rc_scheduler::{BlobRef, Epoch, TaskId};
 use std::collections::BTreeMap;
@@ -66,7 +67,7 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
     while let Ok(here) = node.keep_services().await {
         keeper.wake_at = None;
         keeper.stand_by(node, &here);
-        if here.services.is_empty() {
+        if here.is_empty {
             keeper = ServiceKeeper::default();
             here.arrived.notified().await;
             continue;
@@ -83,8 +84,8 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
             keeper.report(&cluster, service).await;
         }
         for step in keeper.due_steps(&here, turn) {
-            if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(node, step)).await {
-                tracing::warn!(?step, error = %problem.detail, "cannot change the replicas of a service now");
+            if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(&cluster, step)).await {
+                tracing::warn!(?step, error = %problem.detail, "cannot update a service or the catalog now");
             }
         }
         match keeper.wake_at {
@@ -94,10 +95,23 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
     }
 }
 
-async fn carry_out(node: &NodeHandle, step: KeeperStep) -> Result<(), ApiProblem> {
+async fn carry_out(cluster: &ClusterService<NodeHandle>, step: KeeperStep) -> Result<(), ApiProblem> {
+    let node = cluster.node();
     match step {
+        KeeperStep::Merge(newest) => merge(cluster, newest).await,
         KeeperStep::Start(definition, number) => start(node, definition, number).await,
         KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
+    }
+}
+
+async fn merge(cluster: &ClusterService<NodeHandle>, newest: TaskId) -> Result<(), ApiProblem> {
+    let spec = cluster.node().task(newest).await?.spec.ok_or(DriverError::NotFound)?;
+    let (name, _) = version_of(newest, &spec.task_type, &spec.extra).ok_or(DriverError::NotFound)?;
+    match spec.task_type.as_str() {
+        ServiceKind::TASK_TYPE => cluster.change_service(&name, EntryEdit::Merge, None).await.map(drop),
+        SCHEDULE_KEPT_AS => cluster.merge_schedule(&name).await,
+        // The other kinds have no setting.
+        _ => Ok(()),
     }
 }
 
@@ -147,10 +161,10 @@ impl ServiceKeeper {
 
     fn due_steps(&mut self, here: &KeptServices, turn: usize) -> Vec<KeeperStep> {
         let (now, mut due) = (Instant::now(), Vec::new());
-        let steps: Vec<_> = here.services.iter().flat_map(|service| &service.steps).copied().collect();
+        let steps = &here.steps;
         self.wanted.retain(|step, _| steps.contains(step));
         self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
-        for step in steps {
+        for step in steps.iter().copied() {
             let turn_at = *self.wanted.entry(step).or_insert(now) + Duration::from_millis(step.wait_ms(turn));
             let last = self.done.get(&step).copied();
             if self.has_come(turn_at) && last.is_none_or(|(at, pause)| self.has_come(at + pause)) {

@@ -35,7 +35,7 @@ impl<N: NodeApi> ClusterService<N> {
     /// Opens a port that leads to a service; by default its own port on the loopback.
     #[doc(hidden)]
     pub async fn forward(&self, name: &str, listen: Option<SocketAddr>) -> Result<OpenPort, ApiProblem> {
-        let (service, node) = (self.service_named(name).await?.newest, self.serving_node()?);
+        let (service, node) = (self.service_named(name).await?, self.serving_node()?);
         if !node.may_connect(node.notifier().device()).await {
             return Err(ApiProblem::new(ErrorCode::MayNotSubmit, "so it may not connect to services"));
         }

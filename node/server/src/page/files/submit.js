@@ -215,10 +215,12 @@ export function submit(body, _query, signal) {
   const update = async () => {
     // Nobody loses what they are typing.
     if (isMade) return
-    const [peers, kept] = await Promise.all([
+    const [peers, open] = await Promise.all([
       get("/v1/peers", signal),
-      get(`/v1/tasks?open_of=${TEMPLATE}&limit=100`, signal),
+      get(`/v1/tasks?open_of=${TEMPLATE}&limit=500`, signal),
     ])
+    // A task without a name says that a template was removed.
+    const kept = open.filter((task) => task.name)
     isMade = true
     const types = [...new Set(peers.flatMap((peer) => peer.task_types))].sort()
     fill(forms, command(types, peers), other(types, peers))
