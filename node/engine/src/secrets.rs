@@ -60,6 +60,8 @@ pub(crate) struct SecretService {
     node: watch::Sender<Weak<NodeHandle>>,
     /// The catalog may have changed since the last look.
     is_stale: AtomicBool,
+    /// The last look has found several versions of a secret.
+    has_rivals: AtomicBool,
     wake: Notify,
     looking: Mutex<()>,
     /// Held while this device makes a version.
@@ -82,8 +84,8 @@ impl std::fmt::Debug for SecretService {
 
 impl SecretService {
     pub(crate) fn new(vault: Arc<SecretVault>, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
-        let (node, (wake, looking, changing)) = (watch::Sender::new(Weak::new()), Default::default());
-        Arc::new(Self { vault, network, node, is_stale: AtomicBool::new(true), wake, looking, changing })
+        let (node, (has_rivals, wake, looking, changing)) = (watch::Sender::new(Weak::new()), Default::default());
+        Arc::new(Self { vault, network, node, is_stale: AtomicBool::new(true), has_rivals, wake, looking, changing })
     }
 
     /// This device's private key.
@@ -133,6 +135,7 @@ pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> 
     for entry in entries.iter().filter(|entry| !is_guest(entry.metadata.author.id())) {
         named.entry(entry.metadata.name.clone()).or_default().push(entry);
     }
+    secrets.has_rivals.store(named.values().any(|versions| versions.len() > 1), Ordering::Relaxed);
     for (name, versions) in named {
         // The key of an accepted version may vouch for a still later one.
         while let Some(head) = secrets.vault.newest(&name, versions.iter().map(|entry| &entry.metadata)) {
@@ -186,7 +189,26 @@ pub(crate) async fn run(node: NodeHandle) {
                 break;
             }
         }
+
+        if node.secrets().has_rivals.load(Ordering::Relaxed)
+            && let Err(problem) = merge_rivals(&node).await
+        {
+            tracing::warn!(error = %problem.detail, "cannot merge the devices of a secret now");
+        }
     }
+}
+
+/// Keeps the changes of devices from the versions that have lost to another one.
+async fn merge_rivals(node: &NodeHandle) -> Result<(), ApiProblem> {
+    let (known, service, is_guest) = (look(node).await?, ClusterService::new(node.detached()), guests(node));
+    for entry in &known.entries {
+        let (head, held) = (&entry.metadata, node.secrets().vault.head(&entry.metadata.name));
+        if held.is_some_and(|held| held != *head) && !is_guest(head.author.id()) {
+            let content = service.catalog().payload(entry).await?;
+            service.merge_secret(&SecretVersion { head: head.clone(), content }).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Entry point for the fuzz targets: reads a call or a version.

@@ -14,6 +14,37 @@ pub struct SecretAudience {
     pub submitters: BTreeSet<DeviceKey>,
 }
 
+/// When the devices of a secret were chosen, in milliseconds since 1970. Merges the versions from the sides of a split.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AudienceStamps {
+    /// When a user last named all of them.
+    pub named: u64,
+    /// The devices with which it was shared since.
+    pub shared: BTreeSet<(DeviceKey, u64)>,
+}
+
+impl AudienceStamps {
+    /// The stamps of devices that a user names at this time.
+    #[must_use]
+    pub fn named_at(named: u64) -> Self {
+        Self { named, shared: BTreeSet::new() }
+    }
+
+    /// A time after all changes, even if the clock is behind.
+    #[must_use]
+    pub fn next(&self, now_ms: u64) -> u64 {
+        self.shared.iter().map(|(_, at)| *at).chain([self.named]).fold(now_ms, |now, at| now.max(at.saturating_add(1)))
+    }
+
+    /// Notes that the secret is shared with a device at this time.
+    pub fn share(&mut self, device: DeviceKey, at: u64) {
+        let at = self.shared.iter().filter(|(other, _)| *other == device).fold(at, |at, (_, other)| at.max(*other));
+        self.shared.retain(|(other, _)| *other != device);
+        self.shared.extend((at > self.named).then_some((device, at)));
+    }
+}
+
 /// A member of the cluster, as far as secrets are concerned.
 #[derive(Clone, Debug)]
 pub struct DeviceFacts {

@@ -11,7 +11,7 @@ mod sealed;
 mod vault;
 mod version;
 
-pub use audience::{DeviceFacts, SecretAudience};
+pub use audience::{AudienceStamps, DeviceFacts, SecretAudience};
 pub use keys::{DeviceIdentity, DeviceKey};
 pub use mask::OutputMask;
 pub use sealed::{SealError, SealedValue};

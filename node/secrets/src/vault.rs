@@ -3,7 +3,7 @@
 //! Any member can add an entry to the catalog or cancel one. So a device keeps its own copy of the last version that it
 //! has accepted, and replaces it only by one from a device that this version names.
 
-use crate::audience::SecretAudience;
+use crate::audience::{AudienceStamps, SecretAudience};
 use crate::hpke::{is_mac, mac};
 use crate::keys::{Base64Bytes, DeviceIdentity};
 use crate::sealed::{SealError, SealedValue, random_key};
@@ -48,6 +48,10 @@ struct HeldSecret {
 }
 
 impl HeldSecret {
+    fn stamps(&self) -> AudienceStamps {
+        self.key.as_ref().and_then(|key| key.stamps.clone()).unwrap_or(AudienceStamps::named_at(self.head.number))
+    }
+
     fn approves(&self, digest: &str, proof: &str) -> bool {
         let proof = HEXLOWER.decode(proof.as_bytes()).unwrap_or_default();
         let approves = |key: &ApprovalKey| key.kept.contains(digest) || is_mac(&key.bytes.0, &of_task(digest), &proof);
@@ -181,12 +185,44 @@ impl SecretVault {
         true
     }
 
-    /// Makes a version by this device. It counts once it was [adopted](Self::adopt).
+    /// When the devices of the accepted version were chosen.
+    pub fn stamps(&self, name: &str) -> Option<AudienceStamps> {
+        self.held(name).map(|held| held.stamps())
+    }
+
+    /// The devices of a secret, if a version that has lost to the accepted one has changed them later. Each of the two
+    /// versions must come from a device that the other one names.
+    pub fn merged_audience(&self, rival: &SecretVersion) -> Option<(SecretAudience, AudienceStamps)> {
+        let held = self.held(&rival.head.name).filter(|held| held.key.is_some())?;
+        let rival = self.opened(rival).filter(|rival| rival.key.is_some())?;
+        if !held.head.audience.includes(rival.head.author) || !rival.head.audience.includes(held.head.author) {
+            return None;
+        }
+
+        let (base, other) =
+            if rival.stamps().named > held.stamps().named { (&rival, &*held) } else { (&*held, &rival) };
+        let (mut audience, mut stamps) = (base.head.audience.clone(), base.stamps());
+        other.stamps().shared.into_iter().for_each(|(device, at)| stamps.share(device, at));
+        audience.readers.extend(stamps.shared.iter().map(|(device, _)| *device));
+        audience.submitters.retain(|key| !audience.readers.contains(key));
+        (stamps != held.stamps()).then_some((audience, stamps))
+    }
+
+    /// Makes a version by this device, whose devices a user has named. It counts once it was [adopted](Self::adopt).
     pub fn make(&self, new: NewVersion<'_>) -> Result<SecretVersion, SealError> {
+        let stamps = AudienceStamps::named_at(new.number);
+        self.make_with(new, stamps)
+    }
+
+    /// The same for devices that were chosen at these times.
+    pub fn make_with(&self, new: NewVersion<'_>, stamps: AudienceStamps) -> Result<SecretVersion, SealError> {
+        let stamps = Some(stamps);
         let older = self.held(new.name).and_then(|held| held.key.clone());
         let key = match (&older, new.still_approved) {
-            (Some(older), None) => older.clone(),
-            (_, kept) => ApprovalKey { bytes: Base64Bytes(random_key()?.to_vec()), kept: kept.unwrap_or_default() },
+            (Some(older), None) => ApprovalKey { stamps, ..older.clone() },
+            (_, kept) => {
+                ApprovalKey { bytes: Base64Bytes(random_key()?.to_vec()), kept: kept.unwrap_or_default(), stamps }
+            }
         };
         let (name, author, (content, continuity, signature)) =
             (new.name.to_owned(), self.identity.key(), Default::default());

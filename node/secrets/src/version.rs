@@ -1,6 +1,6 @@
 //! One version of a secret as the cluster stores it: a signed head that everybody can read, and the sealed content.
 
-use crate::audience::SecretAudience;
+use crate::audience::{AudienceStamps, SecretAudience};
 use crate::keys::{Base64Bytes, DeviceKey};
 use crate::sealed::SealedValue;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,9 @@ pub(crate) struct ApprovalKey {
     pub(crate) bytes: Base64Bytes,
     /// The digests of the tasks of schedules that were approved under an earlier key.
     pub(crate) kept: BTreeSet<String>,
+    /// They are here because the signature covers this part in every release. Earlier ones leave them out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stamps: Option<AudienceStamps>,
 }
 
 impl SecretContent {

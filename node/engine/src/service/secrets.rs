@@ -14,14 +14,14 @@ use rc_node_model::catalog::{CatalogKind, NewEntry, ScheduleKind};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::secrets::{SECRET_PREFIX, ScheduleApprovals, TaskApproval, approve, check_name};
-use rc_node_secrets::{DeviceFacts, DeviceKey, NewVersion, SecretAudience, SecretHead};
+use rc_node_secrets::{AudienceStamps, DeviceFacts, DeviceKey, NewVersion, SecretAudience, SecretHead, SecretVersion};
+use rc_scheduler::catalog::REMOVALS_MAX;
 use rc_scheduler::{DeviceId, NewTask, PAYLOAD_BYTES_MAX, Role};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A removal stays in the catalog for this long, for devices that are offline.
-const REMOVAL_KEPT_MS: u64 = 90 * 24 * 3_600_000;
 /// Time for the online devices to get a version, and to list it in their records.
 const SPREAD_TIME_MAX: Duration = Duration::from_secs(5);
 const RECORD_PAUSE: Duration = Duration::from_millis(20);
@@ -121,6 +121,18 @@ pub(super) async fn require_secrets<N: NodeApi>(
     approve(tasks, first, |name, digest| vault.approve(name, digest).ok_or_else(|| why_not(name))).map_err(placed)
 }
 
+/// The parts of a secret that a change names.
+enum SecretEdit<'a> {
+    /// The value and all devices.
+    Replace,
+    /// The value.
+    SetValue,
+    /// These further devices.
+    Share(&'a [DeviceId]),
+    /// None: the devices are those of another version, which has these stamps.
+    Merge(AudienceStamps),
+}
+
 /// A change of one secret, which this device may make.
 struct SecretChange<'a, N> {
     service: &'a ClusterService<N>,
@@ -153,15 +165,39 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         Ok(Self { service, node, name, known, names, members, remaining })
     }
 
+    /// The number and the stamps of the version that a change makes. A version with the value of the one before gets
+    /// the next number and no later one, so that every release prefers a new value from the other side of a split.
+    fn order(&self, edit: SecretEdit<'_>) -> (u64, AudienceStamps) {
+        let next = self.known.newest.get(self.name).map_or(0, |older| older.number.saturating_add(1));
+        let held = self.node.secrets().vault.stamps(self.name);
+        let now_ms = held.as_ref().map_or(clock::now().wall_ms, |held| held.next(clock::now().wall_ms)).max(next);
+
+        match (edit, held) {
+            (SecretEdit::Merge(stamps), _) => (next, stamps),
+            (SecretEdit::Share(devices), Some(mut stamps)) => {
+                let named = self.members.iter().filter(|member| devices.contains(&member.id));
+                named.filter_map(|member| member.key).for_each(|key| stamps.share(key, now_ms));
+                (next, stamps)
+            }
+            (SecretEdit::SetValue, Some(stamps)) => (now_ms, stamps),
+            _ => (now_ms, AudienceStamps::named_at(now_ms)),
+        }
+    }
+
     /// Stores a version, and gives it to the online devices. One that is for fewer devices gets a new approval key.
-    async fn store(self, audience: SecretAudience, value: &[u8]) -> Result<SecretView, ApiProblem> {
+    async fn store(
+        self,
+        edit: SecretEdit<'_>,
+        audience: SecretAudience,
+        value: &[u8],
+    ) -> Result<SecretView, ApiProblem> {
         let Self { service, node, name, .. } = self;
-        let (vault, older, now_ms) = (&node.secrets().vault, self.known.newest.get(name), clock::now().wall_ms);
+        let (vault, older) = (&node.secrets().vault, self.known.newest.get(name));
         let keeps_key = vault.head(name).is_some_and(|held| held.audience.all().all(|key| audience.includes(key)));
         let mut schedules = if keeps_key { ScheduleUses::default() } else { self.schedules(&audience).await? };
-        let number = older.map_or(now_ms, |older| now_ms.max(older.number.saturating_add(1)));
+        let (number, stamps) = self.order(edit);
         let still_approved = (!keeps_key).then(|| std::mem::take(&mut schedules.digests));
-        let version = vault.make(NewVersion { name, number, audience, value, still_approved });
+        let version = vault.make_with(NewVersion { name, number, audience, value, still_approved }, stamps);
         let version = version.map_err(|error| invalid("devices")(error.to_string()))?;
         if serde_json::to_vec(&version).is_ok_and(|json| json.len() > PAYLOAD_BYTES_MAX) {
             return Err(invalid("value")("is too long for so many devices".to_owned()));
@@ -170,10 +206,12 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         let entry = NewEntry::<SecretKind> { name, metadata: &head, payload: &version.content, blobs: &[] };
         service.catalog().add(&entry, None).await?;
         secrets::adopt(node, version).await?;
-        let is_replaced = |head: &SecretHead| {
-            if head.is_removal() { head.number < now_ms.saturating_sub(REMOVAL_KEPT_MS) } else { head.name == name }
-        };
-        let replaced = self.known.entries.iter().filter(|entry| is_replaced(&entry.metadata));
+        // Removals stay for the devices that are away.
+        let (replaced, mut others): (Vec<_>, Vec<_>) =
+            self.known.entries.iter().partition(|entry| entry.metadata.name == name);
+        others.retain(|entry| entry.metadata.is_removal());
+        others.sort_by_key(|entry| Reverse(entry.metadata.number));
+        let replaced = replaced.into_iter().chain(others.into_iter().skip(REMOVALS_MAX));
         service.catalog().remove_versions(replaced.map(|entry| entry.stored_as).collect()).await?;
         drop(timeout(SPREAD_TIME_MAX, announce(node, &head, older)).await);
         let mut view = view(&head, &node.peers().await?, &self.names);
@@ -265,7 +303,8 @@ impl<N: NodeApi> ClusterService<N> {
             (true, false) => change.remaining.clone().with(&change.members, &[], request.force),
             (false, _) => SecretAudience::default().with(&change.members, &named, request.force),
         };
-        change.store(audience.map_err(invalid("devices"))?, &value).await
+        let edit = if named.is_empty() && !is_new { SecretEdit::SetValue } else { SecretEdit::Replace };
+        change.store(edit, audience.map_err(invalid("devices"))?, &value).await
     }
 
     /// Seals the present value to further devices. A device that does not have the value asks one that does.
@@ -311,7 +350,26 @@ impl<N: NodeApi> ClusterService<N> {
         let change = SecretChange::begin(self, name, by).await?;
         let value = secrets.vault.value(name).ok_or_else(|| not_changed(format!("the device does not have {name}")))?;
         let audience = change.remaining.clone().with(&change.members, devices, force);
-        change.store(audience.map_err(invalid("devices"))?, &value).await
+        change.store(SecretEdit::Share(devices), audience.map_err(invalid("devices"))?, &value).await
+    }
+
+    /// Seals the value that counts to the devices that were chosen on the other side of a split.
+    pub(crate) async fn merge_secret(&self, rival: &SecretVersion) -> Result<(), ApiProblem> {
+        let (secrets, name) = (self.secrets_node()?.secrets(), &rival.head.name);
+        let _changing = secrets.changing.lock().await;
+        if secrets.vault.merged_audience(rival).is_none() {
+            return Ok(());
+        }
+
+        // Another device may have merged it, which this look finds out.
+        let change = SecretChange::begin(self, name, secrets.identity().key().id()).await?;
+        let Some(((audience, stamps), value)) = secrets.vault.merged_audience(rival).zip(secrets.vault.value(name))
+        else {
+            return Ok(());
+        };
+        let audience = audience.remaining(&change.members, trust(change.node)(rival.head.author.id()));
+        let audience = audience.with(&change.members, &[], true).map_err(invalid("devices"))?;
+        change.store(SecretEdit::Merge(stamps), audience, &value).await.map(drop)
     }
 
     /// Removes a secret, and returns it as it was.
@@ -321,7 +379,8 @@ impl<N: NodeApi> ClusterService<N> {
         let _changing = node.secrets().changing.lock().await;
         let change = SecretChange::begin(self, name, node.secrets().identity().key().id()).await?;
         let mut view = view(change.known.get(name)?, &node.peers().await?, &change.names);
-        view.stopped_schedules = change.store(SecretAudience::default(), &[]).await?.stopped_schedules;
+        view.stopped_schedules =
+            change.store(SecretEdit::Replace, SecretAudience::default(), &[]).await?.stopped_schedules;
         Ok(view)
     }
 }

@@ -1,7 +1,7 @@
 //! The versions of a secret that devices accept, the tasks that get its value, and the devices that it is for.
 
 use rc_node_secrets::{
-    DeviceFacts, DeviceIdentity, NewVersion, ReleaseError, SecretAudience, SecretVault, SecretVersion,
+    AudienceStamps, DeviceFacts, DeviceIdentity, NewVersion, ReleaseError, SecretAudience, SecretVault, SecretVersion,
 };
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -153,4 +153,26 @@ fn the_default_leaves_out_phones_guests_and_devices_without_a_sandbox() {
     assert!(SecretAudience::default().with(&all[4..], &[all[7].id], false).unwrap_err().contains("add --force"));
     let with_guest = SecretAudience::default().with(&all, &[all[3].id, all[7].id], false).unwrap();
     assert_eq!([true, false].map(|keeps| shown(Ok(with_guest.remaining(&all[..7], keeps))).unwrap()), ["3/0", "/0"]);
+}
+
+#[test]
+fn the_later_choice_of_devices_counts_whichever_version_has_the_later_value() {
+    let dir = tempfile::tempdir().unwrap();
+    let [laptop, nas, pi, stranger] = [1, 2, 3, 4].map(|seed| vault(&dir, seed));
+    let made = |by: &SecretVault, number, readers: &[&SecretVault], named, shared: Option<u64>| {
+        let mut stamps = AudienceStamps::named_at(named);
+        shared.into_iter().for_each(|at| stamps.share(pi.identity().key(), at));
+        let new = NewVersion { name: "K", number, audience: audience(readers), value: &[0], still_approved: None };
+        by.make_with(new, stamps).unwrap()
+    };
+    let merged = |rival: SecretVersion| nas.merged_audience(&rival).map(|(audience, _)| audience);
+    let (two, three) = ([&laptop, &nas], [&laptop, &nas, &pi]);
+
+    assert!(nas.adopt(&made(&nas, 20, &two, 20, None)));
+    assert_eq!(merged(made(&laptop, 2, &three, 1, Some(30))), Some(audience(&three)), "shared afterwards");
+    assert_eq!(merged(made(&laptop, 2, &three, 1, Some(10))), None, "shared before the devices were named");
+    assert_eq!(merged(made(&stranger, 2, &[&nas, &pi, &stranger], 1, Some(30))), None);
+
+    assert!(nas.adopt(&made(&laptop, 40, &three, 1, None)));
+    assert_eq!(merged(made(&nas, 20, &two, 20, None)), Some(audience(&two)), "a new value names no devices");
 }
