@@ -66,6 +66,7 @@ pub mod roles_bind_whatever_a_device_says;
 pub mod runs_of_a_schedule_do_not_overlap;
 pub mod same_seed_same_trace;
 pub mod submitters_take_turns;
+pub mod the_catalog_is_what_users_asked_for;
 pub mod the_longest_tasks_of_a_batch_start_first;
 pub mod the_phrase_has_the_last_word;
 pub mod the_result_is_what_a_fenced_resource_keeps;
@@ -202,6 +203,11 @@ pub(crate) fn a_run_begins(world: &mut SimWorld, device: usize, script: usize) {
 pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, each_side_runs_the_count_of_the_newest_revision);
     require!(world, a_service_is_never_short_of_replicas_for_long);
+}
+
+/// Checks after a device has looked at the catalog.
+pub(crate) fn catalog_kept(world: &mut SimWorld) {
+    require!(world, the_catalog_is_what_users_asked_for);
 }
 
 /// Checks the answer to a submit.

@@ -24,6 +24,7 @@
 //! Where a later rule would repair most of the harm, a mutation switches that rule off, too.
 
 mod acting;
+mod away;
 mod crashes;
 mod data;
 mod facts;
@@ -112,6 +113,7 @@ pub fn all() -> Vec<SourceMutation> {
         speed::ALL,
         jobs::ALL,
         services::ALL,
+        away::ALL,
     ]
     .concat()
 }

@@ -31,6 +31,9 @@ pub struct Scenario {
     /// repaired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub told_by: Option<TrueMicros>,
+    /// How long all devices keep ended tasks, if that is not what the class says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<TrueMicros>,
     /// Random streams for the network, disks, attempts, the order of effects, and clients.
     pub dice: [SimRng; 5],
     /// The devices.

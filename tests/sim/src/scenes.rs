@@ -16,17 +16,18 @@ mod schedules;
 mod services;
 mod slow;
 mod speed;
+mod staging;
 mod stragglers;
+mod year;
+
+pub(crate) use away::LAPTOP;
+pub(crate) use services::{FOR_EVER, replica};
+pub(crate) use year::{DUE, EVENING, NAS};
 
 use crate::class::FaultClass;
-use crate::clock::{MS, SECOND, TrueMicros};
-use crate::fault::{CALM_BEFORE, InjectedFault};
-use crate::plan::RunPlan;
-use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, TaskScript};
 use long::lengthen;
-use rc_scheduler::TimeSpan;
+use staging::{brief, crowd, put, stage, stage_with};
 
 /// A named situation and the function that draws its runs.
 pub struct Scene {
@@ -420,46 +421,16 @@ pub const ALL: &[Scene] = &[
         about: "a laptop leaves, and fails an update",
         draw: away::during_an_update,
     },
+    Scene {
+        name: "a-month",
+        about: "a laptop commutes, and users edit the catalog",
+        draw: |seed| year::days(seed, 30),
+    },
+    Scene { name: "a-year", about: "as a-month, and devices are replaced", draw: |seed| year::days(seed, 365) },
 ];
 
 /// The run that a scene draws from a seed.
 #[must_use]
 pub fn draw(name: &str, seed: u64) -> Option<Scenario> {
     ALL.iter().find(|scene| scene.name == name).map(|scene| (scene.draw)(seed))
-}
-
-/// The devices and tasks that a class draws from a seed, without its faults, and random numbers for the scene.
-fn stage(seed: u64, class: FaultClass, devices: usize, seconds: u64) -> (Scenario, SimRng) {
-    stage_with(seed, RunPlan { devices: Some(devices), seconds, ..RunPlan::of_seed(seed).with_class(class) })
-}
-
-/// The same with further settings of the plan.
-fn stage_with(seed: u64, plan: RunPlan) -> (Scenario, SimRng) {
-    let mut scenario = Scenario::of(&plan);
-    let devices = scenario.devices.len();
-    let mut first = vec![true; devices];
-    scenario.faults.retain(|(_, fault)| matches!(fault, InjectedFault::Boot(d) if std::mem::take(&mut first[*d])));
-    (scenario, SimRng::new(seed ^ 0x5ce7e))
-}
-
-fn put(scenario: &mut Scenario, at: TrueMicros, fault: InjectedFault) {
-    scenario.faults.push((at, fault));
-    scenario.faults.sort_by_key(|(at, _)| *at);
-}
-
-/// Moves all submits into the time `within` after the calm beginning.
-fn crowd(scenario: &mut Scenario, within: TrueMicros, rng: &mut SimRng) {
-    for script in scenario.scripts.values_mut() {
-        script.at = CALM_BEFORE + rng.between(0, within);
-    }
-}
-
-/// A short task that every device can run, submitted at this device.
-fn brief(script: &mut TaskScript, device: usize, rng: &mut SimRng) {
-    script.device = device;
-    script.length = rng.between(5 * MS, SECOND);
-    script.spec.timeout = TimeSpan::from_secs(5);
-    script.spec.requirements.only_devices.clear();
-    script.plot = AttemptPattern::Ok;
-    (script.twice, script.after, script.batch) = (None, None, 0);
 }

@@ -103,6 +103,33 @@ pub struct TaskScript {
     /// Its part in a service. If any script has one, the first does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_service: Option<ServiceRole>,
+    /// No task: a user changes the catalog at the script's device. If any script has a change, the first does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<CatalogChange>,
+}
+
+/// A user's change of an entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CatalogChange {
+    /// Its virtual time.
+    pub at: TrueMicros,
+    /// The kind of the entry, as an index in `ENTRY_TYPES`. There is one entry of each kind.
+    pub kind: usize,
+    /// The command.
+    pub verb: CatalogVerb,
+}
+
+/// A command that changes an entry. A setting is the number of replicas, or 0 for a paused schedule.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum CatalogVerb {
+    /// Adds it with a new definition, and perhaps a setting.
+    Add(Option<usize>),
+    /// Scales, pauses or resumes it.
+    Set(usize),
+    /// Restarts it.
+    Restart,
+    /// Removes it.
+    Remove,
 }
 
 /// The part of a script in a service.

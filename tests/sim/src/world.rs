@@ -1,6 +1,8 @@
 //! Simulates the devices, the network between them and the clients, with one queue of events. One thread, virtual time,
 //! and no randomness except that of the seed.
 
+mod catalog;
+mod catalog_runs;
 mod clients;
 mod device;
 pub(crate) mod disk;
@@ -19,6 +21,8 @@ mod service;
 mod statements;
 mod transport;
 
+pub(crate) use catalog::{DAY, SCHEDULE, SERVICE};
+pub use catalog::{SimCatalog, SimEntry};
 pub use device::{PlannedFault, SimDevice};
 pub use disk::SimDisk;
 pub use event::{EventQueue, SimEvent};
@@ -168,6 +172,8 @@ pub struct SimWorld {
     pub clerks: Vec<SimScheduleRunner>,
     /// The memory of the service.
     pub service: SimService,
+    /// The memory of the catalog.
+    pub catalog: SimCatalog,
     /// For each device, whether it runs a version that stores schedules and submits nothing.
     pub older: Vec<bool>,
     /// For each device, its [`crate::scenario::MachineSetup::zone_ahead_s`].
@@ -276,6 +282,7 @@ impl SimWorld {
             batch_reads: BTreeMap::new(),
             clerks: vec![SimScheduleRunner::default(); n],
             service: SimService::default(),
+            catalog: SimCatalog::default(),
             older: vec![false; n],
             zones_ahead_s: vec![None; n],
             certified: CertifiedCluster::default(),

@@ -40,7 +40,9 @@ fn a_saved_scenario_gives_the_same_run() {
 
 #[test]
 fn every_scene_keeps_every_promise() {
-    let runs = scenes::ALL.iter().flat_map(|scene| (0..20).map(move |seed| (scene.name, seed)));
+    // A year takes as long as a thousand other runs.
+    let seeds = |scene: &str| if scene == "a-year" { 0..2 } else { 0..20 };
+    let runs = scenes::ALL.iter().flat_map(|scene| seeds(scene.name).map(move |seed| (scene.name, seed)));
     for (scene, seed) in sampled(runs) {
         let scenario = scenes::draw(scene, seed).unwrap();
         if let Some(failure) = play(&scenario, TraceDetail::Hash, None).failure {

@@ -21,7 +21,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         }
     }
     // Replicas are started again without end.
-    if world.has_service() {
+    if world.has_service() || world.has_catalog() {
         return Ok(());
     }
     for (task, accepted) in &world.oracle.accepted {

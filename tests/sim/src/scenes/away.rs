@@ -10,7 +10,7 @@ use rc_scheduler::{Requirements, TimeSpan};
 use std::ops::Range;
 
 /// The device that leaves.
-pub(super) const LAPTOP: usize = 0;
+pub(crate) const LAPTOP: usize = 0;
 
 /// The devices up to `last` reach none of the others for a while.
 pub(super) fn leave(scenario: &mut Scenario, last: usize, time: Range<TrueMicros>) {

@@ -13,7 +13,7 @@ use rc_scheduler::{Backoff, RetryPolicy, TaskSpec, TimeSpan};
 
 /// Time between two changes, at the end of which the replicas are counted.
 const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
-const FOR_EVER: TrueMicros = 100_000 * SECOND;
+pub(crate) const FOR_EVER: TrueMicros = 100_000 * SECOND;
 
 /// The time of the change with this number.
 pub(super) const fn step(number: u64) -> TrueMicros {
@@ -41,6 +41,26 @@ pub(super) fn define(
     )
 }
 
+/// The task of a replica.
+pub(crate) fn replica(revision: u64, number: u32) -> TaskSpec {
+    TaskSpec {
+        task_type: "sleep".to_owned(),
+        timeout: TimeSpan(2 * FOR_EVER),
+        idempotency_key: Some(ReplicaId { service: "web", revision, number }.to_string()),
+        side_effects: true,
+        required_permissions: [SERVE_PERMISSION.to_owned()].into(),
+        retry: RetryPolicy {
+            max_retries: u32::MAX,
+            backoff: Backoff::Exponential,
+            base_delay: TimeSpan::from_secs(1),
+            max_delay: TimeSpan::from_secs(300),
+            retry_on: None,
+            crash_limit: 0,
+        },
+        ..TaskSpec::default()
+    }
+}
+
 /// Devices with a service of revision 1, and the replicas of the revisions up to 3, of which the last always fails.
 pub(super) fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
     let (mut scenario, mut rng) = stage(seed, class, devices, steps * STEP / SECOND);
@@ -48,22 +68,7 @@ pub(super) fn service(seed: u64, class: FaultClass, devices: usize, replicas: us
     scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (3, (0..devices).collect()));
     define(&mut scenario, step(0), 0, 1, replicas);
     for (revision, number) in (1..=3).flat_map(|revision| (0..8).map(move |number| (revision, number))) {
-        let spec = TaskSpec {
-            task_type: "sleep".to_owned(),
-            timeout: TimeSpan(2 * FOR_EVER),
-            idempotency_key: Some(ReplicaId { service: "web", revision, number }.to_string()),
-            side_effects: !seed.is_multiple_of(7),
-            required_permissions: [SERVE_PERMISSION.to_owned()].into(),
-            retry: RetryPolicy {
-                max_retries: u32::MAX,
-                backoff: Backoff::Exponential,
-                base_delay: TimeSpan::from_secs(1),
-                max_delay: TimeSpan::from_secs(300),
-                retry_on: None,
-                crash_limit: 0,
-            },
-            ..TaskSpec::default()
-        };
+        let spec = TaskSpec { side_effects: !seed.is_multiple_of(7), ..replica(revision, number) };
         let fails = (AttemptPattern::Retry(u32::MAX), rng.between(4, 8) * SECOND);
         let (plot, length) = if revision == 3 { fails } else { (AttemptPattern::Ok, FOR_EVER) };
         add(&mut scenario, ServiceRole::Replica, TaskScript { spec, length, plot, ..Scenario::nothing() });

@@ -6,6 +6,7 @@ use crate::names::ShortNames;
 use crate::plan::RunPlan;
 use crate::scenario::{MachineSetup, ReadableId, Scenario};
 use crate::trace::TraceDetail;
+use rc_scheduler::TimeSpan;
 
 impl SimWorld {
     /// The world of a scenario at its beginning.
@@ -28,6 +29,9 @@ impl SimWorld {
             let known: Vec<_> = machine.knows.iter().filter_map(|i| ids.get(*i)).map(|id| member(*id)).collect();
             device.id = machine.id.0;
             device.clock = machine.clock;
+            if let Some(retention) = scenario.retention.map(TimeSpan) {
+                (device.config.retention, device.config.clock_save) = (retention, TimeSpan(retention.0 / 100));
+            }
             device.disk = SimDisk::new(&known);
             device.capacity.name = device.id.to_string();
             device.capacity.max_concurrent_tasks = machine.slots;
@@ -93,6 +97,7 @@ impl SimWorld {
             large: self.plan.large,
             check_every: self.plan.check_every,
             told_by: self.told_by,
+            retention: None,
             dice: [&dice.net, &dice.disk, &dice.exec, &dice.order, &dice.clients].map(Clone::clone),
             devices,
             faults: self.queue.take_faults(),

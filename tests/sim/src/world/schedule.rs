@@ -18,7 +18,7 @@ const STORED_AS: TaskId = TaskId([7; 16]);
 /// The task type of logs.
 pub(crate) const LOG: &str = "log";
 /// Wall time at the true time zero, as a device's clock shows it if it is right.
-const ZERO_MS: u64 = 1_700_000_000_000;
+pub(super) const ZERO_MS: u64 = 1_700_000_000_000;
 /// Pause between two looks.
 const PAUSE: TrueMicros = 500 * MS;
 /// A device that has been there for so long has acted on a due time of that age, also as the last in line and if it had
@@ -42,7 +42,9 @@ impl SimWorld {
     /// Starts the clerk of a device that has just booted.
     pub(crate) fn employ_clerk(&mut self, device: usize) {
         self.clerks[device] = SimScheduleRunner::default();
-        if !self.older[device] && (self.has_service() || self.scripts.iter().any(|script| script.due.is_some())) {
+        if !self.older[device]
+            && (self.has_service() || self.has_catalog() || self.scripts.iter().any(|script| script.due.is_some()))
+        {
             let life = self.devices[device].life;
             self.queue.push(self.now + PAUSE, SimEvent::Clerk { device, life });
         }
@@ -52,6 +54,9 @@ impl SimWorld {
     pub(crate) fn clerk(&mut self, device: usize, life: u32) {
         if self.devices[device].life != life || self.devices[device].core.is_none() {
             return;
+        }
+        if self.has_catalog() {
+            return self.keep_catalog(device, life);
         }
         if self.has_service() {
             return self.keep_service(device, life);

@@ -64,7 +64,7 @@ impl SimWorld {
 
     /// Brings the part of a device's capacity that is about services up to date. Returns whether it has changed.
     pub(crate) fn list_replicas(&mut self, device: usize) -> bool {
-        if !self.has_service() || self.older[device] {
+        if !(self.has_service() || self.has_catalog()) || self.older[device] {
             return false;
         }
         let mut has = self.devices[device].capacity.clone();
@@ -75,7 +75,8 @@ impl SimWorld {
         has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
         has.permissions.extend([SERVE_PERMISSION, SERVICES_CAPABILITY, "write_files"].map(str::to_owned));
         let drains = |role| matches!(role, Some(ServiceRole::Drain(at)) if at <= self.now);
-        if self.scripts.iter().any(|script| script.device == device && drains(script.in_service)) {
+        if self.has_service() && self.scripts.iter().any(|script| script.device == device && drains(script.in_service))
+        {
             has.blocked.insert(Blocked::Draining);
         }
         std::mem::replace(&mut self.devices[device].capacity, has) != self.devices[device].capacity
@@ -97,14 +98,8 @@ impl SimWorld {
         let mut requests: Vec<_> =
             shares.filter_map(|(task, to)| Some(ClientOp::Share(task, device, self.names.index(to)?))).collect();
         let (steps, turn) = (self.keeper_steps(view, &open), keeper_turn(view));
-        self.service.due.retain(|(by, step), _| *by != device || steps.contains(step));
         let mut starts = Vec::new();
-        for step in steps {
-            let due = self.service.due.entry((device, step)).or_insert(self.now + step.wait_ms(turn) * MS);
-            if *due > self.now {
-                continue;
-            }
-            *due = self.now + SECOND;
+        for step in self.due_steps(device, steps, turn) {
             match step {
                 KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => {
                     requests.push(ClientOp::Cancel(task, device))
@@ -112,20 +107,38 @@ impl SimWorld {
                 // These definitions have no stamps.
                 KeeperStep::Merge(_) => {}
                 KeeperStep::Start(definition, number) => {
-                    let Some(script) = self.script_of_replica(definition, number) else { continue };
-                    let is_here =
-                        |task| view.record(task).is_some() || self.devices[device].disk.facts(task).next().is_some();
-                    match self.tasks.get(&script).filter(|task| is_here(**task)) {
-                        Some(task) => requests.push(ClientOp::Reopen(*task, device)),
-                        None => starts.push(script),
-                    }
+                    starts.extend(self.script_of_replica(definition, number));
                 }
             }
         }
         requests.into_iter().for_each(|request| self.client(request));
-        starts.into_iter().for_each(|script| self.submit_alone(device, script));
+        starts.into_iter().for_each(|script| self.start_replica(device, script));
         self.note_service_changes();
         invariants::service_kept(self);
+    }
+
+    /// The steps that a device has wanted for long enough.
+    pub(super) fn due_steps(&mut self, device: usize, mut steps: Vec<KeeperStep>, turn: usize) -> Vec<KeeperStep> {
+        self.service.due.retain(|(by, step), _| *by != device || steps.contains(step));
+        steps.retain(|step| {
+            let due = self.service.due.entry((device, *step)).or_insert(self.now + step.wait_ms(turn) * MS);
+            let is_due = *due <= self.now;
+            if is_due {
+                *due = self.now + SECOND;
+            }
+            is_due
+        });
+        steps
+    }
+
+    /// Submits a replica, or retries it if this device has it.
+    pub(super) fn start_replica(&mut self, device: usize, script: usize) {
+        let it = &self.devices[device];
+        let is_here = |task: &TaskId| it.core.as_ref().is_some_and(|core| core.view().keeps(*task));
+        match self.tasks.get(&script).copied().filter(is_here) {
+            Some(task) => self.client(ClientOp::Reopen(task, device)),
+            None => self.submit_alone(device, script),
+        }
     }
 
     fn keeper_steps(&self, view: SchedulerView<'_>, open: &[TaskId]) -> Vec<KeeperStep> {
