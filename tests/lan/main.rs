@@ -8,6 +8,7 @@ mod away;
 mod cancel;
 mod checkpoints;
 mod clock;
+mod commuter;
 mod cookbook;
 mod copies;
 mod diagnosis;
