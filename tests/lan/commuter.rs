@@ -73,8 +73,8 @@ fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
     lan.hosts[LAPTOP].run("rc-node policy pause");
     let submit = |seconds| {
         let id =
-            lan.hosts[NAS].run(&format!("rc-node submit -o id --max-retries 0 -- sh -c 'sleep {seconds} || exit 9'"));
-        wait_for(&lan, LAPTOP, &format!("rc-node ps | grep -v pending | grep 'sleep {seconds}'"));
+            lan.hosts[NAS].run(&format!("rc-node exec --detach --max-retries 0 -- sh -c 'sleep {seconds} || exit 9'"));
+        wait_for(&lan, LAPTOP, &format!("rc-node show {id} | grep running"));
         id
     };
     let tasks = [submit(20), submit(100)];
@@ -156,11 +156,12 @@ fn a_change_on_the_laptop_changes_only_what_it_names() {
         let open = lan.devices[NAS].get("/v1/tasks?open_of=task_schedule")?;
         (open.as_array().map(Vec::len) == Some(2)).then_some(()).ok_or(open.to_string())
     });
-    wait_for(
-        &lan,
-        NAS,
-        "rc-node ps --status running | grep -c second | grep -x 2 && ! rc-node ps --status running | grep first",
-    );
+    until("two replicas of the second command, and no other", PATIENCE, || {
+        let view = lan.devices[NAS].get("/v1/services/s")?;
+        let is_new = |replica: &Value| replica["state"] == "ready" && replica["revision"] == view["revision"];
+        let is_done = view["tasks"].as_array().is_some_and(|all| all.len() == 2 && all.iter().all(is_new));
+        is_done.then_some(()).ok_or(view.to_string())
+    });
 }
 
 #[test]

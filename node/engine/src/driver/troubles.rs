@@ -5,7 +5,8 @@ use super::handle::NodeHandle;
 use rc_node_model::reports::DriverError;
 use rc_node_notify::{DevicePresence, Notifier, TaskEnd, WatchedDevice};
 use rc_scheduler::{
-    DeviceId, DeviceRecord, ErrorClass, Incarnation, Liveness, Role, SchedulerEvent, SchedulerView, TaskId, TaskVerdict,
+    DeviceId, DeviceRecord, ErrorClass, Fact, Incarnation, Liveness, Role, SchedulerEvent, SchedulerView, TaskId,
+    TaskVerdict,
 };
 use std::collections::BTreeMap;
 
@@ -15,6 +16,9 @@ pub(crate) const ALERT_CELL: &str = "alert/";
 /// Passes an event on. An end is stored with the task's own, so that a restart between the two cannot lose it.
 pub(super) fn note(notifier: &Notifier, event: &SchedulerEvent, view: SchedulerView<'_>, disk: &mut DiskWriter) {
     let end = match *event {
+        SchedulerEvent::Settled { task } | SchedulerEvent::Alert { task, .. } if may_be_well_elsewhere(task, view) => {
+            None
+        }
         SchedulerEvent::Settled { task } if notifier.has_targets() => settled(notifier, task, view),
         SchedulerEvent::Alert { task, .. } => {
             notifier.task_alerted(task, view.record(task).map_or(0, |record| record.resolve().round))
@@ -25,6 +29,14 @@ pub(super) fn note(notifier: &Notifier, event: &SchedulerEvent, view: SchedulerV
     if let Some(end) = end {
         disk.put_cell(&format!("{ALERT_CELL}{}", end.name), &serde_json::to_vec(&end).unwrap_or_default());
     }
+}
+
+/// Whether this device hears nobody, and has ended a task without a result that another device may still be running.
+fn may_be_well_elsewhere(task: TaskId, view: SchedulerView<'_>) -> bool {
+    let Some(record) = view.record(task).filter(|_| view.hears_nobody()) else { return false };
+    let is_closed = |epoch| record.facts().any(|fact| matches!(fact, Fact::Closed(closed) if closed.epoch == epoch));
+    let is_held = |fact: &Fact| matches!(fact, Fact::Leased(it) if it.to != view.me() && it.epoch > record.resolve().floor && !is_closed(it.epoch));
+    record.resolve().good.is_none() && record.facts().any(is_held)
 }
 
 fn settled(notifier: &Notifier, task: TaskId, view: SchedulerView<'_>) -> Option<TaskEnd> {
