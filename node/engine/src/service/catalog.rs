@@ -3,7 +3,6 @@
 use super::ClusterService;
 use super::accept::accept;
 use crate::node::api::NodeApi;
-use rc_node_base::clock;
 use rc_node_base::names::{composed, is_same};
 use rc_node_model::api::{AcceptedView, InvalidRequest, TaskRequests, parse_tasks};
 use rc_node_model::catalog::{
@@ -56,10 +55,11 @@ impl<N: NodeApi> Catalog<'_, N> {
         &self,
         name: &str,
         edit: EntryEdit,
+        now_ms: u64,
     ) -> Result<(CatalogEntries<K>, EntryStamps), ApiProblem> {
         let (reports, _) = self.0.node().open_of(K::TASK_TYPE.to_owned()).await?;
         let history = histories(reports.iter()).remove(&composed(name)).unwrap_or_default();
-        Ok((newest_entries(reports.iter()), history.stamps_after(edit, clock::now().wall_ms)))
+        Ok((newest_entries(reports.iter()), history.stamps_after(edit, now_ms)))
     }
 
     /// Stores an entry beside the others of its name.

@@ -51,7 +51,7 @@ impl<N: NodeApi> ClusterService<N> {
         if times.next(now_ms).is_none() {
             return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
         }
-        let (all, stamps) = self.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define).await?;
+        let (all, stamps) = self.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define, now_ms).await?;
         let older = all.get(&request.name);
         if older.is_none() && all.len() >= SCHEDULES_MAX {
             return Err(
@@ -155,7 +155,7 @@ impl<N: NodeApi> ClusterService<N> {
     }
 
     async fn edit_schedule(&self, name: &str, edit: EntryEdit) -> Result<(ScheduleEntry, EntryStamps), ApiProblem> {
-        let (all, stamps) = self.catalog().begin_edit(name, edit).await?;
+        let (all, stamps) = self.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
         Ok((take_entry(all, name, |text| ApiProblem::new(ErrorCode::NoSchedule, text))?, stamps))
     }
 

@@ -36,7 +36,7 @@ impl<N: NodeApi> ClusterService<N> {
 
     async fn edit_service(&self, name: &str, edit: EntryEdit) -> Result<(ServiceEntry, EntryStamps), ApiProblem> {
         clock::confirmed().await;
-        let (all, stamps) = self.catalog().begin_edit(name, edit).await?;
+        let (all, stamps) = self.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
         Ok((take_entry(all, name, ApiProblem::service_not_found)?, stamps))
     }
 
@@ -49,7 +49,7 @@ impl<N: NodeApi> ClusterService<N> {
         let (template, what) = template::of(self, &name, &request.task, &options).await?;
         let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
         clock::confirmed().await;
-        let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit).await?;
+        let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit, clock::now().wall_ms).await?;
         let before = all.remove(&name);
         if all.len() >= SERVICES_MAX {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
