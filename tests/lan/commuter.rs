@@ -72,8 +72,9 @@ fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
     lan.hosts[LAPTOP].hide("sleep");
     lan.hosts[LAPTOP].run("rc-node policy pause");
     let submit = |seconds| {
-        let id =
-            lan.hosts[NAS].run(&format!("rc-node exec --detach --max-retries 0 -- sh -c 'sleep {seconds} || exit 9'"));
+        let id = lan.hosts[NAS].run(&format!(
+            "rc-node exec --detach --max-retries 0 -- sh -c 'test -x /usr/bin/sleep || exit 9; sleep {seconds}'"
+        ));
         wait_for(&lan, LAPTOP, &format!("rc-node show {id} | grep running"));
         id
     };

@@ -104,7 +104,7 @@ pub(super) fn during_an_update(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = services::service(seed, FaultClass::Partition, 4, 3, 4);
     for script in scenario.scripts.values_mut() {
         let is_new = rc_scheduler::service::ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 2);
-        script.fails_on = is_new.then_some(LAPTOP);
+        (script.away, script.fails_on) = (Some(LAPTOP), is_new.then_some(LAPTOP));
     }
     services::define(&mut scenario, services::step(1), 1, 2, 3);
 

@@ -9,7 +9,7 @@ use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{AttemptPattern, ServiceRole, TaskScript};
 use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
-use rc_scheduler::{Backoff, RetryPolicy, TaskSpec, TimeSpan};
+use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
 /// Time between two changes, at the end of which the replicas are counted.
 const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
@@ -54,7 +54,7 @@ pub(crate) fn replica(revision: u64, number: u32) -> TaskSpec {
             backoff: Backoff::Exponential,
             base_delay: TimeSpan::from_secs(1),
             max_delay: TimeSpan::from_secs(300),
-            retry_on: None,
+            retry_on: Some(ErrorClass::ALL.iter().copied().collect()),
             crash_limit: 0,
         },
         ..TaskSpec::default()

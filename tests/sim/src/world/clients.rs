@@ -195,7 +195,9 @@ impl SimWorld {
 
     /// Reads every accepted task and batch at every device; the answers are collected in `reads` and `batch_reads`.
     pub fn read_everything(&mut self) {
-        let tasks: Vec<TaskId> = self.oracle.accepted.keys().copied().collect();
+        // The tasks of a year are more than a device asks the others about at once.
+        let is_left_out = |task: &TaskId| self.has_catalog() && self.oracle.purged.contains_key(task);
+        let tasks: Vec<TaskId> = self.oracle.accepted.keys().copied().filter(|task| !is_left_out(task)).collect();
         for task in tasks {
             for device in 0..self.n() {
                 self.queue.push(self.now + device as u64 * MS, SimEvent::Client(ClientOp::Read(task, device)));

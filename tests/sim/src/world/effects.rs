@@ -127,6 +127,9 @@ impl SimWorld {
                     invariants::numbered(self, device, task, f.number);
                 }
             }
+            // A device that has forgotten its purge gets the record back from one that was away for months.
+            Fact::Leased(f)
+                if self.oracle.purged.contains_key(&task) && self.oracle.leases.contains_key(&(task, f.epoch)) => {}
             Fact::Leased(f) if f.by == me => {
                 self.stats.leases += 1;
                 self.oracle.leases.insert((task, f.epoch), written);
@@ -263,7 +266,9 @@ impl SimWorld {
         self.stats.beside_orphans += u64::from(runs_beside_orphan);
         let mut error = self.scripts[script].error(start.attempt);
         if self.scripts[script].fails_on == Some(device) {
-            error = error.or(Some(ErrorClass::Network));
+            // A program that lacks its network fails by itself.
+            let is_away = self.scripts[script].away == Some(device);
+            error = error.or(Some(if is_away { ErrorClass::Task } else { ErrorClass::Network }));
         }
         let is_unable = self.scripts[script].unable_on == Some(device);
         if is_unable {
