@@ -5,7 +5,7 @@ use crate::core::Scheduler;
 use crate::id::TaskId;
 use crate::record::{Fact, FactKey, LeasedFact, ResolvedState, TaskVerdict};
 use crate::service::is_replica;
-use crate::session::Absence;
+use crate::session::{Absence, PeerSession};
 use crate::store::RecordEntry;
 
 impl Scheduler {
@@ -44,7 +44,9 @@ impl Scheduler {
     /// Whether the attempt here, whose lease followed so many losses, wins over a higher lease of another device.
     fn wins_over(&self, entry: &RecordEntry, state: &ResolvedState<'_>, rival: &LeasedFact, losses: u32) -> bool {
         let was_alone = self.peers.absence() == Absence::Alone;
-        let was_rival_away = self.peers.inc_of(rival.to) > Some(rival.to_inc);
+        // A third device may pass the lease on before its holder's hello arrives.
+        let is_rival_lost = !was_alone && self.peers.get(rival.to).is_some_and(PeerSession::is_confirmed_lost);
+        let was_rival_away = is_rival_lost || self.peers.inc_of(rival.to) > Some(rival.to_inc);
         let is_rival_over = state.closed.is_some() && state.good.is_none();
         if is_replica(entry.spec()) {
             is_rival_over || (was_alone, losses) < (was_rival_away, rival.losses)

@@ -17,7 +17,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         let is_set_aside = world.oracle.told.range((*task, round + 1)..=(*task, u32::MAX)).next().is_some();
 
         for device in (0..world.n()).filter(|device| is_kept(*device)) {
-            match world.reads.get(&(*task, device)) {
+            match world.reads.get(&(*task, device)).filter(|status| status.is_terminal()) {
                 None | Some(Status::Completed) => {}
                 Some(Status::Cancelled) if is_set_aside && world.oracle.cancels.contains_key(task) => {}
                 Some(status) => {
