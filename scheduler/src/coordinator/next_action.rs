@@ -232,10 +232,16 @@ impl DecisionInputs<'_> {
 
     /// When a split has just ended, the holder of an earlier lease that is still open may keep its attempt (rule 27c).
     fn earlier_holder_may_answer_until(&self) -> Option<MonoTime> {
-        let until = Some(self.peers.returned()? + self.env.config().beat).filter(|until| self.env.now() < *until)?;
         let (record, current) = (self.entry.record(), self.state.lease?.epoch);
-        let is_open = |it: &LeasedFact| it.epoch < current && it.to != self.env.me() && record.close_of(it).is_none();
-        record.leases().any(is_open).then_some(until)
+        let is_open = |it: &&LeasedFact| it.epoch < current && it.to != self.env.me() && record.close_of(it).is_none();
+        // The later lease may have come through a third device, before the return of its granter.
+        let since = |it: &LeasedFact| {
+            let is_online = self.peers.is_online_as(self.env, it.to, it.to_inc);
+            self.peers.returned().max(is_online.then(|| self.entry.seen().lease()))
+        };
+
+        let until = record.leases().filter(is_open).filter_map(since).max()? + self.env.config().beat;
+        (self.env.now() < until).then_some(until)
     }
 
     /// Whether no other device can store anything of the task: neither a host of replicas nor another device that it
