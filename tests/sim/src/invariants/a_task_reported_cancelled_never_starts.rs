@@ -15,6 +15,10 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
         .next_back()
         .and_then(|(_, told)| told.iter().find(|told| told.status == Status::Cancelled));
     let Some(told) = last else { return Ok(()) };
+    if rc_scheduler::service::is_replica(&start.spec) && world.oracle.purged.contains_key(&start.task) {
+        // Its service has grown again, and the key names another task.
+        return Ok(());
+    }
     let core = world.devices[started.device].core.as_ref();
     let round = core.and_then(|core| core.view().record(start.task).map(|record| record.resolve().round));
     if round > Some(told.settled.round) {

@@ -137,7 +137,12 @@ impl SimWorld {
         let is_here = |task: &TaskId| it.core.as_ref().is_some_and(|core| core.view().keeps(*task));
         match self.tasks.get(&script).copied().filter(is_here) {
             Some(task) => self.client(ClientOp::Reopen(task, device)),
-            None => self.submit_alone(device, script),
+            None => {
+                self.oracle
+                    .reopens
+                    .extend(self.tasks.get(&script).filter(|task| self.oracle.purged.contains_key(task)));
+                self.submit_alone(device, script);
+            }
         }
     }
 
