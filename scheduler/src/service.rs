@@ -4,7 +4,10 @@
 mod keeper;
 mod stage;
 
-pub use keeper::{KeeperStep, ReplicaState, StoredService, keeper_steps, keeper_turn, lacking_devices};
+pub use keeper::{
+    KeeperStep, ReplicaState, StoredService, is_on_standby, keeper_steps, keeper_turn, lacking_devices,
+    may_be_well_elsewhere,
+};
 pub use stage::{ReplicaStage, TRIAL_MS};
 
 use crate::device::Capacity;
@@ -94,6 +97,6 @@ pub fn could_run(spec: &TaskSpec, record: &DeviceRecord) -> bool {
 }
 
 /// Whether a device takes work, or will when its own tasks use less of its CPU.
-fn is_available(has: &Capacity) -> bool {
+pub(crate) fn is_available(has: &Capacity) -> bool {
     has.blocked.iter().all(|by| *by == Blocked::Busy)
 }

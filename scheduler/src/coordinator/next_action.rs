@@ -3,6 +3,7 @@
 
 use super::Coordinator;
 use super::crash::crashed_too_often;
+use crate::catalog::ENTRY_TYPES;
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
 use crate::holder::{LeaseHolder, LeasePhase};
@@ -11,7 +12,7 @@ use crate::record::{
     AttemptOutcome, ClosedFact, CommittedFact, DepDone, Fact, LeaseEnd, LeasedFact, ResolvedState, TaskVerdict,
 };
 use crate::replication::{push_targets, rendezvous};
-use crate::service::{DEFINITION_TYPE, is_replica};
+use crate::service::is_replica;
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::RecordEntry;
 use crate::task::ErrorClass;
@@ -199,7 +200,7 @@ impl DecisionInputs<'_> {
         }
         let duty = match (end, state.lease) {
             // No device runs it, and in the queue it would wake this one twice a second.
-            (AttemptState::NoLease, _) if entry.spec().task_type == DEFINITION_TYPE => NextAction::Nothing,
+            (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
             (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
@@ -215,6 +216,9 @@ impl DecisionInputs<'_> {
         {
             return duty;
         }
+        if let Some(until) = self.earlier_holder_may_answer_until().filter(|_| duty == NextAction::Lease) {
+            return NextAction::Wait(until);
+        }
         match self.peers.is_cut_off_until(self.env).filter(|_| !is_replica(entry.spec())) {
             // The others go on with the task, unless it has only been here.
             Some(until)
@@ -224,6 +228,20 @@ impl DecisionInputs<'_> {
             }
             _ => duty,
         }
+    }
+
+    /// When a split has just ended, the holder of an earlier lease that is still open may keep its attempt (rule 27c).
+    fn earlier_holder_may_answer_until(&self) -> Option<MonoTime> {
+        let (record, current) = (self.entry.record(), self.state.lease?.epoch);
+        let is_open = |it: &&LeasedFact| it.epoch < current && it.to != self.env.me() && record.close_of(it).is_none();
+        // The later lease may have come through a third device, before the return of its granter.
+        let since = |it: &LeasedFact| {
+            let is_online = self.peers.is_online_as(self.env, it.to, it.to_inc);
+            self.peers.returned().max(is_online.then(|| self.entry.seen().lease()))
+        };
+
+        let until = record.leases().filter(is_open).filter_map(since).max()? + self.env.config().beat;
+        (self.env.now() < until).then_some(until)
     }
 
     /// Whether no other device can store anything of the task: neither a host of replicas nor another device that it

@@ -6,9 +6,13 @@ use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
 use crate::task::{ErrorClass, TaskSpec};
-use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, SchedulerView};
+use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, PeerSnapshot, SchedulerView};
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+
+/// Most devices that check each due time of a schedule. Each of them asks all others.
+const ACTING_MAX: usize = 8;
 
 /// A version of a service's definition.
 #[derive(Clone, Copy, Debug)]
@@ -21,15 +25,17 @@ pub struct StoredService {
     pub replicas: usize,
 }
 
-/// A change to the tasks of a service.
+/// A change to the tasks of a service, or of another entry of the catalog.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum KeeperStep {
     /// Submit the replica with this number of the definition that this task stores; retry it if it has ended.
     Start(TaskId, u32),
     /// Cancel a replica, or remove a definition.
     Cancel(TaskId),
-    /// Cancel a replica without a definition, unless that arrives soon.
+    /// Cancel a replica without a definition, or a replaced version of an entry, unless more is known soon.
     CancelOrphan(TaskId),
+    /// Store the definition that this task has again, with the latest setting (rule 34a).
+    Merge(TaskId),
 }
 
 impl KeeperStep {
@@ -74,7 +80,7 @@ impl<'a> ReplicaState<'a> {
         let lease = state.lease.filter(|_| state.closed.is_none());
         let holder = lease.and_then(|lease| online(view).find(|record| record.device == lease.to));
         let note = holder.and_then(|record| listed_replicas(&record.capacity).find(|(other, _)| *other == id));
-        let is_ready = note.is_some_and(|(_, note)| READY_WORDS.iter().any(|word| note.starts_with(word)));
+        let is_ready = note.is_some_and(|(_, note)| is_ready_note(note));
         let stage = note.map_or(ReplicaStage::Trial, |(_, note)| ReplicaStage::of_note(note));
         // In the first attempt, a device that lacks the program only hands the task on.
         let is_first = state.lease.is_none_or(|lease| lease.attempt == 1);
@@ -125,11 +131,43 @@ pub fn keeper_turn(view: SchedulerView<'_>) -> usize {
     crate::schedule::turn(view.me(), keepers(view), TaskId::default())
 }
 
-/// The devices to which this one sends the record of a definition or a replica (rule 33c).
-pub fn lacking_devices(view: SchedulerView<'_>, task: TaskId) -> impl Iterator<Item = DeviceId> {
-    let first = keepers(view).max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
-    let is_concerned = move |device: DeviceId| first == Some(view.me()) || first == Some(device);
-    keepers(view).filter(move |to| *to != view.me() && is_concerned(*to) && !view.is_stored_by(task, *to))
+/// The pairs of a task and a device to which this one sends its record: for replicas, and for the versions of entries
+/// (rule 33c).
+pub fn lacking_devices(view: SchedulerView<'_>, tasks: impl Iterator<Item = TaskId>) -> Vec<(TaskId, DeviceId)> {
+    let all: Vec<_> = keepers(view).collect();
+    let first = all.iter().copied().max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
+    // The first one may have a version that passes on only services.
+    let is_accepted =
+        |task| view.record(task).and_then(|it| it.resolve().submitted).is_some_and(|it| it.by == view.me());
+    let is_concerned = |task, device| first == Some(view.me()) || first == Some(device) || is_accepted(task);
+
+    let pairs = tasks.flat_map(|task| all.iter().map(move |to| (task, *to)));
+    pairs.filter(|(task, to)| *to != view.me() && is_concerned(*task, *to) && !view.is_stored_by(*task, *to)).collect()
+}
+
+/// Whether so many devices that act on schedules are before this one in line that it need not look (rule 32).
+#[must_use]
+pub fn is_on_standby(view: SchedulerView<'_>, stored_as: TaskId) -> bool {
+    view.peers().nth(ACTING_MAX - 1).is_some()
+        && crate::schedule::turn(view.me(), keepers(view), stored_as) >= ACTING_MAX
+}
+
+/// Whether this device hears nobody, and an offline device may run a replica of the service: it had a ready one when it
+/// was last heard, or has not been heard since the start. Then a failure here says nothing about the service (rule 33i).
+#[must_use]
+pub fn may_be_well_elsewhere(view: SchedulerView<'_>, replicas: &[ReplicaState<'_>]) -> bool {
+    let may_have = |peer: &PeerSnapshot<'_>, it: &ReplicaState<'_>| {
+        let is_ready = |(id, note): (ReplicaId<'_>, &String)| id.service == it.id.service && is_ready_note(note);
+        peer.record.is_some_and(|record| {
+            listed_replicas(&record.capacity).any(is_ready) || peer.rtt.is_none() && could_run(it.spec, record)
+        })
+    };
+    let mut others = view.peers().filter(|peer| !view.members().has_left(peer.device));
+    view.hears_nobody() && others.any(|peer| replicas.iter().any(|it| may_have(&peer, it)))
+}
+
+fn is_ready_note(note: &str) -> bool {
+    READY_WORDS.iter().any(|word| note.starts_with(word))
 }
 
 /// The next steps for one service. `versions` are its definitions, the newest last.
@@ -149,6 +187,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready && !has_died(it)).count());
 
     let before = older.iter().rfind(|version| version.revision != newest.revision);
+    let before = before.filter(|_| !may_be_well_elsewhere(view, all));
     let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
     let has_moved = staying.iter().any(|it| it.has_moved);
     let fails = |it: &&ReplicaState<'_>| has_died(it) || it.is_own_failure || it.failure.is_some() && !has_moved;

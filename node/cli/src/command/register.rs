@@ -53,11 +53,11 @@ pub(super) async fn register(
 
 pub(super) async fn unregister(place: &NodePaths, name: &str) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let all =
-        catalog::versions::<ModuleKind>(&mut session, name, format!("no module is registered as {name:?}")).await?;
+    let missing = format!("no module is registered as {name:?}");
+    let (history, _) = catalog::find::<ModuleKind>(&mut session, name, missing).await?;
     let removal = BreakageQuery { task_type: Some(name.to_owned()), ..BreakageQuery::default() };
     breakage::confirm(&mut session.client, &removal).await?;
-    catalog::remove(&mut session, all).await?;
+    catalog::remove::<ModuleKind>(&mut session, name, &history).await?;
     Ok(ExitKind::Ok.code())
 }
 

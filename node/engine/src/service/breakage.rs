@@ -126,8 +126,8 @@ impl<N: NodeApi> ClusterService<N> {
             // Work that this device cannot convert now is broken already.
             jobs.extend(self.scheduled_job(name, &self.catalog().payload(&entry).await?, names).await.ok());
         }
-        for (name, versions) in self.all_services().await? {
-            let template = self.catalog().payload(&versions.newest).await?;
+        for (name, entry) in self.catalog().list::<ServiceKind>().await? {
+            let template = self.catalog().payload(&entry).await?;
             let tasks = Vec::from_iter(template.task(ReplicaId { service: &name, revision: 0, number: 0 }));
             jobs.push(StandingJob { kind: ServiceKind::NOUN, name, tasks, task_types: Vec::new() });
         }

@@ -9,14 +9,14 @@ use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{AttemptPattern, ServiceRole, TaskScript};
 use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
-use rc_scheduler::{Backoff, RetryPolicy, TaskSpec, TimeSpan};
+use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
 /// Time between two changes, at the end of which the replicas are counted.
 const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
-const FOR_EVER: TrueMicros = 100_000 * SECOND;
+pub(crate) const FOR_EVER: TrueMicros = 100_000 * SECOND;
 
 /// The time of the change with this number.
-const fn step(number: u64) -> TrueMicros {
+pub(super) const fn step(number: u64) -> TrueMicros {
     CALM_BEFORE + number * STEP
 }
 
@@ -26,7 +26,13 @@ fn add(scenario: &mut Scenario, role: ServiceRole, script: TaskScript) -> &mut T
 }
 
 /// A user stores a definition at a device.
-fn define(scenario: &mut Scenario, at: TrueMicros, device: usize, revision: u64, replicas: usize) -> &mut TaskScript {
+pub(super) fn define(
+    scenario: &mut Scenario,
+    at: TrueMicros,
+    device: usize,
+    revision: u64,
+    replicas: usize,
+) -> &mut TaskScript {
     let spec = TaskSpec { task_type: DEFINITION_TYPE.to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::default() };
     add(
         scenario,
@@ -35,29 +41,34 @@ fn define(scenario: &mut Scenario, at: TrueMicros, device: usize, revision: u64,
     )
 }
 
+/// The task of a replica.
+pub(crate) fn replica(revision: u64, number: u32) -> TaskSpec {
+    TaskSpec {
+        task_type: "sleep".to_owned(),
+        timeout: TimeSpan(2 * FOR_EVER),
+        idempotency_key: Some(ReplicaId { service: "web", revision, number }.to_string()),
+        side_effects: true,
+        required_permissions: [SERVE_PERMISSION.to_owned()].into(),
+        retry: RetryPolicy {
+            max_retries: u32::MAX,
+            backoff: Backoff::Exponential,
+            base_delay: TimeSpan::from_secs(1),
+            max_delay: TimeSpan::from_secs(300),
+            retry_on: Some(ErrorClass::ALL.iter().copied().collect()),
+            crash_limit: 0,
+        },
+        ..TaskSpec::default()
+    }
+}
+
 /// Devices with a service of revision 1, and the replicas of the revisions up to 3, of which the last always fails.
-fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
+pub(super) fn service(seed: u64, class: FaultClass, devices: usize, replicas: usize, steps: u64) -> (Scenario, SimRng) {
     let (mut scenario, mut rng) = stage(seed, class, devices, steps * STEP / SECOND);
     scenario.scripts.clear();
     scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (3, (0..devices).collect()));
     define(&mut scenario, step(0), 0, 1, replicas);
     for (revision, number) in (1..=3).flat_map(|revision| (0..8).map(move |number| (revision, number))) {
-        let spec = TaskSpec {
-            task_type: "sleep".to_owned(),
-            timeout: TimeSpan(2 * FOR_EVER),
-            idempotency_key: Some(ReplicaId { service: "web", revision, number }.to_string()),
-            side_effects: !seed.is_multiple_of(7),
-            required_permissions: [SERVE_PERMISSION.to_owned()].into(),
-            retry: RetryPolicy {
-                max_retries: u32::MAX,
-                backoff: Backoff::Exponential,
-                base_delay: TimeSpan::from_secs(1),
-                max_delay: TimeSpan::from_secs(300),
-                retry_on: None,
-                crash_limit: 0,
-            },
-            ..TaskSpec::default()
-        };
+        let spec = TaskSpec { side_effects: !seed.is_multiple_of(7), ..replica(revision, number) };
         let fails = (AttemptPattern::Retry(u32::MAX), rng.between(4, 8) * SECOND);
         let (plot, length) = if revision == 3 { fails } else { (AttemptPattern::Ok, FOR_EVER) };
         add(&mut scenario, ServiceRole::Replica, TaskScript { spec, length, plot, ..Scenario::nothing() });

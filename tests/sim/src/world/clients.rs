@@ -116,6 +116,17 @@ impl SimWorld {
         self.ask(device, ClientCommandKind::Submit(script), UserCommand::Submit { tasks, disks: None });
     }
 
+    /// A device withdraws a task of its schedule.
+    pub(crate) fn withdraw(&mut self, device: usize, task: TaskId) {
+        self.oracle.cancels.entry(task).or_insert(self.now);
+        self.next_command += 1;
+        let (id, now) = (self.next_command, self.devices[device].clock.read(self.now));
+        self.pending
+            .insert(id, PendingClientCommand { device, kind: ClientCommandKind::Cancel(task), since: self.now });
+        self.devices[device].core.iter_mut().for_each(|core| core.withdraw(now, id, task));
+        self.drain(device);
+    }
+
     fn ask(&mut self, device: usize, kind: ClientCommandKind, command: UserCommand) {
         self.next_command += 1;
         let id = self.next_command;
@@ -184,7 +195,9 @@ impl SimWorld {
 
     /// Reads every accepted task and batch at every device; the answers are collected in `reads` and `batch_reads`.
     pub fn read_everything(&mut self) {
-        let tasks: Vec<TaskId> = self.oracle.accepted.keys().copied().collect();
+        // The tasks of a year are more than a device asks the others about at once.
+        let is_left_out = |task: &TaskId| self.has_catalog() && self.oracle.purged.contains_key(task);
+        let tasks: Vec<TaskId> = self.oracle.accepted.keys().copied().filter(|task| !is_left_out(task)).collect();
         for task in tasks {
             for device in 0..self.n() {
                 self.queue.push(self.now + device as u64 * MS, SimEvent::Client(ClientOp::Read(task, device)));

@@ -64,6 +64,9 @@ impl SimWorld {
             Effect::Continue { task, epoch, later } => {
                 self.oracle.began.insert((task, later), epoch);
                 self.devices[device].executor.continue_as(task, epoch, later);
+                if let Some(run) = self.devices[device].executor.runs.get(&(task, later)) {
+                    self.queue.push(run.at, SimEvent::Stage { device, task, epoch: later, stamp: run.stamp });
+                }
             }
             Effect::Reply { id, reply } => self.reply(device, id, reply),
             Effect::Notify(notice) => match notice {
@@ -124,6 +127,9 @@ impl SimWorld {
                     invariants::numbered(self, device, task, f.number);
                 }
             }
+            // A device that has forgotten its purge gets the record back from one that was away for months.
+            Fact::Leased(f)
+                if self.oracle.purged.contains_key(&task) && self.oracle.leases.contains_key(&(task, f.epoch)) => {}
             Fact::Leased(f) if f.by == me => {
                 self.stats.leases += 1;
                 self.oracle.leases.insert((task, f.epoch), written);
@@ -260,7 +266,9 @@ impl SimWorld {
         self.stats.beside_orphans += u64::from(runs_beside_orphan);
         let mut error = self.scripts[script].error(start.attempt);
         if self.scripts[script].fails_on == Some(device) {
-            error = error.or(Some(ErrorClass::Network));
+            // A program that lacks its network fails by itself.
+            let is_away = self.scripts[script].away == Some(device);
+            error = error.or(Some(if is_away { ErrorClass::Task } else { ErrorClass::Network }));
         }
         let is_unable = self.scripts[script].unable_on == Some(device);
         if is_unable {
@@ -279,8 +287,9 @@ impl SimWorld {
         if let Some(speed) = self.devices[device].capacity.speed_permille {
             length = length * 1_000 / u64::from(speed);
         }
-        // A replica never ends otherwise.
-        let cannot_start = self.scripts[script].in_service.is_some() && self.scripts[script].fails_on == Some(device);
+        // A replica never ends otherwise, and a device that is away lacks the network.
+        let fails_at_once = self.scripts[script].in_service.is_some() || self.scripts[script].away.is_some();
+        let cannot_start = fails_at_once && self.scripts[script].fails_on == Some(device);
         let neighbours = self.devices[device].executor.runs.values().filter(|run| run.outcome.is_ok());
         let used: u64 = neighbours.filter_map(|run| self.scripts[run.script].hunger_bytes).sum();
         let is_starved = self.scripts[script].hunger_bytes.map(|own| own + used)

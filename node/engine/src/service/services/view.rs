@@ -73,7 +73,7 @@ async fn awaited<N: NodeApi>(node: &N, task: TaskId, seen: &SeenReplica, options
 
 /// Whether a service may only run on devices that have left. Its replicas then fail at once, and none is there to ask.
 async fn is_deserted<N: NodeApi>(service: &ClusterService<N>, name: &str) -> Option<bool> {
-    let template = service.catalog().payload(&service.service_named(name).await.ok()?.newest).await.ok()?;
+    let template = service.catalog().payload(&service.service_named(name).await.ok()?).await.ok()?;
     let (only, peers) = (template.spec()?.requirements.only_devices, service.node().peers().await.ok()?);
     Some(!only.is_empty() && !peers.iter().any(|peer| only.contains(&peer.id)))
 }
