@@ -422,6 +422,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },
     Scene { name: "service-in-a-split", about: "a service is changed on both sides", draw: services::a_split },
     Scene { name: "away-with-tasks", about: "a laptop leaves, and fails the others' tasks", draw: away::with_tasks },
+    Scene { name: "away-for-seconds", about: "a laptop is cut off while the others work", draw: away::for_seconds },
     Scene { name: "away-with-a-schedule", about: "a laptop leaves during a run", draw: away::with_a_schedule },
     Scene { name: "away-with-a-service", about: "a laptop leaves, and runs the replicas", draw: away::with_a_service },
     Scene {

@@ -46,7 +46,7 @@ mutations! {
         "session/lost.rs": "peer.answered + self.env.config().dead" => "(if MUTANT { peer.heard } else { peer.answered }) + self.env.config().dead";
     }
 
-    "a device that is cut off takes over the work of the others" breaks "23" in Scene("cut-off") => {
+    "a device that is cut off takes over the work of the others" breaks "23" in Scene("away-for-seconds") => {
         "session/lost.rs": "        if !self.sync.alone {" => "        if MUTANT || !self.sync.alone {";
     }
 

@@ -56,6 +56,26 @@ pub(super) fn with_tasks(seed: u64) -> Scenario {
     scenario
 }
 
+/// The laptop loses its link for seconds, while the two others run tasks that outlast that.
+pub(super) fn for_seconds(seed: u64) -> Scenario {
+    let plan = RunPlan { devices: Some(3), tasks: Some(4), seconds: 120, ..RunPlan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(FaultClass::Partition));
+    scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (4, (0..3).collect()));
+
+    for script in scenario.scripts.values_mut() {
+        brief(script, 1, &mut rng);
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        (script.at, script.away) = (CALM_BEFORE, Some(LAPTOP));
+        (script.length, script.spec.timeout) = (60 * SECOND, TimeSpan::from_secs(600));
+        script.spec.requirements = Requirements::default();
+    }
+
+    let gone = CALM_BEFORE + 10 * SECOND;
+    rest_until(&mut scenario, gone + SECOND);
+    leave(&mut scenario, LAPTOP, gone..gone + rng.between(8, 40) * SECOND);
+    scenario
+}
+
 /// Only one device can do the runs of a schedule, and the first run may outlast two due times. The laptop leaves during
 /// it, for every second seed together with another device.
 pub(super) fn with_a_schedule(seed: u64) -> Scenario {
