@@ -106,11 +106,14 @@ pub(super) fn slow_link(seed: u64) -> Scenario {
     with_files(seed, 3, PHOTO, 60 * SECOND)
 }
 
-/// The commands are shorter than the pause between two recalls. The first device alone takes up to 3.6 s.
+/// The transfers fill the link, so a recall takes longer than a command. The first device alone takes up to 3.6 s.
 pub(super) fn short_commands_on_a_slow_link(seed: u64) -> Scenario {
     let mut scenario = slow_link(seed);
-    scenario.scripts.values_mut().for_each(|script| script.length = 300 * MS);
-    scenario.told_by = Some(BEGIN + 3_800 * MS);
+    scenario.scripts.values_mut().for_each(|script| (script.length, script.spec.extra) = (300 * MS, OF_MAP.into()));
+    for other in 1..3 {
+        put(&mut scenario, BEGIN + SECOND, InjectedFault::Latency(0, other, 800 * MS));
+    }
+    (scenario.class, scenario.told_by) = (FaultClass::Latency, Some(BEGIN + 5_400 * MS));
     scenario
 }
 
@@ -138,6 +141,6 @@ pub(super) fn busy_card(seed: u64) -> Scenario {
 pub(super) fn map_beside_a_busy_card(seed: u64) -> Scenario {
     let mut scenario = busy_card(seed);
     scenario.scripts.values_mut().for_each(|script| script.spec.extra = OF_MAP.into());
-    scenario.told_by = Some(BEGIN + 2_500 * MS);
+    scenario.told_by = Some(BEGIN + 2_900 * MS);
     scenario
 }
