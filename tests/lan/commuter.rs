@@ -10,6 +10,21 @@ const NAS: usize = 1;
 const PI: usize = 2;
 const FLAGS: [&str; 2] = ["--allow", "command,serve"];
 
+/// Takes the notifications that its host sends, and appends them to the file `told`.
+const RECEIVER: &str = r#"
+import http.server, os
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        with open("told", "ab") as told: told.write(self.rfile.read(int(self.headers["content-length"])) + b"\n")
+        self.send_response(204)
+        self.end_headers()
+server = http.server.socketserver.TCPServer(("127.0.0.1", 8099), Hook)
+os.closerange(0, 3)
+if os.fork() == 0:
+    Hook.log_message = lambda *_: None
+    server.serve_forever()
+"#;
+
 fn leave(lan: &Lan) {
     lan.net.link_down(LAPTOP);
     lan.see_each_other(&[LAPTOP], PATIENCE);
@@ -90,6 +105,33 @@ fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
     for (host, id) in [LAPTOP, NAS].into_iter().flat_map(|host| tasks.iter().map(move |id| (host, id))) {
         wait_for(&lan, host, &format!("rc-node wait {id}"));
     }
+}
+
+#[test]
+fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
+    rc_rig::needs!(Python);
+    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let laptop = &lan.hosts[LAPTOP];
+    laptop.write("receiver.py", RECEIVER);
+    laptop.run(
+        "python3 receiver.py && touch ~/told && rc-node notify add http://127.0.0.1:8099/ && rc-node policy pause",
+    );
+    laptop.hide("sleep");
+    let line = "sh -c 'test -x /usr/bin/sleep || exit 9; sleep 600'";
+    let task = lan.hosts[NAS].run(&format!("rc-node exec --detach --name theirs --max-retries 0 -- {line}"));
+    lan.hosts[NAS].run(&format!("rc-node serve add theirs -- {line}"));
+    lan.hosts[NAS].run("rc-node schedule add theirs 'every 10s' --late 5s --only-device barn -- true");
+    wait_for(&lan, LAPTOP, &format!("rc-node show {task} | grep running"));
+
+    leave(&lan);
+    laptop.run("rc-node policy resume");
+    assert_eq!(lan.devices[LAPTOP].result(&task, PATIENCE)["status"], "failed");
+    wait_for(&lan, LAPTOP, "rc-node serve ls | grep failing");
+    laptop.say("rc-node exec --name mine --max-retries 0 -- false");
+
+    wait_for(&lan, LAPTOP, "grep 'mine failed' told");
+    let told = laptop.run("cat told");
+    assert!(!told.contains("theirs"), "{told}");
 }
 
 #[test]
