@@ -208,6 +208,15 @@ fn a_flow_is_checked_for_files_that_cannot_arrive() {
 }
 
 #[test]
+fn a_result_is_named_as_in_the_command() {
+    on_node(|place| {
+        place.ok("echo 1 > a; rc-node exec --in a --out 'b [1]' -- cp a 'b [1]'");
+        place.ok("d=$(pwd -P); rc-node exec --in $d/a --out $d/c --out $d/e/ -- sh -c \"cp $d/a $d/c; mkdir -p $d/e; cp $d/a $d/e/f\"");
+        assert_eq!(place.ok("cat 'b [1]' c e/f"), "1\n1\n1\n");
+    });
+}
+
+#[test]
 fn every_verb_finds_an_input_by_its_absolute_path() {
     rc_rig::needs!(Python);
     on_node(|place| {

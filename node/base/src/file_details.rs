@@ -187,11 +187,11 @@ pub fn out_pattern(typed: &str) -> String {
     }
 }
 
-/// Whether a pattern of `out` matches a path. The plain name of a directory matches all that is below it, and `d/**`
-/// matches `d`, too.
+/// Whether a pattern of `out` matches a path. A plain name matches itself and all that is below it, whatever its
+/// characters, and `d/**` matches `d`, too.
 pub fn out_matches(pattern: &[u8], path: &[u8]) -> bool {
     fast_glob::glob_match(pattern, path)
-        || path.strip_prefix(pattern).is_some_and(|rest| rest.starts_with(b"/"))
+        || path.strip_prefix(pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"))
         || pattern.strip_suffix(b"/**").is_some_and(|dir| dir == path)
 }
 

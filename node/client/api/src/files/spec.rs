@@ -60,7 +60,7 @@ pub struct CommandSpec {
     pub here: PathBuf,
     /// Some results lie above that directory.
     pub saves_above: bool,
-    /// The inputs whose paths in the command are replaced. [`Self::placed`] sets it.
+    /// The inputs and results whose paths in the command are replaced. [`Self::placed`] sets it.
     pub moved: Vec<MovedInput>,
 }
 
@@ -107,6 +107,7 @@ impl CommandSpec {
             let what = "--data cannot be the command's own directory, which is writable";
             return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
+        let moved_outs = self.shorten_outs(naming);
         check_outs(&self.outs, naming.may_save_above)?;
 
         self.ins = naming.place(self.ins);
@@ -125,8 +126,25 @@ impl CommandSpec {
                 self.cwd.as_deref(),
             )
         };
-        self.moved = inputs.filter_map(moved).collect();
+        self.moved = inputs.filter_map(moved).chain(moved_outs).collect();
         self.nest()
+    }
+
+    /// Takes the current directory off the absolute paths of results, and returns the same change for the command.
+    fn shorten_outs(&mut self, naming: &super::InputNaming) -> Vec<MovedInput> {
+        let mut moved = Vec::new();
+        for out in self.outs.iter_mut().filter(|out| out.starts_with('/')) {
+            let Ok(current) = std::env::current_dir().map(|dir| format!("{}/", dir.display())) else { break };
+            let Some(below) = out.strip_prefix(&current).filter(|below| !below.is_empty()) else { continue };
+            let plain = |pattern: &str| pattern.trim_end_matches("/**").trim_end_matches('/').to_owned();
+            let change = naming.moved(Path::new(&plain(out)), &plain(below), self.cwd.as_deref());
+            // Otherwise the command may write to that path on the device.
+            if change.is_some() || !naming.command.contains(&current) {
+                *out = below.to_owned();
+                moved.extend(change);
+            }
+        }
+        moved
     }
 
     /// Moves the command down in its work directory, as far as paths that begin with `..` need it.
