@@ -96,6 +96,16 @@ fn a_removal_names_what_it_breaks_and_nothing_else() {
 }
 
 #[test]
+fn a_device_leaves_although_a_service_can_run_nowhere_else() {
+    let trio = Trio::start(&SERVING);
+    let barn = &trio.nodes[1];
+    must(barn, &["serve", "add", "web", "--only-devices", "barn", "--", "sleep", "600"]);
+
+    let said = must(barn, &["leave"]);
+    assert!(said.contains("only barn can run it") && said.contains("has left its cluster"), "{said}");
+}
+
+#[test]
 fn a_typo_that_was_seen_at_the_terminal_is_no_alarm() {
     rc_rig::needs!(Program("script"));
     let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());

@@ -78,7 +78,10 @@ async fn prepare(
                 (0, tasks, _) => {
                     progress.tell(&format!("handing the records of {} over to other devices", tasks_of(tasks)), "")
                 }
-                (running, ..) => progress.tell(&format!("waiting for {} to end here", tasks_of(running)), ""),
+                (running, ..) => progress.tell(
+                    &format!("waiting for {} to end here or to move; --force does not wait", tasks_of(running)),
+                    "",
+                ),
             }
         } else if told.others == 0 || is_stuck {
             if is_out(&session.client.call(PEERS.call()).await?) {

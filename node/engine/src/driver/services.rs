@@ -182,6 +182,15 @@ impl Driver {
         kept
     }
 
+    /// The number of replicas here that no other online device could run. They end only with the node.
+    pub(super) fn immovable_replicas(&self) -> usize {
+        let view = self.core.view();
+        let can_move = |spec| records(view).any(|other| other.device != view.me() && could_run(spec, other));
+        let is_here = |replica: &SeenReplica| replica.device == Some(view.me());
+        let stays = |task| view.spec(task).is_some_and(|spec| !can_move(spec));
+        self.seen_replicas().iter().filter(|(task, replica)| is_here(replica) && stays(**task)).count()
+    }
+
     /// A guest stores no records of others, and knows only the replicas that devices list.
     fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
         let (view, mut seen) = (self.core.view(), BTreeMap::new());
