@@ -28,6 +28,9 @@ fn a_program_that_is_ready_between_its_crashes_is_failing_everywhere() {
     let (list, doctor) = (attic.say(&["serve", "ls"]), attic.say(&["doctor"]));
     assert!(list.out.contains(" failing ") && list.err.contains(cause), "{list:?}");
     assert!(doctor.code == 1 && doctor.out.contains(&format!("problem: the service web fails: {cause}")), "{doctor:?}");
+    rc_rig::wait::until("peers names it", PATIENCE, || {
+        Some(attic.say(&["peers"]).err).filter(|said| said.contains(cause)).ok_or_else(String::new)
+    });
 }
 
 #[test]

@@ -22,8 +22,8 @@ use std::time::Duration;
 /// Events that change the list. Load changes have no event, so the list is also refreshed regularly.
 const CHANGES: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The list waits no longer for a device to report its store.
-const STORES_TIME_MAX: Duration = Duration::from_secs(1);
+/// The list waits no longer for a device to report its store and its services.
+const TROUBLES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
@@ -72,13 +72,14 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
     }
 }
 
-/// Names the troubles that the list does not show. Only people wait for the stores of all devices.
+/// Names the troubles that the list does not show. Only people wait for the answers of all devices.
 async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: OutputFormat) {
     let mut troubles: Vec<_> = peers.iter().flat_map(health::of_device).collect();
     if matches!(format, OutputFormat::Table | OutputFormat::Wide) {
-        let stores = TROUBLES.call().query(&TroublesQuery { topics: Some(TroubleTopic::Stores.word().to_owned()) });
+        let topics = [TroubleTopic::Stores, TroubleTopic::Services].map(TroubleTopic::word).join(",");
+        let asked = TROUBLES.call().query(&TroublesQuery { topics: Some(topics) });
         troubles
-            .extend(tokio::time::timeout(STORES_TIME_MAX, client.call(stores)).await.into_iter().flatten().flatten());
+            .extend(tokio::time::timeout(TROUBLES_TIME_MAX, client.call(asked)).await.into_iter().flatten().flatten());
     }
     for trouble in troubles.iter().filter(|trouble| trouble.kind != TroubleKind::DeviceOffline) {
         let mut text = trouble.text();
