@@ -66,6 +66,8 @@ fn a_removal_names_what_it_breaks_and_nothing_else() {
     must(attic, &["schedule", "add", "anywhere", "@yearly", "--", "true"]);
     must(attic, &["serve", "add", "bot", "--only-devices", "cellar", "--", "sleep", "600"]);
     must(attic, &["serve", "add", "web", "--secret", "SHARED", "--", "sleep", "600"]);
+    let set = rc_rig::device::finish(attic.command(&["secret", "set", "SHARED", "--force"]), b"another-long-value");
+    assert!(set.err.contains("keep the old value until `rc-node serve restart`: web\n"), "{set:?}");
     let broken = |node: &Device, args: &[&str]| {
         Vec::from_iter(must(node, args).lines().filter(|line| line.contains(" would ")).map(str::to_owned))
     };

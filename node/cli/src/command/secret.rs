@@ -10,8 +10,10 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{SecretRequest, SecretView};
-use rc_node_model::routes::{BreakageQuery, REMOVE_SECRET, SECRETS, SET_SECRET, SHARE_SECRET};
+use rc_node_model::catalog::CatalogKind;
+use rc_node_model::routes::{BREAKAGE, BreakageQuery, REMOVE_SECRET, SECRETS, SET_SECRET, SHARE_SECRET};
 use rc_node_model::secrets::{check_name, looks_secret};
+use rc_node_model::serve::ServiceKind;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -87,7 +89,11 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
         }
         let view = session.client.call(call).await?;
         match output {
-            OutputFormat::Table | OutputFormat::Wide => tell(&view, matches!(verb, SecretVerb::Rm { .. })),
+            OutputFormat::Table | OutputFormat::Wide => {
+                let is_new_value = matches!(verb, SecretVerb::Set(_));
+                let services = if is_new_value { services_with(&mut session, &view.name).await } else { Vec::new() };
+                tell(&view, matches!(verb, SecretVerb::Rm { .. }), &services);
+            }
             OutputFormat::Id => FormatPrinter::stdout(output).text(&format!("{}\n", view.name))?,
             format => FormatPrinter::stdout(format).json(&view)?,
         }
@@ -108,14 +114,22 @@ fn removal(verb: &SecretVerb) -> Option<BreakageQuery> {
     Some(BreakageQuery { secret: Some(name.clone()), kept_on, ..BreakageQuery::default() })
 }
 
-fn tell(view: &SecretView, is_removed: bool) {
+/// The services that use a secret.
+async fn services_with(session: &mut NodeSession, secret: &str) -> Vec<String> {
+    let removal = BreakageQuery { secret: Some(secret.to_owned()), ..BreakageQuery::default() };
+    let users = session.client.call(BREAKAGE.call().query(&removal)).await.unwrap_or_default();
+    users.into_iter().filter(|it| it.kind == ServiceKind::NOUN).map(|it| it.name).collect()
+}
+
+fn tell(view: &SecretView, is_removed: bool, stale_services: &[String]) {
     let (name, none) = (&view.name, &Vec::new());
-    let lines = [
+    let lines: [(_, &[String]); 6] = [
         (format!("{name} is {}", if is_removed { "removed from" } else { "for" }), &view.devices),
         ("it can also be used and changed from:".to_owned(), if is_removed { none } else { &view.submitters }),
         ("these devices get it when they are online:".to_owned(), if is_removed { none } else { &view.pending }),
         ("these schedules go on using it; check that they are yours:".to_owned(), &view.kept_schedules),
         ("these schedules do not get it until you add them again:".to_owned(), &view.stopped_schedules),
+        ("these services keep the old value until `rc-node serve restart`:".to_owned(), stale_services),
     ];
     for (text, list) in lines.iter().filter(|(_, list)| !list.is_empty()) {
         ProgressReporter::stderr().notice(&format!("{text} {}", list.join(", ")));

@@ -72,8 +72,8 @@ fn withheld(ctx: &TaskContext, name: &str, why: ReleaseError) -> TaskError {
             );
         }
         ReleaseError::NotApproved => format!(
-            "the task is not approved to use the secret {name}; submit it, or add its schedule again, on a device that \
-             `rc-node secret ls` names"
+            "the task is not approved to use the secret {name}; submit it, or add its schedule or service again, on a \
+             device that `rc-node secret ls` names"
         ),
     };
     TaskError::new(ErrorClass::PermissionDenied, message)
