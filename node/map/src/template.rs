@@ -204,9 +204,10 @@ impl CommandTemplate {
     /// Whether `~/NAME` or `/tmp/NAME` means a place on this device to the command, and no temporary file.
     pub fn means_local(&self, place: &str) -> bool {
         // A temporary file is named again, when it is read.
+        let top: String = place.split_inclusive('/').take(2).collect();
         let is_named_after_file = |word: &ShellWord<ReplacementString>| {
             matches!(&word.pieces[..], [WordPiece::Text(start), WordPiece::Placeholder(_), ..]
-                if place.starts_with(start.as_str()) && start.starts_with("/tmp/") && self.command.matches("/tmp/").count() == 1)
+                if place.starts_with(start.as_str()) && start.starts_with(&top) && self.command.matches(&top).count() == 1)
         };
         place.starts_with('~')
             || self.command.contains(place) && std::path::Path::new(place).is_dir()

@@ -95,7 +95,7 @@ impl<N: NodeApi> ClusterService<N> {
         self.store_service(&name, (spec, stamps), &template, Some(before)).await
     }
 
-    /// Of the other revisions, only the oldest and those that serve stay: one of them counts again if this one fails.
+    /// Only the oldest revision and those that serve stay beside it: one of them counts again if this one fails.
     async fn store_service(
         &self,
         name: &str,

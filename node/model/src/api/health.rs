@@ -52,7 +52,7 @@ impl TroubleTopic {
     }
 }
 
-/// What is wrong.
+/// The kinds of trouble.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -87,7 +87,7 @@ pub enum TroubleKind {
 #[serde(default)]
 #[non_exhaustive]
 pub struct TroubleView {
-    /// What is wrong; `unchecked` if its topic could not be checked.
+    /// Its kind; `unchecked` if its topic could not be checked.
     pub kind: TroubleKind,
     /// The part of the cluster.
     pub topic: TroubleTopic,
@@ -99,7 +99,7 @@ pub struct TroubleView {
     pub title: String,
     /// Its cause in plain words; may be empty.
     pub cause: String,
-    /// What to do on the command line.
+    /// The next step on the command line.
     pub advice: String,
     /// For a trouble that somebody may put up with: stays the same until it begins anew.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,6 +142,6 @@ pub struct BreakageView {
     pub kind: String,
     /// Its name.
     pub name: String,
-    /// What would happen to it, as a sentence.
+    /// The consequence for it, as a sentence.
     pub text: String,
 }

@@ -127,6 +127,14 @@ pub struct ReplicaView {
     pub detail: Option<String>,
 }
 
+impl ReplicaView {
+    /// Whether its attempt has failed, and the next one has not begun.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        matches!(self.state.as_str(), crate::serve::FAILED_STATE)
+    }
+}
+
 /// A port that leads to a service.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

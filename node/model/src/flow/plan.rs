@@ -290,7 +290,7 @@ impl<'a> FlowPlanner<'a> {
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
-                // Those that need protection are filled in early.
+                // Values that need protection are filled in early.
                 let words = ["command", "argv"].into_iter().filter_map(|name| field.value.get(name));
                 self.used.extend(words.flat_map(script_values::variables_in).filter(|name| !own.contains_key(name)));
 

@@ -4,7 +4,7 @@ use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use rc_node_model::api::{LogView, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::routes::{LOGS, LogsQuery, SERVICE};
-use rc_node_model::serve::{FAILED_STATE, ReplicaPhase};
+use rc_node_model::serve::ReplicaPhase;
 use rc_scheduler::service::READY_WORDS;
 use std::time::{Duration, Instant};
 
@@ -69,7 +69,7 @@ pub(in crate::command) async fn wait(
                 view.withdrawn.clone().unwrap_or_else(|| "it failed".to_owned()),
                 "the earlier revision starts again".to_owned(),
             ),
-            ServiceStatus::Failing if own().any(|replica| replica.state == FAILED_STATE) => (why, hint),
+            ServiceStatus::Failing if own().any(ReplicaView::has_failed) => (why, hint),
             // It has failed earlier, and runs now.
             ServiceStatus::Failing if !ready.is_empty() && !has_older => return Ok(view),
             ServiceStatus::Ready | ServiceStatus::Stopped if view.ready_replicas <= view.replicas => return Ok(view),

@@ -47,7 +47,7 @@ pub(super) fn ready_revisions(name: &str, replicas: &BTreeMap<TaskId, SeenReplic
     replicas.values().filter(|it| it.service == name).filter(serves).map(|it| it.revision).collect()
 }
 
-/// What a replica that has a device waits for.
+/// The thing that a replica with a device waits for.
 async fn awaited<N: NodeApi>(node: &N, task: TaskId, seen: &SeenReplica, options: &ServeOptions) -> Option<String> {
     Some(match (seen.phase, &options.ready, options.port) {
         _ if seen.stage == ReplicaStage::Waking => "waits until tasks give back the room that it lent them".to_owned(),
