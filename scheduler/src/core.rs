@@ -21,7 +21,7 @@ use crate::id::{DeviceId, TaskId};
 use crate::input::SchedulerInput;
 use crate::message::PeerMessage;
 use crate::replication::ReplicationState;
-use crate::session::{Absence, PeerSessions};
+use crate::session::{OwnAbsence, PeerSessions};
 use crate::store::{EndChange, RecordStore};
 use crate::task::{DataReader, TaskSpec};
 use crate::time::ClockTimes;
@@ -117,7 +117,7 @@ impl Scheduler {
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
         self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
         if overslept && self.peers.knows_any() {
-            self.peers.note_absence(Absence::Stopped);
+            self.peers.note_absence(OwnAbsence::Stopped);
             self.wake();
         }
         while let Some(timer) = self.agenda.next_due(self.env.now()) {
@@ -303,7 +303,7 @@ impl Scheduler {
         if !self.is_disk_healthy() {
             self.suspend_isolated();
         } else if self.peers.knows_any() {
-            self.peers.note_absence(Absence::Stopped);
+            self.peers.note_absence(OwnAbsence::Stopped);
             self.wake();
         }
         self.dirty_open();

@@ -12,7 +12,7 @@ mod peer;
 mod sync;
 mod term;
 
-pub(crate) use lost::Absence;
+pub(crate) use lost::OwnAbsence;
 pub(crate) use peer::{PeerLiveness, PeerSession};
 
 use crate::core::LocalContext;
@@ -38,7 +38,7 @@ pub(crate) struct PeerSessions {
     /// When a lost device last came back.
     returned: Option<MonoTime>,
     /// How this device has been away since a peer last answered its questions.
-    absence: Absence,
+    absence: OwnAbsence,
     by_id: BTreeMap<DeviceId, PeerSession>,
     terms: KnownTerms,
     sync: SyncRound,
@@ -55,7 +55,7 @@ impl PeerSessions {
             members_changed: MonoTime(0),
             departures: BTreeMap::new(),
             returned: None,
-            absence: Absence::Stopped,
+            absence: OwnAbsence::Stopped,
             by_id: BTreeMap::new(),
             terms: KnownTerms::default(),
             sync: SyncRound::default(),

@@ -6,7 +6,7 @@ use super::overtaken::REPEAT_ROUNDS_MAX;
 use crate::core::Scheduler;
 use crate::id::{Epoch, TaskId};
 use crate::record::{Fact, ReopenedFact, SettledFact, TaskVerdict};
-use crate::session::Absence;
+use crate::session::OwnAbsence;
 use crate::task::ErrorClass;
 
 impl DecisionInputs<'_> {
@@ -34,7 +34,7 @@ impl DecisionInputs<'_> {
             && self.state.committed.is_some_and(|committed| committed.disks == 1)
             && self.entry.is_stored()
             && !self.entry.has_ended()
-            && self.peers.absence() != Absence::Stopped
+            && self.peers.absence() != OwnAbsence::Stopped
             && !self.peers.is_online_as(self.env, settled.by, settled.by_inc)
     }
 }

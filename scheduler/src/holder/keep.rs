@@ -5,7 +5,7 @@ use crate::core::Scheduler;
 use crate::id::TaskId;
 use crate::record::{Fact, FactKey, LeasedFact, ResolvedState, TaskVerdict};
 use crate::service::is_replica;
-use crate::session::{Absence, PeerSession};
+use crate::session::{OwnAbsence, PeerSession};
 use crate::store::RecordEntry;
 
 impl Scheduler {
@@ -14,7 +14,7 @@ impl Scheduler {
         let Some(run) = self.holder.runs.get(task).filter(|run| run.phase == LeasePhase::Running) else { return };
         let Some(entry) = self.store.get(task).filter(|_| !run.is_copy) else { return };
         let (record, state) = (entry.record(), entry.record().resolve());
-        if state.cancel_asked || self.peers.absence() == Absence::Stopped || !self.is_disk_healthy() {
+        if state.cancel_asked || self.peers.absence() == OwnAbsence::Stopped || !self.is_disk_healthy() {
             return;
         }
 
@@ -43,7 +43,7 @@ impl Scheduler {
 
     /// Whether the attempt here, whose lease followed so many losses, wins over a higher lease of another device.
     fn wins_over(&self, entry: &RecordEntry, state: &ResolvedState<'_>, rival: &LeasedFact, losses: u32) -> bool {
-        let was_alone = self.peers.absence() == Absence::Alone;
+        let was_alone = self.peers.absence() == OwnAbsence::Alone;
         // A third device may pass the lease on before its holder's hello arrives.
         let is_rival_lost = !was_alone && self.peers.get(rival.to).is_some_and(PeerSession::is_confirmed_lost);
         let was_rival_away = is_rival_lost || self.peers.inc_of(rival.to) > Some(rival.to_inc);

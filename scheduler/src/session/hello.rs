@@ -1,6 +1,6 @@
 //! Opens sessions: checks a peer's incarnation and rejects outdated ones (rules 1, 20).
 
-use super::{Absence, PeerLiveness, PeerSessions};
+use super::{OwnAbsence, PeerLiveness, PeerSessions};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
@@ -65,7 +65,7 @@ impl Scheduler {
         // Its process has just answered the transport, and its hello follows.
         peer.answered = now;
         if self.peers.sync.alone {
-            self.peers.note_absence(Absence::Alone);
+            self.peers.note_absence(OwnAbsence::Alone);
             self.wake();
         } else {
             self.peers.say_hello(&self.env, &mut self.agenda, device, true);

@@ -9,7 +9,7 @@ use crate::timers::TimerKind;
 
 /// How a device has been away from the others (rule 27c).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Absence {
+pub(crate) enum OwnAbsence {
     /// It has heard some of them all the time.
     None,
     /// It has worked on, and heard nobody.
@@ -20,12 +20,12 @@ pub(crate) enum Absence {
 
 impl PeerSessions {
     /// How this device has been away since a peer last answered its questions.
-    pub(crate) const fn absence(&self) -> Absence {
+    pub(crate) const fn absence(&self) -> OwnAbsence {
         self.absence
     }
 
     /// Notes that this device was away.
-    pub(crate) fn note_absence(&mut self, absence: Absence) {
+    pub(crate) fn note_absence(&mut self, absence: OwnAbsence) {
         self.absence = self.absence.max(absence);
     }
 

@@ -1,7 +1,7 @@
 //! Asks before acting: after a start, a wake or a loss, a device acts on other devices' tasks only when every reachable
 //! peer has told it what it missed, and none still hears the device that was lost (rules 20, 21).
 
-use super::{Absence, PeerLiveness, PeerSession, PeerSessions};
+use super::{OwnAbsence, PeerLiveness, PeerSession, PeerSessions};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::disk::WriteTracker;
 use crate::effect::SchedulerEvent;
@@ -258,7 +258,7 @@ impl PeerSessions {
         let alone = self.sync.answered == 0 && self.members.present().any(|device| device != self.me);
         self.sync.alone = alone;
         if !alone {
-            self.absence = Absence::None;
+            self.absence = OwnAbsence::None;
         }
         let mut gone = Vec::new();
         for (device, peer) in self.by_id.iter_mut().filter(|(_, peer)| is_uncertain(peer)) {
