@@ -31,10 +31,6 @@ pub(crate) mod names;
 pub(crate) mod resolver;
 pub(crate) mod swapped;
 
-/// Bytes that wait in the kernel, where no heartbeat can overtake them. Linux would take half a megabyte of a large
-/// file, which a slow link needs seconds for.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const UNSENT_BYTES_MAX: u32 = 32 << 10;
 /// Connections that one dial tries: a name may have many addresses, and a link-local address may be on any interface.
 const ATTEMPTS_MAX: usize = 8;
 /// Head start of each of them over the next (RFC 8305).
@@ -103,12 +99,8 @@ impl LocalPaths {
         all
     }
 
-    /// Prepares a new socket, and notes its ends under the address by which the swarm knows it.
+    /// Notes the ends of a new socket under the address by which the swarm knows it.
     pub(crate) fn connected(&self, address: &Multiaddr, stream: &TcpStream) -> io::Result<()> {
-        // Old kernels and some emulators lack the option.
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        drop(SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX));
-
         let ends = SocketEnds { local: stream.local_addr()?.ip(), remote: stream.peer_addr()? };
         let mut recent = locked(&self.recent);
         recent.truncate(RECENT_MAX - 1);

@@ -22,6 +22,7 @@ use crate::{
 mod base;
 mod closing;
 mod multiplexer;
+mod send_queue;
 mod sockets;
 
 pub(crate) fn build(

@@ -217,9 +217,9 @@ where
             written += frame.len();
             frame::put_header(&mut batch, frame.len());
             if frame.len() >= COPY_BYTES_MAX {
-                writer.write_all(&batch).await?;
+                write_with_priority(writer, &batch).await?;
                 batch.clear();
-                writer.write_all(&frame).await?;
+                write_with_priority(writer, &frame).await?;
             } else {
                 batch.extend_from_slice(&frame);
             }
@@ -227,7 +227,7 @@ where
                 next = frames.try_recv().ok();
             }
         }
-        writer.write_all(&batch).await?;
+        write_with_priority(writer, &batch).await?;
         batch.clear();
         counters.queued.fetch_sub(written, Relaxed);
         if frames.is_empty() {
@@ -236,4 +236,15 @@ where
     }
     writer.flush().await?;
     writer.close().await
+}
+
+/// Writes all bytes. The multiplexer gives a vectored write its longest turns, however slow the connection is.
+async fn write_with_priority(writer: &mut (impl futures::AsyncWrite + Unpin), mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        match writer.write_vectored(&[io::IoSlice::new(bytes)]).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => bytes = &bytes[written..],
+        }
+    }
+    Ok(())
 }

@@ -32,6 +32,8 @@ use libp2p::{
     yamux,
 };
 
+use super::send_queue::{FrameLimit, UnbufferedConnection};
+
 /// Yamux between two nodes that accept [`ACCEPTED_MAX`] streams.
 const MANY: &str = "/rcnode/yamux/2048";
 /// Yamux with an older node, which accepts 64 streams.
@@ -69,7 +71,7 @@ impl UpgradeInfo for MuxerUpgrade {
     }
 }
 
-type YamuxMuxer<C> = BoundedMuxer<yamux::Muxer<C>>;
+type YamuxMuxer<C> = BoundedMuxer<yamux::Muxer<UnbufferedConnection<C>>>;
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for MuxerUpgrade {
     type Output = YamuxMuxer<C>;
@@ -77,8 +79,9 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
     type Future = Ready<Result<YamuxMuxer<C>, io::Error>>;
 
     fn upgrade_inbound(self, connection: C, agreed: &'static str) -> Self::Future {
-        let muxer = self.0.upgrade_inbound(connection, agreed).into_inner();
-        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY)))
+        let limit = FrameLimit::default();
+        let muxer = self.0.upgrade_inbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
+        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY, limit)))
     }
 }
 
@@ -88,8 +91,9 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
     type Future = Ready<Result<YamuxMuxer<C>, io::Error>>;
 
     fn upgrade_outbound(self, connection: C, agreed: &'static str) -> Self::Future {
-        let muxer = self.0.upgrade_outbound(connection, agreed).into_inner();
-        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY)))
+        let limit = FrameLimit::default();
+        let muxer = self.0.upgrade_outbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
+        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY, limit)))
     }
 }
 
@@ -118,6 +122,7 @@ impl OpenStreams {
 pub(super) struct BoundedMuxer<M> {
     inner: M,
     many: bool,
+    limit: FrameLimit,
     open: Arc<OpenStreams>,
     gone: ConnectionClosed,
     /// Completes `gone` when it is dropped.
@@ -125,9 +130,9 @@ pub(super) struct BoundedMuxer<M> {
 }
 
 impl<M> BoundedMuxer<M> {
-    fn new(inner: M, many: bool) -> Self {
+    fn new(inner: M, many: bool, limit: FrameLimit) -> Self {
         let (alive, gone) = oneshot::channel();
-        Self { inner, many, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
+        Self { inner, many, limit, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
     }
 
     fn count<S>(&self, stream: S, is_ours: bool) -> CountedStream<S> {
@@ -135,6 +140,7 @@ impl<M> BoundedMuxer<M> {
         open.of(is_ours).fetch_add(1, SeqCst);
         CountedStream {
             stream,
+            limit: self.limit.clone(),
             reader: self.gone.clone(),
             writer: self.gone.clone(),
             _place: StreamPermit { open, is_ours },
@@ -192,6 +198,7 @@ impl ConnectionClosed {
 /// A stream that counts as open until it is dropped.
 pub(super) struct CountedStream<S> {
     stream: S,
+    limit: FrameLimit,
     reader: ConnectionClosed,
     writer: ConnectionClosed,
     // Declared last, so that the stream is dropped before its place is free.
@@ -228,10 +235,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for CountedStream<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        let frame = self.limit.first_frame(bytes);
+        let polled = Pin::new(&mut self.stream).poll_write(cx, frame);
         self.writer.end_wait(polled, cx)
     }
 
+    /// Ignores the [`FrameLimit`]. Only the link writes this way, and so gets longer turns than the files beside it.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -293,7 +302,7 @@ mod tests {
 
     #[test]
     fn both_sides_together_stay_below_the_limit_of_each() {
-        let mut muxer = BoundedMuxer::new(Endless, true);
+        let mut muxer = BoundedMuxer::new(Endless, true, FrameLimit::default());
         let mut streams = open_all(&mut muxer);
         assert!(streams.len() * 2 < ACCEPTED_MAX);
         streams.truncate(streams.len() - 3);
@@ -302,7 +311,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_connection_is_gone() {
-        let muxer = BoundedMuxer::new(Endless, true);
+        let muxer = BoundedMuxer::new(Endless, true, FrameLimit::default());
         let mut stream = muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), true);
         let reader = tokio::spawn(async move { [stream.read(&mut [0]).await, stream.read(&mut [0]).await] });
         tokio::task::yield_now().await;
@@ -317,7 +326,7 @@ mod tests {
     fn an_older_peer_gets_fewer_streams_and_never_none() {
         let waker = noop_waker();
         let mut cx = Context::from_waker(&waker);
-        let mut muxer = BoundedMuxer::new(Endless, false);
+        let mut muxer = BoundedMuxer::new(Endless, false, FrameLimit::default());
         let mut theirs = Vec::new();
         for _ in 0..OLD_ACCEPTED_MAX - 16 {
             let ours = open_all(&mut muxer);

@@ -17,13 +17,13 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use libp2p::{
     Multiaddr, Transport,
     core::transport::{DialOpts, ListenerId, TransportError, TransportEvent},
-    tcp::tokio::TcpStream,
 };
 use tokio::{
     net::TcpListener,
     time::{Sleep, sleep},
 };
 
+use super::send_queue::ShortQueueSocket;
 use crate::{
     discovery::addresses,
     interfaces,
@@ -35,7 +35,7 @@ const ERROR_PAUSE: Duration = Duration::from_millis(100);
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-type PendingSocket = BoxFuture<'static, io::Result<TcpStream>>;
+type PendingSocket = BoxFuture<'static, io::Result<ShortQueueSocket>>;
 type TcpEvent = TransportEvent<PendingSocket, io::Error>;
 
 pub(super) struct TcpTransport {
@@ -89,7 +89,7 @@ impl TcpTransport {
             stream.set_nodelay(true)?;
             let stream = large_packets::answer(stream).await?;
             paths.connected(&addresses::of(from), &stream)?;
-            Ok(TcpStream(stream))
+            Ok(ShortQueueSocket::new(stream))
         };
         let (upgrade, local_addr) = (upgrade.boxed(), addresses::of(to));
         Ok(TransportEvent::Incoming { listener_id, upgrade, local_addr, send_back_addr })
@@ -115,7 +115,7 @@ impl OpenListener {
 }
 
 impl Transport for TcpTransport {
-    type Output = TcpStream;
+    type Output = ShortQueueSocket;
     type Error = io::Error;
     type ListenerUpgrade = PendingSocket;
     type Dial = PendingSocket;
@@ -139,7 +139,7 @@ impl Transport for TcpTransport {
             return Err(TransportError::MultiaddrNotSupported(address));
         }
         let paths = Arc::clone(&self.paths);
-        Ok(async move { paths.connect(&address).await.map(TcpStream) }.boxed())
+        Ok(async move { paths.connect(&address).await.map(ShortQueueSocket::new) }.boxed())
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TcpEvent> {

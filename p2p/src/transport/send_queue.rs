@@ -1,0 +1,187 @@
+//! Keeps the queues of a connection short, so that facts and heartbeats pass large files on a slow link.
+//!
+//! Three layers queue bytes, together many seconds' worth at 1 Mbit/s. Yamux takes eleven frames of each stream, which
+//! then get a turn each, also after the stream was given up. Noise takes 192 KiB, and the kernel half a megabyte.
+
+use std::{
+    io,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::tcp::tokio::TcpStream;
+use tokio::time::Instant;
+
+/// The bytes of a stream that fit into one Ethernet packet, behind the headers of IPv6, TCP, Noise and yamux.
+const PACKET_BYTES: usize = 1398;
+/// The time that a frame may take on the link, unless it is a single packet.
+const FRAME_TIME: Duration = Duration::from_millis(2);
+/// The time over which the rate of a link is averaged.
+const RATE_TIME: Duration = Duration::from_millis(100);
+
+/// The longest frame that the streams of one connection write now.
+#[derive(Clone, Default)]
+pub(super) struct FrameLimit {
+    packets: Arc<AtomicUsize>,
+}
+
+impl FrameLimit {
+    /// The part of `bytes` that makes the next frame.
+    pub(super) fn first_frame<'a>(&self, bytes: &'a [u8]) -> &'a [u8] {
+        &bytes[..bytes.len().min(self.packets.load(Relaxed).max(1) * PACKET_BYTES)]
+    }
+}
+
+/// The connection below yamux. Takes no frame until the socket has the last one, and sets the [`FrameLimit`] by its rate.
+pub(super) struct UnbufferedConnection<C> {
+    inner: C,
+    limit: FrameLimit,
+    is_flushing: bool,
+    /// The bytes that were written, each weighted down by its age.
+    recent_bytes: f64,
+    last_write: Instant,
+}
+
+impl<C> UnbufferedConnection<C> {
+    pub(super) fn new(inner: C, limit: FrameLimit) -> Self {
+        Self { inner, limit, is_flushing: false, recent_bytes: 0.0, last_write: Instant::now() }
+    }
+
+    fn measure(&mut self, bytes: usize) {
+        let now = Instant::now();
+        let weight = (-(now - self.last_write).div_duration_f64(RATE_TIME)).exp();
+        self.recent_bytes = self.recent_bytes * weight + bytes as f64;
+        self.last_write = now;
+
+        let frame_bytes = self.recent_bytes * FRAME_TIME.div_duration_f64(RATE_TIME);
+        self.limit.packets.store(frame_bytes as usize / PACKET_BYTES, Relaxed);
+    }
+}
+
+impl<C: AsyncRead + Unpin> AsyncRead for UnbufferedConnection<C> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_read(cx, buffer)
+    }
+}
+
+impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        // Yamux flushes after each frame, and does not wait for that.
+        if self.is_flushing {
+            ready!(self.as_mut().poll_flush(cx))?;
+        }
+        let written = ready!(Pin::new(&mut self.inner).poll_write(cx, bytes))?;
+        self.measure(written);
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.inner).poll_flush(cx);
+        self.is_flushing = flushed.is_pending();
+        flushed
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_close(cx)
+    }
+}
+
+/// A socket that, on Linux and Android, takes little more than the bytes on the wire.
+pub(super) struct ShortQueueSocket(TcpStream);
+
+impl ShortQueueSocket {
+    pub(super) fn new(stream: tokio::net::TcpStream) -> Self {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        {
+            const UNSENT_BYTES_MAX: u32 = 16 << 10;
+            // Old kernels and some emulators lack the option.
+            drop(socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX));
+        }
+        Self(TcpStream(stream))
+    }
+}
+
+impl AsyncRead for ShortQueueSocket {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for ShortQueueSocket {
+    /// Linux checks the limit only when it begins a buffer, and fills each with up to 64 KiB. `MSG_EOR` ends a buffer.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        use rustix::net::{SendFlags, send};
+
+        let TcpStream(socket) = &self.0;
+        let mut flags = SendFlags::NOSIGNAL;
+        // Short messages that wait may share a packet.
+        flags.set(SendFlags::EOR, bytes.len() >= PACKET_BYTES);
+        loop {
+            ready!(socket.poll_write_ready(cx))?;
+            match socket.try_io(tokio::io::Interest::WRITABLE, || Ok(send(socket, bytes, flags)?)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                sent => return Poll::Ready(sent),
+            }
+        }
+    }
+
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_close(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::{AsyncWriteExt, FutureExt, io::BufWriter};
+
+    #[tokio::test(start_paused = true)]
+    async fn frames_follow_the_rate_of_the_link() {
+        let limit = FrameLimit::default();
+        let mut connection = UnbufferedConnection::new(futures::io::sink(), limit.clone());
+        let file = [0; 16 << 10];
+
+        for (mbit, frame_bytes) in [(1, PACKET_BYTES), (100, file.len()), (20, 3 * PACKET_BYTES), (2, PACKET_BYTES)] {
+            for _ in 0..1000 {
+                tokio::time::advance(Duration::from_millis(1)).await;
+                connection.write_all(&file[..125 * mbit]).await.unwrap();
+            }
+            assert_eq!(limit.first_frame(&file).len(), frame_bytes, "{mbit} Mbit/s");
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn little_waits_for_a_peer_that_does_not_read() {
+        let peer = tokio::net::TcpSocket::new_v4().unwrap();
+        peer.set_recv_buffer_size(4 << 10).unwrap();
+        peer.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let peer = peer.listen(1).unwrap();
+        let socket = tokio::net::TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
+        let like_noise = BufWriter::with_capacity(192 << 10, ShortQueueSocket::new(socket));
+        let mut connection = UnbufferedConnection::new(like_noise, FrameLimit::default());
+
+        let mut taken = 0;
+        while let Some(written) = connection.write(&[0; PACKET_BYTES]).now_or_never() {
+            taken += written.unwrap();
+            drop(connection.flush().now_or_never());
+        }
+        assert!((16 << 10..32 << 10).contains(&taken), "{taken}");
+    }
+}
