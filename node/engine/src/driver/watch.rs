@@ -162,6 +162,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobS
                 false
             }
             Ok(()) = warm_keys.changed() => false,
+            () = publisher.blobs.receive_rate_dropped() => false,
             reached = internet.finished() => {
                 internet.record(reached, clock::now().mono);
                 known.internet = internet.state(known.internet, clock::now().mono);

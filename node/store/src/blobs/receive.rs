@@ -43,10 +43,8 @@ const WINDOW_BYTES_MAX: f64 = (7 * GROUP_BYTES) as f64;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 /// A group that takes longer is measured while it arrives.
 const SAMPLE_TIME: Duration = Duration::from_millis(200);
-/// A shorter group says little about its link.
+/// A shorter group or blob says little about its link.
 const SAMPLE_BYTES_MIN: usize = GROUP_BYTES / 2;
-/// Blobs of fewer groups do not count for the device's rate, unless they are members of a list.
-const MEASURED_GROUPS_MIN: u64 = 4;
 
 /// One caller's fetch of a blob.
 #[derive(Clone, Copy)]
@@ -190,9 +188,12 @@ impl BlobReceiver<'_> {
             is_leaving.store(true, Ordering::Relaxed);
             sleep(DRAIN_TIME_MAX).await;
         });
-        let is_measured = groups >= MEASURED_GROUPS_MIN || self.route.key != ChainKey::of(&self.hash);
+        let measured_since = if self.route.key == ChainKey::of(&self.hash) {
+            (source.blob.bytes >= SAMPLE_BYTES_MIN as u64).then(Instant::now)
+        } else {
+            Some(inner.traffic.member_awaited_since())
+        };
         let listed = ListedTransfer::new(self.blobs, source.blob, None);
-        let mut since = Instant::now();
         source.asked = source.asked.max(servable.groups_done());
         for group in servable.groups_done()..groups {
             listed.reached(group * GROUP_BYTES as u64);
@@ -205,12 +206,9 @@ impl BlobReceiver<'_> {
             let data = tokio::select! {
                 biased;
                 () = &mut overdue => return Err(DeliveryFailure::Moved),
-                data = self.read_group(source, group, &is_leaving) => data?,
+                data = self.read_group(source, group, measured_since, &is_leaving) => data?,
             };
             let length = data.len() as u64;
-            if is_measured {
-                inner.traffic.received(length, std::mem::replace(&mut since, Instant::now()));
-            }
             if !write_group(slot, data).await? {
                 return Err(DeliveryFailure::WrongData);
             }
@@ -226,6 +224,7 @@ impl BlobReceiver<'_> {
         &self,
         source: &mut SourceStream<'_>,
         group: u64,
+        measured_since: Option<Instant>,
         is_leaving: &AtomicBool,
     ) -> Result<Vec<u8>, DeliveryFailure> {
         let (links, peer) = (&self.blobs.inner().links, source.peer);
@@ -248,6 +247,9 @@ impl BlobReceiver<'_> {
             }
             self.heard();
             filled += bytes;
+            if let Some(since) = measured_since {
+                self.blobs.inner().traffic.received(bytes as u64, since);
+            }
             let arrived = links.count(peer, bytes) - counted;
             if sampled.elapsed() >= SAMPLE_TIME || (filled == length && length >= SAMPLE_BYTES_MIN) {
                 sampled = Instant::now();

@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Bytes of one measurement of the rate. Fewer would measure the link's delay.
 const SAMPLE_BYTES: u64 = 1 << 20;
+/// A measurement of a slow link ends after this time.
+const SAMPLE_TIME_MAX: Duration = Duration::from_millis(750);
 /// A shorter gap between two fetches belongs to the transfer, as between the members of a list.
 const GAP_MAX: Duration = Duration::from_millis(250);
 /// Weight that the earlier measurements keep at each new one.
@@ -31,11 +34,18 @@ pub struct BlobTransfer {
 /// The rate of all fetches together, during the time in which at least one of them receives.
 #[derive(Debug, Default)]
 struct RateMeter {
-    /// The time up to which the wait for groups is counted.
+    /// The time up to which the wait for bytes is counted.
     counted: Option<Instant>,
     sample: (u64, Duration),
     /// Smoothed bytes and seconds.
     smoothed: (f64, f64),
+}
+
+impl RateMeter {
+    fn rate(&self) -> Option<u64> {
+        let (bytes, seconds) = self.smoothed;
+        (seconds > 0.0).then(|| (bytes / seconds) as u64)
+    }
 }
 
 /// The measurements of one device.
@@ -44,22 +54,36 @@ pub(super) struct BlobTraffic {
     pub(super) bytes_out: AtomicU64,
     pub(super) limiter: UploadLimiter,
     meter: Mutex<RateMeter>,
+    rate_dropped: Notify,
     numbers: AtomicU64,
     transfers: Mutex<BTreeMap<u64, BlobTransfer>>,
 }
 
 impl BlobTraffic {
-    /// Notes a group that was awaited from `since` until now.
+    /// The start of the wait for a list's next member: the arrival of the last bytes, unless that is long ago.
+    pub(super) fn member_awaited_since(&self) -> Instant {
+        locked(&self.meter).counted.filter(|counted| counted.elapsed() < GAP_MAX).unwrap_or_else(Instant::now)
+    }
+
+    /// Notes bytes of a blob that has been awaited since this time.
     pub(super) fn received(&self, bytes: u64, since: Instant) {
-        let (mut meter, now) = (locked(&self.meter), Instant::now());
-        let since = meter.counted.replace(now).filter(|counted| *counted + GAP_MAX > since).unwrap_or(since);
-        let (bytes, time) = (meter.sample.0 + bytes, meter.sample.1 + (now - since));
-        meter.sample = (bytes, time);
-        if bytes >= SAMPLE_BYTES {
-            let (earlier_bytes, earlier_seconds) = meter.smoothed;
-            meter.smoothed =
-                (earlier_bytes * SMOOTHING + bytes as f64, earlier_seconds * SMOOTHING + time.as_secs_f64());
-            meter.sample = (0, Duration::ZERO);
+        let mut meter = locked(&self.meter);
+        let now = Instant::now();
+        let since = meter.counted.replace(now).map_or(since, |counted| counted.max(since));
+        meter.sample.0 += bytes;
+        meter.sample.1 += now - since;
+        if meter.sample.0 < SAMPLE_BYTES && meter.sample.1 < SAMPLE_TIME_MAX {
+            return;
+        }
+
+        let before = meter.rate();
+        let (bytes, time) = std::mem::take(&mut meter.sample);
+        let (earlier_bytes, earlier_seconds) = meter.smoothed;
+        // A dropout counts no more than two slow samples.
+        let seconds = time.min(2 * SAMPLE_TIME_MAX).as_secs_f64();
+        meter.smoothed = (earlier_bytes * SMOOTHING + bytes as f64, earlier_seconds * SMOOTHING + seconds);
+        if before.is_none_or(|before| meter.rate() < Some(before / 2)) {
+            self.rate_dropped.notify_one();
         }
     }
 }
@@ -107,12 +131,17 @@ impl BlobService {
         self.inner().counters.bytes_in.load(Ordering::Relaxed)
     }
 
-    /// Bytes per second at which this device has lately received blobs of 1 MiB or more; `None` before the first one.
+    /// Bytes per second at which this device has lately received blobs; `None` before the first measurement.
     #[must_use]
     #[doc(hidden)]
     pub fn receive_rate(&self) -> Option<u64> {
-        let (bytes, seconds) = locked(&self.inner().traffic.meter).smoothed;
-        (seconds > 0.0).then(|| (bytes / seconds) as u64)
+        locked(&self.inner().traffic.meter).rate()
+    }
+
+    /// Waits until that rate is first known, or has suddenly halved. For one caller.
+    #[doc(hidden)]
+    pub async fn receive_rate_dropped(&self) {
+        self.inner().traffic.rate_dropped.notified().await;
     }
 
     /// The blobs that this device is fetching or sending, the oldest transfer first.
