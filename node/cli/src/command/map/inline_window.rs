@@ -19,20 +19,20 @@ pub(super) struct InlineWindow {
     pub(super) is_alone: bool,
     limit: u64,
     used: u64,
-    /// The length of the last command's results, if they would fit into a task.
-    result_bytes: u64,
+    /// The length of the last command's results, if they would fit into a task; `None` until a command has ended.
+    result_bytes: Option<u64>,
 }
 
 impl Default for InlineWindow {
     fn default() -> Self {
-        Self { room: InlineRoom::default(), is_alone: false, limit: WINDOW_FIRST, used: 0, result_bytes: 0 }
+        Self { room: InlineRoom::default(), is_alone: false, limit: WINDOW_FIRST, used: 0, result_bytes: None }
     }
 }
 
 impl InlineWindow {
     /// The room for a command whose small files have this length, and the bytes to [return](Self::release) at its end.
     pub(super) fn admit(&mut self, input_bytes: u64) -> (InlineRoom, u64) {
-        let bytes = input_bytes.min(self.room.bytes) + self.result_bytes;
+        let bytes = input_bytes.min(self.room.bytes) + self.result_bytes.unwrap_or(self.room.bytes);
         if self.is_alone || bytes <= FREE_BYTES {
             return (self.room, 0);
         }
@@ -48,7 +48,7 @@ impl InlineWindow {
     }
 
     pub(super) const fn note_results(&mut self, bytes: u64) {
-        self.result_bytes = if bytes <= self.room.bytes { bytes } else { 0 };
+        self.result_bytes = Some(if bytes <= self.room.bytes { bytes } else { 0 });
     }
 
     /// A command with so many admitted bytes has ended here. The node waits only briefly for a second disk, so an end on
@@ -76,6 +76,14 @@ mod tests {
             }
         }
         round.iter().filter(|(room, _)| room.bytes > 0).count()
+    }
+
+    #[test]
+    fn results_count_as_large_until_one_is_known() {
+        let mut window = InlineWindow { room: InlineRoom::WHOLE, ..InlineWindow::default() };
+        assert_eq!((0..24).filter(|_| window.admit(0).0.bytes > 0).count(), 2);
+        window.note_results(100);
+        assert_eq!(window.admit(0).0.bytes, InlineRoom::WHOLE.bytes);
     }
 
     #[test]
