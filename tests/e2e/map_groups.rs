@@ -182,6 +182,12 @@ fn with_zero_files_the_command_runs_once_for_each_line() {
 }
 
 #[test]
+fn appending_keeps_the_order_of_the_files_with_k() {
+    let script = "rc-node map -k '[ {#} != 1 ] || sleep 1; cat {} >> all' in/*; cat all";
+    assert_eq!(Workplace::new(4).run(script), "001 002 003 004");
+}
+
+#[test]
 fn small_files_need_no_request_of_their_own() {
     let place = Workplace::new(100);
     let (recorder, sent) = place.recorder();

@@ -75,6 +75,7 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
         settings.extend([delete_setting(command.deletes)]);
         let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
         let mut report = MapReport::new(args.keep_order);
+        command.keeps_order = args.keep_order;
         command.differences.drain(..).for_each(|notice| report.notice(notice));
         if !args.resume {
             if let earlier @ 1.. = journal.earlier() {

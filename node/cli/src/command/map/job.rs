@@ -143,8 +143,7 @@ impl MapContext {
             Ok(layout) => layout,
             Err(error) => return Ok(JobOutcome::failed(reason(&error))),
         };
-        // Lines can be appended in any order.
-        let ordered = layout.named.iter().filter(|named| named.access != FileAccess::Appends);
+        let ordered = layout.named.iter().filter(|named| command.keeps_order || named.access != FileAccess::Appends);
         let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
         let (turn, inputs) = (self.turns.enter(number, ordered.cloned().collect()), JobInputs::default());
         let (name, given, notices) = (shown(names), Vec::new(), Vec::new());

@@ -51,6 +51,8 @@ pub(super) struct FileCommand {
     pub(super) options: SendOptions,
     pub(super) deletes: bool,
     pub(super) backs_up: bool,
+    /// `-k`: `>>` appends in the order of the files.
+    pub(super) keeps_order: bool,
     /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
     /// newest result counts.
     pub(super) watches: bool,
@@ -247,6 +249,7 @@ impl FileCommand {
             options,
             deletes,
             backs_up,
+            keeps_order: false,
             watches,
             identity,
             label,
