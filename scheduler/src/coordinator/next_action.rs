@@ -277,12 +277,14 @@ impl DecisionInputs<'_> {
         })
     }
 
-    /// The wait for a second disk; `None` once it is over. It has a limit only for a task that was accepted and run here
-    /// alone, where a person waits for no other reason than a disk elsewhere.
+    /// The wait for a second disk; `None` once it is over. It has a limit only for a task that was accepted here and can
+    /// have no other result, where a person waits for no other reason than a disk elsewhere.
     fn wait_for_copy(&self, verdict: &TaskVerdict) -> Option<NextAction> {
         let (me, now) = (self.env.me(), self.env.now());
-        let is_elsewhere = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.to != me || lease.by != me);
-        if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.entry.record().facts().any(is_elsewhere)
+        let is_handed_back =
+            |lease: &_| matches!(self.entry.record().close_of(lease), Some(LeaseEnd::Released(why)) if why.is_free());
+        let is_elsewhere = |lease: &LeasedFact| lease.by != me || lease.to != me && !is_handed_back(lease);
+        if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.entry.record().leases().any(is_elsewhere)
         {
             return Some(NextAction::Nothing);
         }

@@ -41,6 +41,10 @@ mutations! {
         "coordinator/next_action.rs": "|| (self.env.data_reader().job)" => "|| !MUTANT && (self.env.data_reader().job)";
     }
 
+    "a task that was handed back waits for a second disk" breaks "25" in Scene("late-files") => {
+        "coordinator/next_action.rs": "!is_handed_back(lease)" => "(MUTANT || !is_handed_back(lease))";
+    }
+
     "a file leaves only when a slot is free" breaks "28f" in Scene("fetching-ahead") => {
         "holder/credit/window.rs": "if self.holder.fetches_ahead {" => "if !MUTANT && self.holder.fetches_ahead {";
     }
