@@ -35,8 +35,8 @@ pub(super) struct CondaRecord {
     sha256: String,
     #[serde(default)]
     size: u64,
-    #[serde(default)]
-    depends: Vec<String>,
+    /// Versions up to 2.6 give `null` for none.
+    depends: Option<Vec<String>>,
 }
 
 impl CondaRecord {
@@ -46,7 +46,7 @@ impl CondaRecord {
     }
 
     pub fn needs_python(&self) -> bool {
-        self.depends.iter().any(|spec| name_of(spec) == "python")
+        self.depends.iter().flatten().any(|spec| name_of(spec) == "python")
     }
 }
 
@@ -70,7 +70,7 @@ fn create(session: &ToolSession<'_>, prefix: &Path, packages: &Path, own: &Value
     let file = session.lane.work().join("settings.yaml");
     write(&file, &settings.to_string())?;
     let mut command = session.command(&session.micromamba);
-    command.args(["create", "--yes", "--json", "--rc-file"]).arg(file).arg("--prefix").arg(prefix);
+    command.args(["create", "--yes", "--rc-file"]).arg(file).arg("--prefix").arg(prefix);
     command.env("MAMBA_ROOT_PREFIX", session.lane.work().join("root")).env("CONDA_PKGS_DIRS", packages);
     command.env("XDG_CACHE_HOME", session.lane.lists());
     Ok(command)
@@ -91,6 +91,26 @@ async fn with_mirrors<T, F: Future<Output = Result<T, SoftwareError>>>(
     result
 }
 
+/// The command that solves `specs` and installs nothing.
+fn dry_run(
+    session: &ToolSession<'_>,
+    platform: Option<&SoftwarePlatform>,
+    specs: &[String],
+    own: &Value,
+) -> Result<Command, SoftwareError> {
+    let mut command = create(session, &session.lane.work().join("unused"), &session.lane.lists(), own)?;
+    if let Some(platform) = platform {
+        // The solution must not rely on this device's graphics card, processor or kernel.
+        let version = platform.version.unwrap_or(MinorVersion(0, 0)).to_string();
+        let system = if platform.system == "macos" { "CONDA_OVERRIDE_OSX" } else { "CONDA_OVERRIDE_GLIBC" };
+        command.env(system, version).env("CONDA_OVERRIDE_CUDA", "").env("CONDA_OVERRIDE_LINUX", "4.18");
+        command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
+        command.args(["--platform", platform.conda_subdir().unwrap_or("noarch")]);
+    }
+    command.arg("--dry-run").args(specs);
+    Ok(command)
+}
+
 /// The packages for `specs`, in the order of installation. `pins` restrict packages without requesting them. Without a
 /// platform, the packages are for this device.
 pub(super) async fn solve(
@@ -107,16 +127,8 @@ pub(super) async fn solve(
         let own = json!({
             "channels": [&mirror], "pinned_packages": pins, "local_repodata_ttl": ttl, "repodata_shards_ttl": ttl,
         });
-        let mut command = create(session, &session.lane.work().join("unused"), &session.lane.lists(), &own)?;
-        if let Some(platform) = platform {
-            // The solution must not rely on this device's graphics card, processor or kernel.
-            let version = platform.version.unwrap_or(MinorVersion(0, 0)).to_string();
-            let system = if platform.system == "macos" { "CONDA_OVERRIDE_OSX" } else { "CONDA_OVERRIDE_GLIBC" };
-            command.env(system, version).env("CONDA_OVERRIDE_CUDA", "").env("CONDA_OVERRIDE_LINUX", "4.18");
-            command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
-            command.args(["--platform", subdir.unwrap_or("noarch")]);
-        }
-        command.arg("--dry-run").args(specs);
+        let mut command = dry_run(session, platform, specs, &own)?;
+        command.arg("--json");
         let output = tokio::select! {
             output = session.run(command) => output?,
             () = silence(session.lane.lists()), if ttl == 0 => {
@@ -124,13 +136,18 @@ pub(super) async fn solve(
                 return Err(SoftwareError::Unreachable(why));
             }
         };
-        let said = all_messages(&output);
+        let mut said = all_messages(&output);
         if failure::misses_list(&said, output.succeeded) {
             return Err(failed(session, &said, &mirror));
         }
         write(&refreshed, "")?;
         if output.succeeded {
             return Ok(only_needed(read_solution(&output.stdout)?, specs));
+        }
+
+        // Versions up to 2.8 give their reasons only without `--json`.
+        if messages(&output.stdout).is_empty() && output.stdout.contains("solver_problems") {
+            said = session.run(dry_run(session, platform, specs, &own)?).await?.stderr;
         }
         let unsolvable = platform.and_then(|platform| failure::of_conda_solver(&said, platform));
         Err(unsolvable.map_or_else(|| failed(session, &said, &mirror), SoftwareError::Unsolvable))
@@ -161,7 +178,7 @@ fn only_needed(mut records: Vec<CondaRecord>, specs: &[String]) -> Vec<CondaReco
         let name = name_of(spec).to_lowercase();
         let record = records.iter().find(|record| record.name == name);
         if needed.insert(name) {
-            open.extend(record.into_iter().flat_map(|record| &record.depends));
+            open.extend(record.into_iter().flat_map(|record| &record.depends).flatten());
         }
     }
     records.retain(|record| needed.contains(&record.name));
@@ -207,7 +224,7 @@ async fn create_from(
     }
     write(&list, &text)?;
     let mut command = create(session, prefix.unwrap_or(&unused), &dir.join("packages"), &json!({}))?;
-    command.arg("--file").arg(list).args(prefix.is_none().then_some("--download-only"));
+    command.args(["--json", "--file"]).arg(list).args(prefix.is_none().then_some("--download-only"));
     let output = session.run(command).await?;
     if output.succeeded { Ok(()) } else { Err(failed(session, &all_messages(&output), mirror)) }
 }

@@ -99,3 +99,23 @@ async fn public_sources_have_programs_and_wheels_for_both_processors() {
         }
     }
 }
+
+#[tokio::test]
+#[ignore = "needs conda-forge"]
+async fn public_sources_have_older_versions_of_micromamba_which_work_too() {
+    rc_rig::needs!(PackageManagers);
+    let channel = TestChannel::start();
+    for version in ["1.5", "2.3"] {
+        let dir = tempfile::tempdir().unwrap();
+        let prefix = dir.path().join("old");
+        let install = format!("micromamba create -qy --no-rc -p '{}' -c conda-forge", prefix.display());
+        assert!(rc_rig::succeeds(&format!("{install} micromamba={version}")));
+        let sources = PackageSources::new(dir.path().join("cache"), Some(prefix.join("bin/micromamba")));
+        let device = PackingDevice { dir, sources: sources.with_variables(channel.variables()) };
+
+        let lock = device.resolve("hello", &[X86]).await.unwrap();
+        assert_eq!(summary(&lock.sections[0]), "libgreet=2.0 hello=2.0", "{version}");
+        device.pack(&lock, X86).await.unwrap();
+        assert_eq!(device.chosen("helo", X86).await, "conda-forge has no package helo for linux-x86_64", "{version}");
+    }
+}
