@@ -167,7 +167,7 @@ fn the_results_of_an_exec_wait_until_they_are_written() {
         user.run(&trio.nodes[0], &format!("{fetch}; test $(wc -c < got/made/film) = 1048576; rm -r got"));
         user.flood(&trio.nodes[0], "--only-device barn");
         let said = user.say(&trio.nodes[0], &fetch);
-        assert!(said.code != 0 && said.err.contains("only until they are written"), "{said:?}");
+        assert!(said.code != 0 && said.err.contains("only while there is room"), "{said:?}");
     }
 }
 

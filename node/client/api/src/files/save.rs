@@ -345,8 +345,8 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
     if let FilesError::Node(ClientError::Problem(problem)) = &mut error
         && matches!(ErrorCode::from_word(&problem.code), Some(ErrorCode::BlobMissing | ErrorCode::NotFound))
     {
-        let hint = "exec and map keep files only until they are written; run the command again, or wait for its device \
-                    if that is offline";
+        let hint = "written files of exec and map stay only while there is room; run the command again, or wait for its \
+                    device if that is offline";
         problem.hint = Some(hint.into());
     }
     error

@@ -87,8 +87,10 @@ impl BlobIndex {
     pub(super) fn expire(&mut self) -> EvictedFiles {
         let (now, series) = (self.now(), self.series_began());
         let may_expire = |index: &Self, hash: &BlobHash, entry: &BlobEntry| {
-            // A named input stays for `retry`, and unpacked data for the next task, until their room is needed.
-            let is_named = index.refs.blobs.get(hash).is_some_and(|claims| claims.has(ClaimKind::EndedNamedInput));
+            // Until their room is needed, a named input stays for `retry`, a fetched result for `result --out`, and
+            // unpacked data for the next task.
+            let claims = index.refs.blobs.get(hash);
+            let is_named = claims.is_some_and(|claims| claims.has(ClaimKind::EndedNamedInput) || claims.awaited > 0);
             !is_named && entry.unpacked.is_none() && index.used_as(hash, entry, series).gives_way()
         };
         let is_over = |hash, entry: &BlobEntry| {

@@ -242,7 +242,7 @@ impl BlobIndex {
         after.keys().any(|hash| self.refs.is_wanted(hash) && !self.is_whole(hash))
     }
 
-    /// Notes that the reader of one task has an awaited result, which goes after `wait` unless something else needs it.
+    /// Notes that the reader of one task has an awaited result, which gives way unless something else needs it.
     /// Returns the other device that keeps it for that reader.
     pub(super) fn take_result(&mut self, hash: &BlobHash, wait: Duration) -> Option<DeviceId> {
         let claims = self.refs.blobs.get_mut(hash).filter(|claims| claims.awaited > 0)?;

@@ -58,6 +58,10 @@ async fn an_awaited_result_stays_until_each_reader_has_it_also_across_restarts()
     store.taken(&result.hash);
     assert_eq!(uses(&store), [BlobUse::AwaitedResult], "one reader may have fetched it twice");
     store.taken(&result.hash);
+    advance(Duration::from_secs(2 * 86_400)).await;
+    assert_eq!((store.collect(), uses(&store)), (0, vec![BlobUse::Cached]), "it stays while there is room");
+
+    (1..=5).for_each(|n| _ = store.set_task(task(n), None));
     advance(REMOVAL_DELAY).await;
     assert_eq!(store.collect(), 1);
 }
