@@ -148,6 +148,10 @@ pub struct TaskRequest {
     #[serde(skip)]
     #[doc(hidden)]
     pub approvals: Option<std::sync::Arc<crate::secrets::ScheduleApprovals>>,
+    /// The task belongs to a flow or a stored schedule, where a limit that its type cannot enforce has no effect.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub tolerates_limits: bool,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -297,7 +301,10 @@ impl TaskRequest {
             ..TaskMetadata::default()
         };
         let mut requirements = self.requirements.resolve(device)?;
-        requirements.enforced = enforced(&task_type, &needs)?;
+        requirements.enforced = match enforced(&task_type, &needs) {
+            Err(_) if self.tolerates_limits => BTreeSet::new(),
+            enforced => enforced?,
+        };
         let side_effects = !self.idempotent && built_in(&task_type).is_none_or(|known| known.side_effects);
         if self.speculative {
             check_speculative(&task_type, side_effects, requirements.exclusive)?;

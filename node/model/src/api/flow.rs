@@ -84,7 +84,7 @@ pub(super) fn request(plan: &FlowPlan, task: &PlannedTask) -> Result<TaskRequest
     let parse = || {
         let bytes = task.request_json().map_err(|error| InvalidRequest::new("task", error.to_string()))?;
         match parse_tasks(&bytes)? {
-            TaskRequests::One(request) => Ok(*request),
+            TaskRequests::One(request) => Ok(TaskRequest { tolerates_limits: true, ..*request }),
             TaskRequests::Many(_) => Err(InvalidRequest::new("task", "is a list")),
         }
     };

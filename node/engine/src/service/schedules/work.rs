@@ -58,6 +58,7 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequ
                 return Err(InvalidRequest::new("task.idempotency_key", "cannot be set: each run has its own"));
             }
             task.name.get_or_insert_with(|| name.to_owned());
+            task.tolerates_limits = true;
             let head = task.each_device.is_some().then(|| BatchHead::new(named(), None, false)).transpose()?;
             Ok(RunRequests { tasks: vec![*task], head })
         }
@@ -109,6 +110,7 @@ pub(super) async fn check<N: NodeApi>(
     }
     tasks.iter_mut().for_each(|task| task.each_device = None);
     let is_flow = head.as_ref().is_some_and(|head| head.flow);
+    tasks.iter_mut().for_each(|task| task.tolerates_limits = is_flow);
     let at = |error: InvalidRequest, index: usize| {
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
@@ -195,4 +197,25 @@ pub(super) async fn submit<N: NodeApi>(
     let tasks = convert(service, tasks, &|error, _| error).await?;
     let accepted = service.node().submit(tasks, None).await?;
     Ok(SubmittedRun::Task(accepted.tasks.first().copied().unwrap_or_default().to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn stored_work_runs_with_a_limit_that_its_type_cannot_enforce() {
+        let task = json!({
+            "task_type": "file_operation",
+            "payload": { "operation": "list", "path": "." },
+            "sandbox": { "memory_limit": "1GiB", "cpu_limit": 50 },
+        });
+        for work in [json!({ "task": task }), json!({ "flow": { "tasks": { "list": task } } })] {
+            let work = serde_json::from_str(&work.to_string()).unwrap();
+            let request = stored_requests("old", &work).unwrap().tasks.remove(0);
+            let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
+            assert_eq!(task.spec.requirements.enforced, BTreeSet::new());
+        }
+    }
 }
