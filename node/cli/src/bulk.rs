@@ -320,10 +320,14 @@ impl<'a> BatchInput<'a> {
 
     /// Names the place in the input in an error of the node, which knows only the task's number.
     pub(super) fn placed(&self, error: CliError) -> CliError {
-        let named = error.why.strip_prefix("`tasks[").and_then(|rest| rest.split_once("]."));
+        let Some(invalid) = InvalidRequest::parse(&error.why) else { return error };
+        let named = invalid.field.strip_prefix("tasks[").and_then(|rest| rest.split_once("]."));
         match named.and_then(|(index, field)| Some((index.parse().ok().filter(|index| *index < self.count())?, field)))
         {
-            Some((index, field)) => CliError { why: format!("{}: `{field}", self.place(index)), ..error },
+            Some((index, field)) => {
+                let invalid = InvalidRequest::new(field, invalid.message);
+                CliError { why: format!("{}: {invalid}", self.place(index)), ..error }
+            }
             None => error,
         }
     }

@@ -12,14 +12,13 @@ use crate::error::{CliError, ExitKind};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use rc_node_base::text::mentions;
-use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
-use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
+use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
+use rc_node_model::compat;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::routes::RESOLVE_SOFTWARE;
 use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, SoftwareRequest};
 use std::path::{Component, Path, PathBuf};
 
-/// The words with which older versions refuse a command that names software.
-const UNKNOWN_FIELD: &str = "unknown payload field `with`";
 const TOO_OLD: &str = "the running node is too old to install software";
 const HELP: &str = "see `rc-node help software`";
 
@@ -104,11 +103,11 @@ pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> 
 
 /// The error for an answer that refuses the software of `--with`, also because the node's version knows none.
 pub(super) fn refusal(problem: &ApiProblem) -> Option<CliError> {
-    if let Some(why) = ["`payload.with`: ", "`with`: "].iter().find_map(|field| problem.detail.strip_prefix(field)) {
-        return Some(CliError::new(ExitKind::Usage, "cannot install this software", why, HELP));
+    if let Some(invalid) = InvalidRequest::parse(&problem.detail)
+        && ["payload.with", "with"].contains(&&*invalid.field)
+    {
+        return Some(CliError::new(ExitKind::Usage, "cannot install this software", invalid.message, HELP));
     }
-    let has_no_route =
-        ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoRoute) && problem.detail.contains(SOFTWARE.path());
-    (has_no_route || problem.detail.contains(UNKNOWN_FIELD))
+    compat::knows_no_software(problem)
         .then(|| CliError::usage(TOO_OLD, "restart it with this version of rc-node, and with --allow command,software"))
 }

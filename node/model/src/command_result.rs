@@ -47,6 +47,20 @@ pub struct ResultOutput {
     /// The length of the standard error in bytes, if it is longer and has no blob.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stderr_length: Option<u64>,
+    /// The software for lack of which the command has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<MissingSoftware>,
+}
+
+/// Software that a command did not find, with its name.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum MissingSoftware {
+    /// A module of Python.
+    Module(String),
+    /// A program that the shell has looked for.
+    Program(String),
 }
 
 /// The files that a command left, as its result lists them.

@@ -8,6 +8,7 @@ pub mod capabilities;
 pub mod catalog;
 pub mod command_payload;
 pub mod command_result;
+pub mod compat;
 pub mod conventions;
 pub mod data_entry;
 pub mod endpoint;

@@ -128,7 +128,8 @@ class CallBatch:
         try:
             outcome, job = self._submit()
         except (NoDevice, RequestRefused) as error:
-            if not self.unfit or (isinstance(error, RequestRefused) and "device" not in str(error)):
+            # The request was valid before it excluded these devices.
+            if not self.unfit or error.code not in ("no_device", "invalid_request"):
                 raise
             for future in self.futures():
                 future.settle(error=self._nowhere(future))
@@ -309,7 +310,7 @@ class CallBatch:
         said = self._reader.last_words.decode(errors="replace").strip()
         failure = ProcessDied(f"{text}\n{said}".strip(), code=outcome.error_class or outcome.status, result=outcome)
         # Another program, or `rc-node blob prune`, may remove the inputs before the task has begun.
-        lacks_input = code is None and "data is lost" in outcome.error_message and self._may_lose()
+        lacks_input = code is None and outcome.error_class == "network_error" and self._may_lose()
         if lacks_input or (is_lost and self._executor._repeats):
             self._executor._packer.forget_blobs()
             for future in self.futures():

@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Callable, TypeVar
 
-from . import _command, _lifetime
+from . import _command, _compat, _lifetime
 from ._batch import CallBatch, CallFuture, Unfit
 from ._client import Client
 from ._errors import Error
@@ -344,9 +344,7 @@ class Executor(BaseExecutor):
         slots, wanted = 0, self._fields.get("requirements") or {}
         with suppress(Error):
             able = [device for device in self._client.devices() if "command" in device["task_types"]]
-            # Version 0.1.0 takes no read-only data.
-            versions = [device.get("version") or "0.1.0" for device in able]
-            self._uses_data = bool(able) and not any(version.startswith("0.1.0") for version in versions)
+            self._uses_data = bool(able) and _compat.all_take_data(able)
             chosen = [each for each in able if {each["name"], each["id"]} & set(wanted.get("only_devices") or ())]
             able = chosen if len(chosen) == len(wanted.get("only_devices") or ()) > 0 else able
             self._able = {device["id"] for device in able}

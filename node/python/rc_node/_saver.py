@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO
 
+from . import _compat
 from ._errors import Error, TaskFailed
 from ._files import SeenFile, database_log, decoded_name, log, open_draft, place, sync, sync_group, sync_names, umask
 from ._results import Json, TaskOutcome
@@ -281,9 +282,9 @@ class FileSaver:
 
     def _tell_differences(self, result: TaskOutcome) -> None:
         for skipped in self._value.get("files_skipped", []):
-            if skipped.endswith("is not a regular file"):
+            if _compat.is_skipped_special(skipped):
                 log.warning("not fetched: %s", skipped)
-            elif not (skipped.endswith("is a symbolic link") and self._details.get("links")):
+            elif not (_compat.is_skipped_link(skipped) and self._details.get("links")):
                 self._missing.append(skipped)
         for pattern in self._details.get("unmatched", []):
             log.warning("no file of the command matches %r", pattern)

@@ -94,8 +94,7 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         let unsent =
             if may_miss_files { files.spec.unsent(&files.stager, &command(&args)) } else { Default::default() };
         let mut code = run(place, &mut session, request::of_object(&task)?, own).await;
-        // A running node of the first release refuses the field.
-        if code.as_ref().is_err_and(|error| error.why.starts_with("`keep_files`")) {
+        if code.as_ref().is_err_and(|error| rc_node_model::compat::refuses_keep_files(&error.why)) {
             task.unset("keep_files");
             code = run(place, &mut session, request::of_object(&task)?, own).await;
         }

@@ -302,7 +302,7 @@ pub(crate) fn lacked_memory(view: &ResultView) -> bool {
 
 /// The error for a task that ended without a result.
 pub(super) fn failure(view: &ResultView) -> CliError {
-    let why = view.error.as_ref().map(|error| format!("{}: {}", error.class, error_words(&error.message)));
+    let why = view.error.as_ref().map(|error| format!("{}: {}", error.class, error_words(view, &error.message)));
     let why = why.unwrap_or_default();
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     let what = match view.status() {

@@ -14,6 +14,7 @@ use crate::software;
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
 use rc_node_base::text::mentions;
 use rc_node_model::api::AcceptedView;
+use rc_node_model::compat;
 use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
@@ -114,7 +115,7 @@ pub(super) async fn send(
 pub(super) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8]) {
     if !mentions(request, b"\"timeout_seconds\":")
         && let Ok(peers) = session.client.call(PEERS.call()).await
-        && let Some(old) = peers.iter().find(|peer| peer.version.as_deref() == Some(FIRST_RELEASE))
+        && let Some(old) = peers.iter().find(|peer| peer.version.as_deref().is_some_and(compat::adds_timeout))
     {
         ProgressReporter::stderr().notice(&format!(
             "rc-node: {} runs version {FIRST_RELEASE}, so a task with a key is stopped after 5 min; set --timeout for more",

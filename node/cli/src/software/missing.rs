@@ -3,6 +3,8 @@
 use crate::args::ExecArgs;
 use crate::files::input_name;
 use rc_node_model::api::ResultView;
+use rc_node_model::command_result::{MissingSoftware, ResultOutput};
+use rc_node_model::compat;
 use rc_node_model::software_request::MissingModule;
 use rc_scheduler::shell_word;
 use std::collections::VecDeque;
@@ -12,24 +14,29 @@ use std::path::{Path, PathBuf};
 const ENTRIES_MAX: usize = 5_000;
 
 /// The message of a command's error. For a module of the user, it says which file to send.
-pub(crate) fn error_words(message: &str) -> String {
-    if message.contains(super::UNKNOWN_FIELD) {
+pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
+    if compat::refuses_software(message) {
         // The first release accepts a task with any payload.
         return format!("{}; restart it with this version of rc-node", super::TOO_OLD);
     }
-    with_own_module(message, Vec::new())
+    with_own_module(message, missing(view), Vec::new())
 }
 
 /// The advice for a command of `exec` that has lacked something. Its output has only the words of the shell or of Python.
 pub(crate) fn hint(view: &ResultView, args: &ExecArgs) -> Option<String> {
     let message = &view.error.as_ref()?.message;
     let sent = args.files.ins.iter().filter_map(|flag| Some(input_name(flag, "--in").ok()?.0.parent()?.to_owned()));
-    (MissingModule::of_message(message).is_some() || message.starts_with("the shell cannot find"))
-        .then(|| format!("rc-node: {}", with_own_module(message, sent.collect())))
+    Some(format!("rc-node: {}", with_own_module(message, Some(missing(view)?), sent.collect())))
 }
 
-fn with_own_module(message: &str, dirs: Vec<PathBuf>) -> String {
-    let Some(module) = MissingModule::of_message(message) else { return message.to_owned() };
+fn missing(view: &ResultView) -> Option<MissingSoftware> {
+    let output = view.result.as_ref().and_then(|result| serde_json::from_str::<ResultOutput>(result.get()).ok());
+    output.and_then(|output| output.missing).or_else(|| compat::missing_software(&view.error.as_ref()?.message))
+}
+
+fn with_own_module(message: &str, missing: Option<MissingSoftware>, dirs: Vec<PathBuf>) -> String {
+    let Some(MissingSoftware::Module(name)) = missing else { return message.to_owned() };
+    let module = MissingModule::new(&name);
     let Some(path) = find(module.name(), dirs) else { return message.to_owned() };
     let path = path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned();
     module.message_with(&format!("it is your {}; send it with --in, to where Python looks for it", shell_word(&path)))

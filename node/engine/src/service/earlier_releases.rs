@@ -9,8 +9,8 @@ use crate::driver::stage;
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
+use rc_node_model::compat;
 use rc_node_model::request::head::BarrierMarks;
-use rc_node_model::routes::FIRST_RELEASE;
 use rc_node_model::secrets::required_secrets;
 use rc_scheduler::{AFTER_MAX, NewTask, TaskId, TimeSpan};
 use serde_json::Value;
@@ -28,12 +28,6 @@ const SORTED_BYTES_MAX: usize = 1 << 20;
 /// A device that has just vanished must not hold up a submit for longer.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Whether a device has one of the two releases that know neither barriers nor files inside tasks, keep no work
-/// directories, and answer no questions about their stores.
-pub(super) fn is_before_0_2(version: &str) -> bool {
-    version.starts_with("0.1.")
-}
-
 /// The earlier releases that members of the cluster run.
 #[derive(Clone, Copy, Default)]
 pub(super) struct OldMembers {
@@ -46,8 +40,8 @@ impl OldMembers {
         let peers = service.node().peers().await.unwrap_or_default();
         let versions = || peers.iter().filter_map(|peer| peer.version.as_deref());
         Self {
-            first_release: versions().any(|version| version == FIRST_RELEASE),
-            without_barriers: versions().any(is_before_0_2),
+            first_release: versions().any(compat::adds_timeout),
+            without_barriers: !versions().all(compat::has_barriers),
         }
     }
 

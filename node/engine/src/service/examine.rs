@@ -1,7 +1,6 @@
 //! Finds the device that keeps the work directory of a failed command, or has the terminal of a running one.
 
 use super::ClusterService;
-use super::earlier_releases::is_before_0_2;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use async_trait::async_trait;
@@ -10,6 +9,7 @@ use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::StreamKind;
 use rc_node_model::api::{DeviceNames, InvalidRequest, OpenAttempt, WorkDirView};
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_node_model::reports::{AttemptReport, DriverError, TaskReport};
@@ -137,7 +137,7 @@ impl<N: NodeApi> ClusterService<N> {
                 .hint("try again when it is online")
         })?;
         let answer = rc_node_workdirs::ask(stream, &request).await.map_err(|error| match version {
-            Some(version) if is_before_0_2(&version) && error.kind() != io::ErrorKind::TimedOut => {
+            Some(version) if !compat::keeps_work_dirs(&version) && error.kind() != io::ErrorKind::TimedOut => {
                 ApiProblem::work_dir_not_found(NOT_KEPT, format!("{name} runs rc-node {version}, which keeps none"))
                     .hint(format!("upgrade {name}, and run the command again"))
             }

@@ -1,13 +1,13 @@
 //! Lists and prunes the blob stores of all devices.
 
 use super::ClusterService;
-use super::earlier_releases::is_before_0_2;
 use crate::node::api::NodeApi;
 use crate::stores::{StoreAnswer, StoreExchange, StoreFailure, StoreRequest};
 use futures_util::future::join_all;
 use rc_node_model::api::{
     DeviceState, InvalidRequest, StoreView, StoresView, UnreachedReason, UnreachedStore, distinct,
 };
+use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::routes::{HOLDINGS_LISTED_MAX, PruneQuery, StoresQuery};
@@ -69,7 +69,7 @@ impl<'a> StoreRounds<'a> {
         let named = |(id, answer)| StoreView { device: name(id), device_id: id.to_string(), ..store(id, answer) };
         let unreached = |peer: &PeerReport| {
             let (reason, error) = self.failed.get(&peer.id)?;
-            let can_answer = peer.version.as_deref().is_some_and(|version| !is_before_0_2(version));
+            let can_answer = peer.version.as_deref().is_some_and(compat::describes_store);
             let reason = match reason {
                 UnreachedReason::TooOld if can_answer => UnreachedReason::Failed,
                 reason => *reason,

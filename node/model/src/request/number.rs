@@ -33,6 +33,13 @@ impl InvalidRequest {
         Self { field: field.into(), message: message.into(), too_large: false }
     }
 
+    /// The inverse of `Display`, for the `detail` of a problem.
+    #[doc(hidden)]
+    pub fn parse(detail: &str) -> Option<Self> {
+        let (field, rest) = detail.strip_prefix('`')?.split_once('`')?;
+        Some(Self::new(field, rest.trim_start_matches(':').strip_prefix(' ')?))
+    }
+
     /// Reports that a value is too long.
     pub fn too_large(field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { too_large: true, ..Self::new(field, message) }

@@ -85,8 +85,6 @@ impl SoftwareRequest {
 pub struct MissingModule<'a>(&'a str);
 
 impl<'a> MissingModule<'a> {
-    const MESSAGE: &'static str = "Python cannot find the module `";
-
     /// The module that a line of Python's or pytest's output reports.
     pub fn reported(line: &'a str) -> Option<Self> {
         let (before, name) = line.trim_end().split_once(": No module named ")?;
@@ -97,9 +95,9 @@ impl<'a> MissingModule<'a> {
         (is_python && is_name).then_some(Self(name))
     }
 
-    /// The module in a message that [`Self::message`] has made.
-    pub fn of_message(message: &'a str) -> Option<Self> {
-        Some(Self(message.strip_prefix(Self::MESSAGE)?.split_once('`')?.0))
+    /// The module with this name.
+    pub const fn new(name: &'a str) -> Self {
+        Self(name)
     }
 
     /// Its name, with those of the packages above it.
@@ -119,7 +117,7 @@ impl<'a> MissingModule<'a> {
 
     /// Says that it is missing, with this advice.
     pub fn message_with(self, advice: &str) -> String {
-        format!("{}{}` ({advice})", Self::MESSAGE, self.0)
+        format!("Python cannot find the module `{}` ({advice})", self.0)
     }
 
     /// The error of a command with this software. A device cannot know whether the module is the user's own.

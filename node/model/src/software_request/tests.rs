@@ -92,7 +92,11 @@ fn missing_programs_and_modules_lead_to_their_packages() {
     ] {
         let message = message(line).unwrap();
         assert!(message.ends_with(end), "{message}");
-        assert_eq!(MissingModule::of_message(&message), MissingModule::reported(line));
+        let named = MissingModule::reported(line).map(|module| module.name().to_owned());
+        assert_eq!(
+            crate::compat::missing_software(&message),
+            named.map(crate::command_result::MissingSoftware::Module)
+        );
     }
     assert_eq!(message("warning: No module named 'a'"), None);
 }

@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from .. import _command, _inputs, _modules, _packages, _project
+from .. import _command, _compat, _inputs, _modules, _packages, _project
 from .._client import Client
 from .._results import Json
 from .._settings import InterpreterSettings
@@ -127,8 +127,7 @@ class WorkerBundle:
         with self._lock, _project.lock:
             if time.monotonic() - self._stored_at >= _STORED_SECONDS:
                 able = [device for device in self._client.devices() if "command" in device["task_types"]]
-                # Version 0.1.0 takes no read-only data.
-                self._has_data = not any((device.get("version") or "0.1.0").startswith("0.1.0") for device in able)
+                self._has_data = _compat.all_take_data(able)
                 self._stored, self._stored_at = {}, time.monotonic()
             wanted = tuple(_listed(fields.pop("software", None)))
             if wanted not in self._software:

@@ -242,7 +242,7 @@ impl EachDeviceSummary {
         match &view.error {
             None if view.status() == Some(Status::Completed) => self.done += 1,
             Some(error) if error.class() == Some(ErrorClass::DependencyFailed) => self.untried.push(device.to_owned()),
-            Some(error) => self.failed.push(format!("{device} ({})", software::error_words(&error.message))),
+            Some(error) => self.failed.push(format!("{device} ({})", software::error_words(view, &error.message))),
             None => self.failed.push(format!("{device} ({})", view.status)),
         }
     }

@@ -389,7 +389,9 @@ impl MapJob<'_> {
 /// Why a task did not complete.
 fn why(view: &ResultView) -> String {
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-    let why =
-        view.error.as_ref().map_or_else(|| view.status.clone(), |error| crate::software::error_words(&error.message));
+    let why = view
+        .error
+        .as_ref()
+        .map_or_else(|| view.status.clone(), |error| crate::software::error_words(view, &error.message));
     format!("{why}{on}")
 }

@@ -80,7 +80,10 @@ pub(super) async fn conclude(
             }
             None => {
                 match missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await {
-                    Some(error) => error,
+                    Some((error, missing)) => {
+                        result.output.missing = missing;
+                        error
+                    }
                     None => return Ok(result.to_value()),
                 }
             }

@@ -2,6 +2,7 @@
 //! get it. Another device may have it.
 
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
+use rc_node_model::command_result::MissingSoftware;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_model::task_error::TaskError;
@@ -51,10 +52,11 @@ pub(super) async fn exit_error(
     files: &[InputFile],
     software: &SoftwareRequest,
     code: i32,
-) -> Option<TaskError> {
+) -> Option<(TaskError, Option<MissingSoftware>)> {
     let (stdout, stderr) = ctx.captured();
     let stderr = stderr.text();
     let mut message = format!("the command exited with code {code}");
+    let mut missing = None;
     match lacked(argv, &reporting_scripts(ctx, files, &stderr).await, code, &stderr) {
         None if code == 0 => return None,
         // A shell reports in this way that a program below it was killed, as systems do to free memory.
@@ -70,6 +72,7 @@ pub(super) async fn exit_error(
             let mut of_tests = stdout.lines().chain(stderr.lines()).filter(|line| line.starts_with("E "));
             if let Some(module) = fatal.or_else(|| of_tests.find_map(MissingModule::reported)) {
                 message = module.message(software);
+                missing = Some(MissingSoftware::Module(module.name().to_owned()));
             }
         }
         Some(program) => {
@@ -77,10 +80,11 @@ pub(super) async fn exit_error(
             if let Some(program) = program.or_else(|| stderr.lines().find_map(reported_by_env)) {
                 let program: String = program.chars().take(64).collect();
                 message = format!("the shell cannot find `{program}` ({})", hint(&program, software));
+                missing = Some(MissingSoftware::Program(program));
             }
         }
     }
-    Some(TaskError::task(message))
+    Some((TaskError::task(message), missing))
 }
 
 /// The program that `env` has not found, most often for the first line of a script.
