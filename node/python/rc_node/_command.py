@@ -79,7 +79,8 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
     sent, directories, data = [], [], _placed(inputs.data, naming)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
     files = _placed(inputs.files, naming)
-    _redirect(payload, [*files, *data], naming)
+    moved = [(source, name) for name, source in [*files, *data] if isinstance(source, Path) and source.name == name]
+    _redirect(payload, [*moved, *_shorten_outs(payload, naming)], naming)
     # With a key, the task must be the same in every version.
     room = (yield from _inline_room()) if not is_keyed and (files or payload.get("out")) else 0
     if room and payload.get("out") and not keeps_files:
@@ -114,13 +115,30 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
     return _seen(trees, sent)
 
 
-def _redirect(payload: Json, inputs: list[tuple[str, Source]], naming: InputNaming) -> None:
-    """Gives the command the paths at which the device has its inputs."""
-    paths = [source for name, source in inputs if isinstance(source, Path) and source.name == name]
+def _shorten_outs(payload: Json, naming: InputNaming) -> list[tuple[Path, str]]:
+    """Takes the current directory off the absolute paths of results. Returns each path with its name on the device."""
+    moved = []
+    for at, out in enumerate(payload.get("out", [])):
+        current = os.getcwd() + "/"
+        if not out.startswith(current):
+            continue
+
+        name = out.removeprefix(current).removesuffix("/**")
+        path = Path(current, name)
+        is_moved = naming.redirected(naming.command, path, payload.get("cwd"), name) != naming.command
+        # Otherwise the command may write to that path on the device.
+        if is_moved or current not in naming.command:
+            payload["out"][at] = out.removeprefix(current)
+            moved.append((path, name))
+    return moved
+
+
+def _redirect(payload: Json, moved: list[tuple[Path, str]], naming: InputNaming) -> None:
+    """Gives the command the paths at which the device has its inputs and results."""
 
     def redirected(text: Any) -> Any:
-        for path in paths if isinstance(text, str) else []:
-            text = naming.redirected(text, path, payload.get("cwd"))
+        for path, name in moved if isinstance(text, str) else []:
+            text = naming.redirected(text, path, payload.get("cwd"), name)
         return text
 
     if "command" in payload:

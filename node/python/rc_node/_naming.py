@@ -75,15 +75,16 @@ class InputNaming:
             return None
         return "name" if by_path is None and self._mention(top) is None else "both"
 
-    def redirected(self, text: str, path: PurePath, cwd: str | None) -> str:
+    def redirected(self, text: str, path: PurePath, cwd: str | None, name: str = "") -> str:
         """A word or a script in which an input's absolute path, or one with ``..``, leads to the input on the device.
         ``tests/cases/moved.json`` has examples."""
         typed = path.as_posix()
+        name = name or path.name
         depth = len(PurePosixPath(cwd or "").parts)
         is_outside = typed.startswith("/") or (typed.startswith("../") and depth == 0)
-        if self.is_keyed or not is_outside or path.name in ("", "..") or self._mention(path.name) is not None:
+        if self.is_keyed or not is_outside or name in ("", "..") or self._mention(name) is not None:
             return text
-        return _mentions(typed).sub(lambda _: ("../" * depth or "./") + path.name, f" {text}")[1:]
+        return _mentions(typed).sub(lambda _: ("../" * depth or "./") + name, f" {text}")[1:]
 
     def place(self, inputs: Sequence[tuple[PurePath, str]]) -> list[list[str]]:
         """The names of each input, which is given by its path here and its name without that."""

@@ -1,6 +1,7 @@
 """The rules for a command's files are those of the command line."""
 
 import json
+import os
 import unittest
 from pathlib import Path
 
@@ -60,6 +61,16 @@ class Saving(NodeCase):
         (root / "src/link").symlink_to("../shared")
         with rc_node.Client(url=self.node.url, data_dir=self.node.data) as client:
             self.assertEqual(client.run("cat src/link/a", files=[root / "src"]).stdout, b"behind")
+
+    def test_a_result_may_have_an_absolute_path_in_the_current_directory(self):
+        root = self.folder().resolve()
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(root)
+        command = f"echo 1 > {root}/c; mkdir -p {root}/d/e; echo 2 > {root}/d/e/f"
+        self.client.run(command, out=[f"{root}/c", f"{root}/d/e/"]).check()
+        self.assertEqual([(root / name).read_text() for name in ("c", "d/e/f")], ["1\n", "2\n"])
+        with self.assertLogs("rc_node"):
+            self.client.run("true", out=[f"{root.parent}/c"])
 
     def test_software_comes_from_a_file(self):
         listed = self.folder() / "requirements.txt"
