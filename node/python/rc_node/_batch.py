@@ -43,6 +43,8 @@ class CallFuture(Future[Any]):
         self.batch: CallBatch | None = None
         self.unfit: Unfit = {}
         self.described: Any = None
+        #: The error of an import that would fail here, too, and whether the initializer has raised it.
+        self.own_error: tuple[BaseException, bool] | None = None
         self.losses = self.conflicts = 0
         self.wants: list[str] = []
         self._end = threading.RLock()
@@ -277,21 +279,23 @@ class CallBatch:
 
     def _send_elsewhere(self, number: int, outcome: TaskOutcome, kind: str, what: str, *details: Any) -> None:
         (future, call), (is_shared, printed, described) = self.open[number], details
-        if kind == "import" and not _packages.remedy(what):
-            # The function would fail here, too.
-            error = _reports.raised(described, outcome.device)
-            if is_shared:
-                self._break(error)
-            raise error if isinstance(error, Exception) else RuntimeError(described[1])
         lack = {str(outcome.raw.get("device_id") or outcome.device): (str(outcome.device), kind, what)}
         future.unfit, future.described, call.printed = {**future.unfit, **lack}, described, max(call.printed, printed)
-        if is_shared:
+        if kind == "import" and not _packages.remedy(what):
+            future.own_error = _reports.raised(described, outcome.device), is_shared
+        elif is_shared:
             self._executor._avoid(call, lack)
         if kind == "import" and not is_shared and not self._executor._repeats:
             raise self._nowhere(future)
         self._put_back([number])
 
-    def _nowhere(self, future: CallFuture) -> Error:
+    def _nowhere(self, future: CallFuture) -> BaseException:
+        if future.own_error:
+            error, is_initializers = future.own_error
+            if is_initializers:
+                self._break(error)
+            return error
+
         lacks = {name: (kind, what) for name, kind, what in {**self.unfit, **future.unfit}.values()}
         return _reports.unfit_error(lacks, future.described)
 

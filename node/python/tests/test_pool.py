@@ -401,6 +401,28 @@ class Packages(PoolCase):
         self.assertEqual(self.output(code), [*expected, "(16, True)"])
 
 
+class DifferentDevices(PoolCase):
+    def test_a_call_moves_to_the_device_that_has_its_module(self):
+        ticket = self.client.get("/v1/invite")["ticket"]
+        self.addCleanup(Node(self.home, "--allow", "command", name="two", ticket=ticket).stop)
+        until(lambda: sum("command" in device["task_types"] for device in self.client.devices()) == 2)
+        code = """
+        from retire_cluster.tasks import Task, executor, scheduler
+        def needs(device):
+            if os.environ["RC_DEVICE"] != device: import installed_elsewhere
+            return device
+        def optional(device):
+            try: return needs(device)
+            except ImportError as error: raise ImportError("install it") from error
+        executor.register_handler("needs", needs)
+        for device in ("one", "two"):
+            handled = scheduler.wait_for_task(scheduler.submit_task(Task(task_type="needs", payload=device)))
+            print(pool.submit(needs, device).result(), pool.submit(optional, device).result(), handled.result_data)
+        print(repr(pool.submit(optional, "none").exception()))
+        """
+        self.assertEqual(self.output(code), ["one one one", "two two two", "ImportError('install it')"])
+
+
 class Warm(PoolCase):
     def test_the_initializer_runs_once_for_calls_that_follow_each_other(self):
         code = """

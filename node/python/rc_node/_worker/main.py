@@ -234,7 +234,11 @@ class CallRunner:
             self.files.ask_for_named(str(error))
         self.has_failed = True
         described = self._described(error)
-        missing = error.name if isinstance(error, ModuleNotFoundError) else None
+        missing = _missing_module(error)
+        if missing and self.job["is_task"]:
+            # The node moves a command that ends with Python's own words for this.
+            self.channel.flush()
+            os.write(2, f"\nModuleNotFoundError: No module named {missing!r}\n".encode())
         if stage == "load" and not missing and isinstance(error, Exception) and self.job["version"] != rebuild.BYTECODE:
             return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, described
         if stage == "load" and missing:
@@ -355,6 +359,12 @@ class CallRunner:
             parts = b""
         error = record.exc_info[1] if isinstance(record.exc_info, tuple) else None
         return parts if len(parts) <= _LOG_ARGS_BYTES_MAX else b"", None if error is None else self._described(error)
+
+
+def _missing_module(error: BaseException) -> "str | None":
+    """Libraries report an optional dependency with an ``ImportError`` of their own."""
+    causes = [error, error.__cause__ or error.__context__] if isinstance(error, ImportError) else []
+    return next((cause.name for cause in causes if isinstance(cause, ModuleNotFoundError) and cause.name), None)
 
 
 def _has_text(error: BaseException) -> bool:
