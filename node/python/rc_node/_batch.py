@@ -189,7 +189,12 @@ class CallBatch:
         patience = max(0.25, 4 * self._mean) if self._executor._max_workers > 1 else 3600.0
         # The first call of a process may import what all need.
         first = max((self._executor._firsts.get(future.kind, 0.0) for future in self.futures()[:1]), default=0.0)
-        return {"seconds": self._executor._seconds, "patience": (max(patience, 2 * first), patience)}
+        is_alone = (self._executor._fields.get("requirements") or {}).get("exclusive")
+        return {
+            "seconds": self._executor._seconds,
+            "patience": (max(patience, 2 * first), patience),
+            "processes": 1 if is_alone else self._executor._max_workers,
+        }
 
     def _request(self, payload: Json) -> Json:
         fields = {"name": "python", **self._executor._fields}

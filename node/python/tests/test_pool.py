@@ -99,6 +99,11 @@ class Slots(PoolCase):
         self.assertEqual([end.cancelled() for end in ends], [False, False, True, True])
         self.assertEqual(len(self.statuses()), 2)
 
+    def test_processes_share_the_cores(self):
+        for env, threads in (({}, max(os.cpu_count() // 2, 1)), ({"OMP_NUM_THREADS": "77"}, 77)):
+            told = self.executor(max_workers=2, env=env).submit(os.getenv, "OPENBLAS_NUM_THREADS").result(PATIENCE)
+            self.assertIn(int(told), [threads] if env else range(1, threads + 1))
+
     def test_map_reads_ahead_no_further_than_its_buffer(self):
         numbers = iter(range(100))
         results = self.executor().map(abs, numbers, buffersize=3)

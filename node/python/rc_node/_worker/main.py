@@ -35,6 +35,7 @@ RAW = b"raw\n"
 # one if they are the first or the last of a job, or if the process has written before.
 _LOOK_SECONDS = 0.25
 _LOG_ARGS_BYTES_MAX = 16 * 1024
+_THREAD_VARIABLES = [f"{name}_NUM_THREADS" for name in ("OMP", "OPENBLAS", "MKL", "BLIS", "NUMEXPR")]
 _NEVER = float("inf")
 _CAN_REDUCE = sys.version_info >= (3, 8)
 
@@ -148,6 +149,7 @@ class CallRunner:
                 os.remove(RESULTS)
             self.files.take_over(job["cwd"])
         os.chdir(self.files.prefix + job["cwd"])
+        _limit_threads(job.get("processes", 1))
         watch_variables(self.files.prefix, self._note)
         self._late, self.files.umask = job["late settings"], job["umask"] & 0o077
         os.umask(self.files.umask)
@@ -359,6 +361,14 @@ class CallRunner:
             parts = b""
         error = record.exc_info[1] if isinstance(record.exc_info, tuple) else None
         return parts if len(parts) <= _LOG_ARGS_BYTES_MAX else b"", None if error is None else self._described(error)
+
+
+def _limit_threads(processes: int) -> None:
+    """Shares the cores among the processes. ``RC_CORES`` alone would give all of them to the first one."""
+    share = max((os.cpu_count() or 1) // processes, 1)
+    threads = os.environ.get("OMP_NUM_THREADS") or str(min(share, int(os.environ.get("RC_CORES", share))))
+    for name in [*_THREAD_VARIABLES, "VECLIB_MAXIMUM_THREADS"]:
+        os.environ.setdefault(name, threads.partition(",")[0])
 
 
 def _missing_module(error: BaseException) -> "str | None":
