@@ -32,6 +32,7 @@ _TEXTS = {
     "pid": "{0} seems to be named after a process, but processes on devices may have the same id and so replace "
     "each other's files; use uuid.uuid4()",
     "seed": "only the first process continues from {0}(); seed in the function for numbers that repeat",
+    "joblib": "{0} has no effect on the cluster: jobs get copies of their arguments, and share no memory",
     "conflict": "{0} has changed during a call that changed it too, so the call runs again and repeats its output",
 }
 # A program that has ever new reasons has been told enough.

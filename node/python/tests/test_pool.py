@@ -405,6 +405,23 @@ class Packages(PoolCase):
         expected = ["[(0, True), (1, True)]", "[(0, True), (2, True)]", "invalid literal for int() with base 10: 'x'"]
         self.assertEqual(self.output(code), [*expected, "(16, True)"])
 
+    def test_no_argument_of_joblib_is_ignored(self):
+        needs("joblib")
+        code = """
+        import decimal
+        from joblib import Parallel, delayed
+        def start(value): os.environ["STARTED"] = value
+        def look(): return os.getenv("STARTED"), os.getenv("MKL_NUM_THREADS"), decimal.getcontext().prec
+        decimal.getcontext().prec = 5
+        with rc_node.parallel_config(2, inner_max_num_threads=3, verbose=1, idle_worker_timeout=5):
+            parallel = Parallel(initializer=start, initargs=["yes"], mmap_mode="r+", batch_size=1)
+            print(set(parallel(delayed(look)() for _ in range(8))))
+            try: Parallel(unheard_of=1)([delayed(look)()])
+            except rc_node.RequestRefused as error: print("unheard_of" in str(error))
+        """
+        self.assertEqual(self.output(code), ["{('yes', '3', 5)}", "True"])
+        self.assertRegex(self.errors, "(?s)mmap_mode has no effect.*Using backend ClusterBackend")
+
 
 class DifferentDevices(PoolCase):
     def test_a_call_moves_to_the_device_that_has_its_module(self):
