@@ -10,7 +10,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from . import _calls, _command, _notes, _packages, _project, _reports
+from . import _calls, _changes, _command, _notes, _packages, _reports
 from ._errors import ConnectionLost, Error, NoDevice, RequestRefused
 from ._job import PackedJob, PreparedCall
 from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
@@ -123,7 +123,7 @@ class CallBatch:
         """Returns when each call is settled or back in the queue."""
         takes_turns = any(future.conflicts > _CONFLICTS_FREE for future in self.futures())
         with self._executor._turn if takes_turns else nullcontext():
-            self._writes = _project.writes
+            self._writes = _changes.writes
             self._run()
 
     def _run(self) -> None:
@@ -257,11 +257,11 @@ class CallBatch:
     def _write(self, future: CallFuture, call: PreparedCall, changes: Any, printed: int, is_mixed: bool) -> bool:
         """Writes the files of a call. If others have changed them meanwhile, the call runs again on what they left."""
         try:
-            _project.write(changes)
-        except _project.WriteConflict as conflict:
+            self._executor._packer.write(call, changes)
+        except _changes.WriteConflict as conflict:
             self._executor._packer.forget_processes(call.setting)
             # A call that has lost against another one will get its turn, but a program may write a file for ever.
-            future.losses += self._writes == _project.writes
+            future.losses += self._writes == _changes.writes
             if is_mixed or not self._executor._repeats or future.losses > _LOSSES_MAX:
                 raise
             if printed:
@@ -269,14 +269,18 @@ class CallBatch:
             future.conflicts, call.printed = future.conflicts + 1, 0
             self._executor._put_back([future])
             return False
+        except OSError:
+            self._executor._packer.forget_processes(call.setting)
+            raise
         self._writes += bool(changes)
-        call.setting.has_written |= bool(changes)
         return True
 
-    def _grant(self, future: CallFuture, call: PreparedCall, path: str, is_shared: bool, printed: int) -> None:
-        if future.wants.count(path) > 1 or len(future.wants) >= _WANTS_MAX:
+    def _grant(
+        self, future: CallFuture, call: PreparedCall, path: str, is_shared: bool, printed: int, tree_bytes: int | None
+    ) -> None:
+        if future.wants.count(path) > 4 or len(future.wants) >= _WANTS_MAX:
             raise call.setting.project.refusal(path, "the call needs too many further files")
-        self._executor._packer.grant(call, path, is_shared)
+        self._executor._packer.grant(call, path, is_shared, tree_bytes)
         if not is_shared and not self._executor._repeats:
             raise call.setting.project.refusal(path, "the call has begun, and must not be repeated")
         future.wants.append(path)

@@ -57,6 +57,7 @@ class Executor(BaseExecutor):
     installed packages of plain Python, which travel as they are. ``data`` names files and directories that travel
     although they are large, hidden or ignored. ``env`` sets environment variables. With ``warm="5m"``, a process stays
     that long for the next call, so ``initializer`` runs once in it. ``progress=True`` shows a bar if tqdm is installed.
+    With ``backup=False``, no copy is kept of a file that a call replaces or removes without having read it.
 
     Until its result is there, a call can be cancelled. A call may run twice if its device is lost. A process takes
     several calls, at most ``max_tasks_per_child``. With 1, a running call ends when it is cancelled; otherwise it goes
@@ -79,6 +80,7 @@ class Executor(BaseExecutor):
         data: Iterable[AnyPath] = (),
         env: Mapping[str, str] | None = None,
         warm: str | float | None = None,
+        backup: bool = True,
         **fields: Any,
     ) -> None:
         if client is not None and not isinstance(client, Client):
@@ -99,13 +101,14 @@ class Executor(BaseExecutor):
         sandbox = fields.get("sandbox") or {}
         options.has_device_files = bool(sandbox.get("allow_filesystem") or sandbox.get("allowed_paths"))
         options.is_one_process = max_workers == 1 and not max_tasks_per_child
+        self._repeats = all((fields.get(part) or {}).get("max_retries") != 0 for part in ("retry", "requirements"))
+        options.repeats, options.backup = self._repeats, backup
         self._packer = JobPacker(client or Client(), options)
         self._client = self._packer.client
         self._own = None if client else self._client
         self._python, self._fields, self._most = python, fields, max_workers
         self._most_calls = min(max_tasks_per_child or _CALLS_MAX, _CALLS_MAX)
         self._seconds = _WARM_SECONDS if warm else _SECONDS
-        self._repeats = all((fields.get(part) or {}).get("max_retries") != 0 for part in ("retry", "requirements"))
         self._forget_calls()
         self._width = (1, -math.inf)
         #: The usual seconds of each kind of call, and those of the latest one that was the first of its process.

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import base64
+import io
 import os
 import pickle
+import tempfile
 import threading
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Callable
 
-from . import _inputs, _notes, _packages, _project, _reports, _settings
+from . import _changes, _inputs, _notes, _packages, _project, _reports, _settings
 from ._client import Client
 from ._errors import RemoteError
 from ._paths import AnyPath
@@ -20,7 +23,7 @@ from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot
 from ._worker import content
-from ._worker.files import DATA, LINK
+from ._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
 from ._worker.main import RAW
 from ._worker.output import RESULTS
 from ._worker.rebuild import BYTECODE, PACKAGES
@@ -35,6 +38,10 @@ _PART_BYTES_MAX = 12 * 1024
 _PARTS_MAX, LARGE_FILES_MAX = 16, 24
 # Files whose names a job merely mentions travel up to this size.
 _MENTIONED_BYTES_MAX = 64 << 20
+# A call that has asked for so many large files probably reads their neighbours, too.
+_SINGLE_WANTS_MAX = 4
+# If a look for changes in named directories takes longer, the next one waits for this many times as long.
+_LOOK_SECONDS, _LOOK_PAUSE = 0.1, 20
 
 
 @dataclass
@@ -48,6 +55,9 @@ class JobOptions:
     env: Mapping[str, str] = field(default_factory=dict)
     initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
     warm: str | None = None
+    backup: bool = True
+    #: A call may begin again.
+    repeats: bool = False
     #: The task may use files of the device, so fewer absolute paths lead into the copy.
     has_device_files: bool = False
     #: The standard pool would run all calls in one process.
@@ -86,8 +96,9 @@ class PreparedCall:
     function_plan: Plan
     args: PickledValue
     args_plan: Plan
-    #: The large files that it has touched.
+    #: The files that only this call gets, and the directories that it has asked for as a whole.
     files: list[str] = field(default_factory=list)
+    trees: dict[str, int] = field(default_factory=dict)
     #: The amount of output that an earlier try has shown.
     printed: int = 0
 
@@ -125,6 +136,8 @@ class JobPacker:
         self._blobs: dict[tuple[Any, ...], str] = {}
         self._directories: dict[str | int, Json] = {}
         self._wanted: set[str] = set()
+        self._stamps: dict[str, int] = {}
+        self._next_look = 0.0
 
     def reset(self) -> None:
         """Also follows ``fork``: the child has its own variables from then on."""
@@ -205,16 +218,29 @@ class JobPacker:
         with self._packing:
             self._blobs = {key: blob for key, blob in self._blobs.items() if not isinstance(key[0], str)}
 
-    def grant(self, call: PreparedCall, path: str, is_shared: bool) -> None:
+    def write(self, call: PreparedCall, changes: Sequence[_project.Entry]) -> None:
+        if not changes:
+            return
+        with _project.lock:
+            _changes.write(changes, self._options.backup)
+            call.setting.has_written = True
+            if self._options.warm:
+                call.setting.project.written.update({path: _changes.writes for path, *_ in changes})
+
+    def grant(self, call: PreparedCall, path: str, is_shared: bool, tree_bytes: int | None) -> None:
         """Sends a path with the next try of a call, or raises. A file that two calls have needed goes with all."""
         with self._packing:
             project = call.setting.project
+            if tree_bytes is not None:
+                call.trees[path] = tree_bytes
+                call.files += project.grant_tree(path, tree_bytes)
+                return
+
             is_for_all = (is_shared or path in self._wanted) and len(project.large) < LARGE_FILES_MAX // 2
             self._wanted.add(path)
             if not project.grant(path, is_for_all):
-                if len(call.files) + len(project.large) >= LARGE_FILES_MAX:
-                    raise project.refusal(os.path.dirname(path), "the call reads too many large files")
                 call.files.append(path)
+                call.files += project.next_to(call.files) if len(call.files) >= _SINGLE_WANTS_MAX else []
 
     def _attach(self, job: PackedJob, files: dict[str, str], source: bytes | str) -> str:
         """Stores bytes or a file once, and returns the name that the process finds it under."""
@@ -236,6 +262,7 @@ class JobPacker:
         chosen = dict.fromkeys(project.large)
         files_left, bytes_left = LARGE_FILES_MAX - len(chosen), _MENTIONED_BYTES_MAX
         for number, call in enumerate(calls):
+            asked = set(call.files)
             sizes = dict.fromkeys(call.files, _project.SMALL_BYTES_MAX + 1)
             if project.stubs:
                 named = [] if number else [*words, *(f"{word}.py" for word in words)]
@@ -245,7 +272,7 @@ class JobPacker:
                 is_large = size > _project.SMALL_BYTES_MAX
                 if path in chosen or size > _MENTIONED_BYTES_MAX:
                     continue
-                if is_large <= files_left and size <= bytes_left:
+                if (is_large <= files_left and size <= bytes_left) or (path in asked and not number):
                     chosen[path], files_left, bytes_left = None, files_left - is_large, bytes_left - size
                 elif number:
                     return list(chosen), number
@@ -299,15 +326,15 @@ class JobPacker:
             }
             chosen, job.count = self._choose_files(calls, words)
             files, changes = dict(files), dict(changes)
-            for path in filter(os.path.isfile, chosen):
-                changes[path] = project.small(path) or (LINK, self._attach(job, files, path), *project.attributes(path))
-            directories = self._named_directories(changes)
+            directories = [*self._add_files(job, files, changes, project, chosen), *self._mounts(changes, project)]
             job.has_large_files |= bool(directories)
         words |= settings.named_in(b"".join(call.args.data[:1024] for call in calls))
         with self._pickling:
             variables = {**settings.variables(words), **self._options.env}
             fields["variables"] = snapshot.dumps(variables).data
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
+        trees = {path: size for call in calls[: job.count] for path, size in call.trees.items()}
+        fields["trees"] = trees if self._options.repeats else None
         fields.update(has_written=setting.has_written, umask=settings.umask, filters=settings.filters)
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
         fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
@@ -353,7 +380,15 @@ class JobPacker:
         if self._options.is_task:
             return []
         has_other_seed = "hash" in words and settings.with_seed() != settings.at_start
-        kinds = ["hidden", "polled", "prefix", "variable", *["hash"] * has_other_seed, *["pid"] * ("getpid" in words)]
+        kinds = [
+            "hidden",
+            "partial",
+            "polled",
+            "prefix",
+            "variable",
+            *["hash"] * has_other_seed,
+            *["pid"] * ("getpid" in words),
+        ]
         return [*kinds, "outside", "stray"] if self._is_wide else kinds
 
     def _libraries(self) -> list[Json]:
@@ -363,16 +398,53 @@ class JobPacker:
                 self._directories[number] = {**entry, "path": f"{DATA}-packages-{number}"}
         return [self._directories[number] for number in range(len(self._archives))]
 
-    def _named_directories(self, changes: dict[str, _project.Entry]) -> list[Json]:
-        for number, path in enumerate(self._named):
-            if os.path.isdir(path):
-                if path not in self._directories:
-                    options = _inputs.StoreOptions(self.client._wire.address.data, True, is_data=True)
-                    self._directories[path] = self.client._take(_inputs.store(Path(path), f"{DATA}{number}", options))[
-                        0
-                    ]
-                changes[path] = (LINK, self._directories[path]["path"])
-        return [self._directories[path] for path in self._named if path in self._directories]
+    def _add_files(
+        self, job: PackedJob, files: dict[str, str], changes: Json, project: ProjectFiles, chosen: list[str]
+    ) -> list[Json]:
+        """Adds entries to ``changes``. The large files that a command has no room for are returned as one directory."""
+        large = []
+        for path in chosen:
+            is_mounted = any(path.startswith(top + "/") for top in project.named)
+            if os.path.isfile(path) and os.path.realpath(path) == path and not is_mounted:
+                changes.update({above: (CLOSED,) for above in _project.parents(path) if above not in project.entries})
+                changes[path] = project.small(path)
+                large += [] if changes[path] else [path]
+
+        for path in large[:LARGE_FILES_MAX]:
+            changes[path] = (BLOB, self._attach(job, files, path), *project.attributes(path))
+        if len(large) <= LARGE_FILES_MAX:
+            return []
+
+        # Rarely needed, and slow to load.
+        import tarfile
+
+        with tempfile.TemporaryFile() as archive:
+            with tarfile.open(fileobj=archive, mode="w:") as tar:
+                for number, path in enumerate(large[LARGE_FILES_MAX:]):
+                    member, data = tarfile.TarInfo(str(number)), content.read(path)
+                    member.size = len(data)
+                    tar.addfile(member, io.BytesIO(data))
+                    changes[path] = (BLOB, f"{DATA}-files/{number}", *project.attributes(path))
+            archive.seek(0)
+            return [{**self.client._post("/v1/directories", archive), "path": f"{DATA}-files"}]
+
+    def _mounts(self, changes: Json, project: ProjectFiles) -> list[Json]:
+        """The directories that were named as data. The node puts them at their places in the copy."""
+        named = list(filter(os.path.isdir, project.named))
+        began = time.monotonic()
+        if began >= self._next_look:
+            stamps = {path: _project.tree_stamp(path) for path in named}
+            for path, _ in stamps.items() - self._stamps.items():
+                self._directories.pop(path, None)
+            took = time.monotonic() - began
+            self._stamps, self._next_look = stamps, began + (took * _LOOK_PAUSE if took > _LOOK_SECONDS else 0)
+
+        options = _inputs.StoreOptions(self.client._wire.address.data, True, is_data=True)
+        for path in named:
+            if path not in self._directories:
+                self._directories[path], _ = self.client._take(_inputs.store(Path(path), PREFIX + path, options))
+            changes[path] = (MOUNT,)
+        return [self._directories[path] for path in named]
 
     def _add_input(self, job: PackedJob, data: bytes) -> None:
         if len(data) * 4 // 3 <= _TEXT_BYTES_MAX:

@@ -1,4 +1,4 @@
-"""The files that functions find on a device, and those that they have written there.
+"""The files that functions find on a device.
 
 The small files of the script's directory travel at once. Everything else travels when a call names it or touches it,
 so the script may lie in a home directory or beside any amount of data. Hidden and ignored files never travel unasked.
@@ -15,15 +15,17 @@ import tempfile
 import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
 from . import _modules, _packages
 from ._errors import Error, RemoteError
 from ._ignore import IgnoreRules
+from ._saver import BACKUP_DIR
 from ._worker import content
-from ._worker.files import APPEND, CLOSED, DATABASE, DIRECTORY, FILE, GONE, HIDDEN, LINK, STUB
+from ._worker.files import CLOSED, DIRECTORY, FILE, GONE, HIDDEN, STUB, SYMLINK, WANTED_BYTES_MAX
+from ._worker.guards import resolved
 
 Entry = tuple[Any, ...]
 
@@ -32,23 +34,15 @@ SMALL_BYTES_MAX = 256 * 1024
 # Each process writes this many entries and bytes, unless a call has needed more.
 _ENTRIES, _BYTES = 200, 1 << 20
 _GROWTH_MAX = 64
-_WANTED_BYTES_MAX = 1 << 30
+_TREE_ENTRIES_MAX = 20_000
 # File systems round dates, so a path that is this young may change again without a new date.
 _SETTLED_NS = 50_000_000
 
 #: Held while the changes of a call are written, and while files are read for a device.
 lock = threading.RLock()
-#: The number of calls whose changes were written.
-writes = 0
 
 
-class WriteConflict(RemoteError):
-    """A file is no longer what a call has built its change on."""
-
-    path: str
-
-
-def _stamp(path: str) -> tuple[int, ...]:
+def stamp(path: str) -> tuple[int, ...]:
     try:
         about = os.stat(path)
     except OSError:
@@ -56,13 +50,18 @@ def _stamp(path: str) -> tuple[int, ...]:
     return about.st_ctime_ns, about.st_mtime_ns, about.st_size
 
 
+def tree_stamp(top: str) -> int:
+    """Changes with anything below a directory."""
+    return hash(tuple(stamp(f"{directory}/{name}") for directory, _, names in os.walk(top) for name in [".", *names]))
+
+
 def _length(path: str) -> int:
     return os.path.getsize(path) + content.log_stamp(path)[0]
 
 
-def _parents(path: str) -> list[str]:
+def parents(path: str) -> list[str]:
     parent = os.path.dirname(path)
-    return [] if parent == os.path.dirname(parent) else [parent, *_parents(parent)]
+    return [] if parent == os.path.dirname(parent) else [parent, *parents(parent)]
 
 
 def _is_crowded(directory: str) -> bool:
@@ -89,7 +88,9 @@ class ProjectFiles:
         if os.name == "nt":
             hint = "run this program under WSL, or send a script with `Client.run`"
             raise Error("functions cannot be sent from Windows", code="not_supported", hint=hint)
-        self.cwd, self.named, self._is_minimal = os.getcwd(), list(named), is_minimal
+        self.cwd, self._given, self._is_minimal = os.getcwd(), list(named), is_minimal
+        real = dict.fromkeys(map(os.path.realpath, self._given))
+        self.named = [path for path in real if real.keys().isdisjoint(parents(path))]
         script = _modules.locations(sys.modules["__main__"])
         self._home = os.path.dirname(script[0]) if script else self.cwd
         if _modules.is_installed(self._home) or os.path.basename(self._home) in ("bin", "Scripts"):
@@ -97,26 +98,31 @@ class ProjectFiles:
         self.path = import_path()
         marked = [
             parent
-            for parent in _parents(self._home)
+            for parent in parents(self._home)
             if not _is_crowded(parent)
             and any(os.path.exists(f"{parent}/{mark}") for mark in (".git", "pyproject.toml"))
         ]
-        near = [path for path in _parents(self._home)[: 2 * is_wide] if path.count("/") > 1 and path[:5] != "/usr/"]
+        near = [path for path in parents(self._home)[: 2 * is_wide] if path.count("/") > 1 and path[:5] != "/usr/"]
         marked = [*marked[:1], *(path for path in near if not _is_crowded(path))]
         #: Absolute paths below these directories lead into the copy.
-        self.roots = list(dict.fromkeys([self._home, self.cwd, *self.path, *marked, *self.named]))
+        self.roots = list(dict.fromkeys([self._home, self.cwd, *self.path, *marked, *self._given]))
         self._temporary: dict[str, str] = {}
         self.entries: dict[str, Entry] = {}
         #: The large files that all calls get.
         self.large = [path for path in self.named if not os.path.isdir(path)]
         #: The paths and lengths of the stubs that may travel, by their names.
         self.stubs: dict[str, dict[str, int]] = {}
+        #: The paths that the calls of warm processes have changed, each with the number of its last change.
+        self.written: dict[str, int] = {}
         self._wanted: list[str] = []
         self._sources: dict[str, _modules.SourceFile] = {}
         self._stamps: dict[str, tuple[int, ...]] | None = None
         self._rules, self._tops = IgnoreRules(), set[str]()
         self._base: tuple[dict[str, Entry], bytes] = ({}, b"")
         self._changes: dict[str, Entry] = {}
+        #: The targets of links that are neither hidden nor ignored, and of those that are ignored.
+        self._shown: set[str] = set()
+        self._concealed: set[str] = set()
 
     def include(self, temporary: dict[str, str]) -> None:
         """Adds temporary files and directories, each with the directory in it that a call has named."""
@@ -131,7 +137,7 @@ class ProjectFiles:
     def packed(self, sources: Mapping[str, _modules.SourceFile], room: int) -> tuple[bytes, dict[str, Entry]]:
         """An archive of the project, and the entries that have changed since; these take at most ``room`` bytes."""
         is_known = all(self._sources.get(file) is source for file, source in sources.items())
-        if is_known and self._stamps is not None and all(_stamp(path) == was for path, was in self._stamps.items()):
+        if is_known and self._stamps is not None and all(stamp(path) == was for path, was in self._stamps.items()):
             return self._base[1], self._changes
         if not is_known:
             self._sources.update(sources)
@@ -141,7 +147,12 @@ class ProjectFiles:
         paths = {*base, *self.entries, *self._changes}
         now = {path: self.entries.get(path, (GONE,)) for path in sorted(paths)}
         self._changes = {path: entry for path, entry in now.items() if path in self._changes or base.get(path) != entry}
+        # A warm process still has what its calls have written, also if this program has undone that.
+        for path, number in self.written.items():
+            if path in self.entries or not os.path.lexists(path):
+                self._changes[path] = (*(*self.entries.get(path, (GONE,)), 0, 0, 0)[:4], number)
         if not self._base[1] or len(pickle.dumps(self._changes, 4)) > room:
+            self.written.clear()
             self._base, self._changes = (self.entries, pickle.dumps(dict(sorted(self.entries.items())), 4)), {}
         return self._base[1], self._changes
 
@@ -150,16 +161,27 @@ class ProjectFiles:
         self.entries, self.stubs, self._rules = {}, {}, IgnoreRules()
         stamps: dict[str, tuple[int, ...]] = {}
         self._stamps = stamps
-        packages = [os.path.dirname(file) for file in self._sources if os.path.dirname(file) not in self.path]
-        wanted = [path if os.path.isdir(path) else os.path.dirname(path) for path in reversed(self._wanted)]
-        temporary = [path for path in self._temporary.values() if os.path.isdir(path)]
-        loose = list(filter(os.path.isfile, self._temporary))
-        wanted += temporary
-        self._tops = {self._home, self.cwd, *self.path, *packages, *temporary}
-        for directory in self._tops | {os.path.dirname(path) for path in [*self.named, *loose]}:
-            self.entries.update({path: (CLOSED,) for path in [directory, *_parents(directory)] if path != "/"})
-        filled = [*(os.path.dirname(path) for path in self._wanted if os.path.isfile(path)), *packages]
-        filled = [path for path in [*filled, *([] if self._is_minimal else [self._home])] if not _is_crowded(path)]
+        self._shown, self._concealed = set(), set()
+        for path in self._given:
+            self._real(path)
+
+        home = self._real(self._home)
+        imports = [self._real(path) for path in self.path]
+        packages = [self._real(path) for path in map(os.path.dirname, self._sources) if path not in self.path]
+        # A path may have gone since a call asked for it, or have become a link.
+        self._wanted = [path for path in self._wanted if os.path.realpath(path) == path and os.path.exists(path)]
+        temporary = [self._real(path) for path in self._temporary.values() if os.path.isdir(path)]
+        loose = [self._real(path) for path in self._temporary if os.path.isfile(path)]
+        asked = [path if os.path.isdir(path) else os.path.dirname(path) for path in reversed(self._wanted)]
+        wanted = dict.fromkeys([*asked, *temporary])
+        self._tops = {home, self.cwd, *imports, *packages, *temporary}
+        for directory in self._tops:
+            self.entries.update({path: (CLOSED,) for path in [directory, *parents(directory)] if path != "/"})
+
+        # The neighbours of a link's target are not part of the project.
+        inside = tuple(os.path.realpath(root) + "/" for root in [*self.roots, *temporary])
+        read = [os.path.dirname(path) for path in self._wanted if os.path.isfile(path) and path.startswith(inside)]
+        filled = [path for path in [*read, *packages, *([] if self._is_minimal else [home])] if not _is_crowded(path)]
         growth = min(4 ** len(self._wanted), _GROWTH_MAX)
         self._room = [_ENTRIES * growth, _BYTES * min(growth, 32)]
         todo, seen = deque([*wanted, *filled]), set()
@@ -171,7 +193,7 @@ class ProjectFiles:
                 todo += self._list(directory, is_filled, directory in wanted or directory in packages)
         for path in loose:
             self._add(path, True)
-        for directory in [] if self._is_minimal else self.path:
+        for directory in [] if self._is_minimal else imports:
             if self.entries.get(directory, (GONE,))[0] != DIRECTORY:
                 for name in self._names(directory):
                     if name.removesuffix(".py").isidentifier() and (name.endswith(".py") or "." not in name):
@@ -179,24 +201,38 @@ class ProjectFiles:
         self.entries.update({path: entry for path in self._wanted if (entry := self.small(path))})
         for file, source in self._sources.items():
             compiled = os.path.basename(importlib.util.cache_from_source(file))
-            cache = os.path.join(os.path.dirname(file), "__pycache__")
-            self.entries.update({file: (FILE, source.data, 0o644, 0), cache: (DIRECTORY,)})
+            cache = os.path.join(self._real(os.path.dirname(file)), "__pycache__")
+            self.entries.update({self._real(file): (FILE, source.data, 0o644, 0), cache: (DIRECTORY,)})
             self.entries[f"{cache}/{compiled}"] = (FILE, source.bytecode, 0o644, 0)
         inside = tuple(path + "/" for path in self.named)
         self.entries = {path: entry for path, entry in self.entries.items() if not (path + "/").startswith(inside)}
-        stamps.update({path: _stamp(path) for path in self._rules.files})
-        if any(0 <= began - stamp[0] < _SETTLED_NS or began < stamp[0] < time.time_ns() for stamp in stamps.values()):
+        self.entries.pop("/", None)
+        stamps.update({path: stamp(path) for path in self._rules.files})
+        if any(0 <= began - each[0] < _SETTLED_NS or began < each[0] < time.time_ns() for each in stamps.values()):
             self._stamps = None
+
+    def _real(self, path: str) -> str:
+        """Resolves a path, and adds the links and the directories on its way."""
+
+        def target_of(step: str) -> str:
+            if os.path.islink(step):
+                self.entries[step] = (SYMLINK, os.readlink(step))
+                return str(self.entries[step][1])
+            if os.path.isdir(step) and self.entries.get(step, (HIDDEN,)) == (HIDDEN,):
+                self.entries[step] = (CLOSED,)
+            return ""
+
+        return resolved(path, target_of)
 
     def _names(self, directory: str) -> list[str]:
         assert self._stamps is not None
-        self._stamps[directory] = _stamp(directory)
+        self._stamps[directory] = stamp(directory)
         try:
             names = os.listdir(directory)
         except OSError:
             return []
         is_ours = directory == os.path.dirname(_packages.HERE)
-        return sorted(set(names) - {"__pycache__", *(_modules.OWN_PACKAGES if is_ours else ())})
+        return sorted(set(names) - {"__pycache__", BACKUP_DIR, *(_modules.OWN_PACKAGES if is_ours else ())})
 
     def _list(self, directory: str, is_filled: bool, is_needed: bool) -> list[str]:
         """Adds the entries of a directory if they fit; returns the directories in it that are worth listing."""
@@ -204,29 +240,52 @@ class ProjectFiles:
         if not is_needed and (len(names) > self._room[0] or "pyvenv.cfg" in names or "conda-meta" in names):
             return []
         self._room[0] -= len(names)
-        self.entries.update({path: (CLOSED,) for path in _parents(directory) if path not in self.entries})
+        self.entries.update({path: (CLOSED,) for path in parents(directory) if path not in self.entries})
         self.entries[directory] = (DIRECTORY, None, self.attributes(directory)[0])
         return [path for name in names if self._add(path := os.path.join(directory, name), is_filled)]
 
     def _is_hidden(self, path: str, is_directory: bool) -> bool:
-        return os.path.basename(path).startswith(".") and self._rules.verdict(path, is_directory) is not False
+        has_dot = os.path.basename(path).startswith(".") and path not in self._shown
+        return has_dot and self._rules.verdict(path, is_directory) is not False
+
+    def _is_ignored(self, path: str, is_directory: bool) -> bool:
+        is_concealed = bool(self._concealed) and not self._concealed.isdisjoint([path, *parents(path)])
+        return is_concealed or self._rules.is_ignored(path, is_directory, self._tops)
+
+    def _add_link(self, path: str, is_ignored: bool) -> None:
+        """The name of a link decides whether its target may travel."""
+        real = self._real(path)
+        if not is_ignored:
+            self._shown.add(real)
+            self._tops.add(real)
+        elif not any(os.path.commonpath([real, root]) in (real, root) for root in self.roots):
+            self._concealed.add(real)
+
+        if not os.path.islink(real) and self.entries.get(real, (HIDDEN,))[0] in (HIDDEN, CLOSED):
+            self._add(real, False)
+        if real in self.stubs.get(os.path.basename(real), ()):
+            self.stubs.setdefault(os.path.basename(path), {})[real] = _length(real)
 
     def _add(self, path: str, is_filled: bool) -> bool:
         """Adds one entry; returns whether it is a directory to fill."""
         assert self._stamps is not None
         try:
-            about = os.stat(path)
+            about = os.lstat(path)
         except OSError:
             return False
-        is_directory = stat.S_ISDIR(about.st_mode)
+        is_link = stat.S_ISLNK(about.st_mode)
+        is_directory = os.path.isdir(path) if is_link else stat.S_ISDIR(about.st_mode)
         if content.is_log(path):
-            self._stamps.update({path: _stamp(path)} if path.endswith("-wal") else {})
+            self._stamps.update({path: stamp(path)} if path.endswith("-wal") else {})
             return False
         if self._is_hidden(path, is_directory):
             self.entries.setdefault(path, (HIDDEN,))
             return False
-        is_ignored = self._rules.is_ignored(path, is_directory, self._tops)
-        is_filled = is_filled and not is_ignored and not os.path.islink(path)
+        is_ignored = self._is_ignored(path, is_directory)
+        is_filled = is_filled and not is_ignored
+        if is_link:
+            self._add_link(path, is_ignored)
+            return False
         if is_directory:
             self.entries.setdefault(path, (CLOSED,))
             # Otherwise the import would take it for a package without that file.
@@ -263,10 +322,10 @@ class ProjectFiles:
         if self._is_hidden(path, is_directory) and self.entries.get(path) != (CLOSED,):
             raise self.refusal(path, "it is hidden")
         if not is_directory and os.path.exists(path):
-            if not path.endswith(".py") and self._rules.is_ignored(path, False, self._tops):
+            if not path.endswith(".py") and self._is_ignored(path, False):
                 raise self.refusal(path, ".gitignore or .rcignore names it")
-            if os.path.getsize(path) > _WANTED_BYTES_MAX:
-                raise self.refusal(path, f"it has more than {_WANTED_BYTES_MAX >> 30} GiB")
+            if os.path.getsize(path) > WANTED_BYTES_MAX:
+                raise self.refusal(path, f"it has more than {WANTED_BYTES_MAX >> 30} GiB")
             # Raises the error that the function would get here.
             if not os.access(path, os.R_OK):
                 open(path, "rb").close()
@@ -277,61 +336,41 @@ class ProjectFiles:
         self._stamps = None
         return True
 
+    def _may_travel(self, path: str) -> bool:
+        is_readable = os.path.isfile(path) and os.access(path, os.R_OK) and not content.is_log(path)
+        return is_readable and not self._is_hidden(path, False) and not self._is_ignored(path, False)
+
+    def grant_tree(self, top: str, bytes_max: int) -> list[str]:
+        """Adds the directories below one. Returns their files, unless these are too many or too large."""
+        directories: list[str] = []
+        files: list[str] = []
+        for directory, below, names in os.walk(top):
+            below[:] = [name for name in below if not self._is_hidden(f"{directory}/{name}", True)]
+            directories.append(directory)
+            files += [f"{directory}/{name}" for name in names]
+            if len(directories) + len(files) > _TREE_ENTRIES_MAX:
+                return []
+
+        self._wanted = list(dict.fromkeys([*self._wanted, *directories]))
+        self._stamps = None
+        files = [os.path.realpath(path) for path in files if self._may_travel(path)]
+        return files if sum(map(_length, files)) <= bytes_max else []
+
+    def next_to(self, files: list[str]) -> list[str]:
+        """As many large files again as a call has asked for, from the same directories, so that it restarts rarely."""
+        top = os.path.commonpath(files[-2:]) + "/"
+        room = sum(map(_length, filter(os.path.isfile, files)))
+        taken, found = set(files), []
+        for path, size in sorted(stub for alike in self.stubs.values() for stub in alike.items()):
+            if path.startswith(top) and path not in taken and SMALL_BYTES_MAX < size <= room and self._may_travel(path):
+                found.append(path)
+                room -= size
+        return found
+
     @staticmethod
     def refusal(path: str, why: str) -> RemoteError:
         text = f"the call needs {path}, which was not sent to the device: {why}"
         return RemoteError(text, code="input_failed", hint=f"to send it: Executor(data=[{path!r}])")
-
-
-def write(changes: Sequence[Entry]) -> None:
-    """Does here what a call has done to its copy of the project; or raises ``WriteConflict``, and does nothing."""
-    global writes
-    if not changes:
-        return
-    with lock:
-        for path, _, base, *_ in changes:
-            if base is not None and base != (
-                content.hashed(content.read(path)).digest() if os.path.isfile(path) else b""
-            ):
-                text = f"the call has changed {path}, which has changed here meanwhile; none of its files were written"
-                error = WriteConflict(text, code="conflict", hint="let each call write its own file, or append to it")
-                error.path = path
-                raise error
-        writes += 1
-        for path, kind, _, *details in changes:
-            _write(path, kind, *details[:2])
-        # A directory may become read-only, so its files come first. Some file systems have no modes.
-        for path, _, _, _, mode, date in reversed([change for change in changes if change[1] != GONE]):
-            with suppress(PermissionError):
-                if date is not None:
-                    os.utime(path, ns=(date, date))
-                if mode is not None:
-                    os.chmod(path, mode)
-
-
-def _write(path: str, kind: int, data: Any = None, mode: int | None = None) -> None:
-    if mode is not None:
-        # Others must not see private content for a moment.
-        with suppress(FileExistsError):
-            os.mkdir(path, 0o700) if kind == DIRECTORY else os.close(os.open(path, os.O_CREAT | os.O_EXCL, 0o600))
-        with suppress(PermissionError):
-            os.chmod(path, mode | (0o700 if kind == DIRECTORY else 0o600))
-    if kind == DIRECTORY:
-        os.makedirs(path, exist_ok=True)
-    elif kind == GONE and os.path.isdir(path) and not os.path.islink(path):
-        # Hidden files in it were not on the device.
-        with suppress(OSError):
-            os.rmdir(path)
-    elif kind in (GONE, LINK):
-        with suppress(FileNotFoundError):
-            os.remove(path)
-        if kind == LINK:
-            os.symlink(data, path)
-    elif kind == APPEND:
-        with open(path, "ab") as file:
-            file.write(data)
-    else:
-        content.write(path, data, kind == DATABASE)
 
 
 if hasattr(os, "register_at_fork"):

@@ -19,7 +19,7 @@ from ._errors import Error, TaskFailed
 from ._files import SeenFile, database_log, decoded_name, log, open_draft, place, sync, sync_group, sync_names, umask
 from ._results import Json, TaskOutcome
 
-_BACKUP_DIR = ".rc-node-backup"
+BACKUP_DIR = ".rc-node-backup"
 _SECOND_NS = 1_000_000_000
 # Windows would take such a name for another place, a hidden stream, a shorter name or a device.
 _NOT_ON_WINDOWS = re.compile(r'(?is).*[<>:"\\|?*\x00-\x1f].*|.*[. ]|(con|prn|aux|nul|com[1-9]|lpt[1-9]) *(\..*)?')
@@ -67,13 +67,31 @@ def _is_harmless(path: Path, target: PurePosixPath, top: Path) -> bool:
     return climbs < len(below) or not "/".join(target.parts[climbs:]).startswith(".")
 
 
-def _backup_path(path: Path, content: Path) -> Path:
+def _backup_path(path: Path, content: Path, directory: Path) -> Path:
     digest = hashlib.sha256()
     with open(content, "rb") as file:
         while part := file.read(1 << 18):
             digest.update(part)
-    path.with_name(_BACKUP_DIR).mkdir(exist_ok=True)
-    return path.with_name(_BACKUP_DIR) / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
+
+
+def back_up(path: Path, directory: Path, is_leaving: bool = False) -> Path:
+    """Keeps the content of a file in a directory. That takes no room if the file is about to be removed."""
+    kept = _backup_path(path, path, directory)
+    kept.unlink(missing_ok=True)
+    if is_leaving:
+        # Android and some file systems have no hard links.
+        with suppress(OSError, AttributeError):
+            os.link(path, kept)
+    if not kept.exists():
+        # Private until it gets the mode of the file.
+        kept.touch(0o600)
+        shutil.copy2(path, kept)
+
+    sync(kept)
+    sync_names([kept])
+    return kept
 
 
 class FileSaver:
@@ -180,13 +198,7 @@ class FileSaver:
 
     def _back_up(self, path: Path, why: str = "") -> None:
         if self._backup and path.stat().st_size:
-            kept = _backup_path(path, path)
-            # Private until it gets the mode of the file.
-            kept.unlink(missing_ok=True)
-            kept.touch(0o600)
-            shutil.copy2(path, kept)
-            sync(kept)
-            sync_names([kept])
+            kept = back_up(path, path.with_name(BACKUP_DIR))
             log.warning("replaced %s%s; the old one is %s", path, why, kept)
 
     def _commit(self, file: FetchedFile, has_unseen: bool, has_log: bool) -> None:
@@ -195,7 +207,7 @@ class FileSaver:
         if action == "leave":
             return
         if action == "set_aside" or has_log:
-            kept = _backup_path(path, file.draft)
+            kept = _backup_path(path, file.draft, path.with_name(BACKUP_DIR))
             place(file.draft, kept, self._mode(file))
             sync_names([kept])
             why = "belongs to a database that may be open here" if has_log else "was changed here after it was sent"

@@ -12,14 +12,18 @@ import shutil
 import subprocess
 import sys
 import unittest
+import zlib
 from pathlib import Path
 
+import file_programs
 from support import PATIENCE, SOURCES, NodeCase, environment, needs
 
 POOLS = {
     "standard": "from concurrent.futures import ProcessPoolExecutor as Pool\n"
     "import multiprocessing; multiprocessing.set_start_method('fork')",
-    "cluster": "from rc_node import Executor as Pool",
+    # test_user_files.py checks the backups, which the standard pool lacks.
+    "cluster": "import rc_node\nclass Executor(rc_node.Executor):\n"
+    "    def __init__(self, *args, **named): super().__init__(*args, backup=False, **named)\nPool = Executor",
 }
 SHOW = """
 def show(*calls):
@@ -79,6 +83,13 @@ def generated(seed):
     return {name: "\n".join(lines) + "\n" for name, lines in files.items()}
 
 
+def described(path):
+    if path.is_symlink():
+        return os.readlink(path)
+    content = b"" if path.is_dir() else path.read_bytes()
+    return oct(path.stat().st_mode), content[:200], zlib.crc32(content)
+
+
 class SameAsTheStandardPool(NodeCase):
     def outcome(self, pool, python, arguments, files):
         project, helpers = self.directory / "project", self.directory / pool
@@ -94,7 +105,7 @@ class SameAsTheStandardPool(NodeCase):
         # The cache of bytecode would confuse programs that have the same path, length and second.
         command = [python, "-B", *arguments]
         done = subprocess.run(command, cwd=project, env=variables, capture_output=True, timeout=5 * PATIENCE)
-        left = {str(path.relative_to(project)): path.is_dir() or path.read_bytes() for path in project.rglob("*")}
+        left = {str(path.relative_to(project)): described(path) for path in project.rglob("*")}
         return done.returncode, done.stdout.decode().split("\n"), done.stderr.decode().split("\n"), left
 
     def compare(self, python, arguments, files):
@@ -123,6 +134,13 @@ class SameAsTheStandardPool(NodeCase):
         for seed in range(int(os.environ.get("RC_TEST_SEEDS", "4"))):
             with self.subTest(seed=seed):
                 self.compare(sys.executable, ["main.py"], generated(seed))
+
+    def test_generated_file_operations(self):
+        is_full = os.environ.get("RC_TEST_PART") == "1/1"
+        for seed in range(int(os.environ.get("RC_TEST_SEEDS", "12" if is_full else "3"))):
+            with self.subTest(seed=seed):
+                files = file_programs.generated(seed, file_programs.THRESHOLDS[: None if seed % 12 == 11 else -1])
+                self.compare(sys.executable, list(files), files)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,6 @@ import pickle
 import sys
 import threading
 import time
-import zlib
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -19,7 +18,7 @@ from .._client import Client
 from .._results import Json
 from .._settings import InterpreterSettings
 from .._worker import content
-from .._worker.files import DATA, LINK
+from .._worker.files import BLOB, DATA, MOUNT, PREFIX
 from . import settings
 from .process import ANSWER_FILE
 
@@ -112,8 +111,7 @@ class WorkerBundle:
         if key not in self._stored:
             if isinstance(source, str) and os.path.isdir(source):
                 options = _inputs.StoreOptions(self._client._wire.address.data, True, is_data=True)
-                name = f"{DATA}-{zlib.crc32(os.fsencode(source)):x}"
-                self._stored[key] = self._client._take(_inputs.store(Path(source), name, options))[0]
+                self._stored[key] = self._client._take(_inputs.store(Path(source), PREFIX + source, options))[0]
             else:
                 blob = self._client.put_blob(content.read(str(source)) if any(log) else source)
                 self._stored[key] = {"path": f"{DATA}-{blob[:20]}", "blob": blob}
@@ -144,7 +142,8 @@ class WorkerBundle:
             # A task that may use files of the device means those.
             changes, roots = dict(changes), () if fields.get("sandbox") else project.redirected()
             for path in dict.fromkeys([*project.named, *project.large]):
-                changes[path] = project.small(path) or (LINK, self._store(path, entries), *project.attributes(path))
+                kind = MOUNT if os.path.isdir(path) else BLOB
+                changes[path] = project.small(path) or (kind, self._store(path, entries), *project.attributes(path))
             worker = pickle.dumps({**self._worker, "files": files, "cwd": project.cwd, "path": project.path}, 4)
             names = [self._store(part, entries) for part in (worker, *archives)]
         fields.pop("data", None)

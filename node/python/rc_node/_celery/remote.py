@@ -18,7 +18,7 @@ from celery.app.task import Context
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 from celery.utils.log import get_logger, get_task_logger
 
-from .. import _calls, _command, _project
+from .. import _calls, _changes, _command
 from .._errors import ConnectionLost, Error, NoDevice, NoNode, RemoteError, RemoteTraceback, RequestRefused
 from .._results import TaskOutcome
 from . import reports
@@ -275,7 +275,7 @@ class RemoteRun:
             self._send_with(fields[0])
         else:
             *fields, changes = fields
-            _project.write(changes)
+            _changes.write(changes)
             for send in self._successors:
                 send()
             return RunEnd(outcome.device, kind, *fields)

@@ -93,8 +93,23 @@ def write(path: str, data: bytes, may_be_open: bool = False) -> None:
             write(f"{directory}/copy", data)
             _copy_database(f"{directory}/copy", path, path)
         return
-    with open(path, "wb") as file:
-        file.write(data)
+    length = os.path.getsize(path) if os.path.isfile(path) else 0
+    if 0 < length < len(data):
+        # The file grows first, so that a full disk leaves its old content.
+        try:
+            with open(path, "ab") as file:
+                file.write(data[length:])
+        except OSError:
+            os.truncate(path, length)
+            raise
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o666), "wb") as file:
+        file.write(data[: length or None])
+        if length > len(data):
+            file.truncate()
+
+
+def digest(path: str) -> bytes:
+    return bytes(hashed(read(path)).digest())
 
 
 def hashed(data: bytes) -> "Any":

@@ -3,9 +3,7 @@
 An entry is a tuple that begins with its kind. Files that were not sent are stubs, and directories whose entries were
 not all sent are closed. A call that touches one of them is stopped, so that it never computes with missing data.
 
-A change is a path, a kind, its base and details. The base is the hash of the content that the call has built on, empty
-for no file, or ``None`` if it does not matter. The caller refuses changes whose base is not what it has. The
-details are the content, the mode and the date; the last two are ``None`` where writing the content gives the right one.
+The changes of a call go back as the tuples that ``_changes.FileChange`` describes.
 """
 
 import os
@@ -14,7 +12,7 @@ import sys
 from time import time
 
 from . import content
-from .guards import PathGuard, absolute
+from .guards import PathGuard, absolute, resolved
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,26 +20,42 @@ if TYPE_CHECKING:
 
 #: The directory of the copy, and the beginning of the names of blobs in the work directory.
 PREFIX, DATA = "rc-files", "rc-data"
-FILE, LINK, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND, DATABASE = range(9)
+#: A ``BLOB`` is a file whose content is one of these. A ``MOUNT`` is a directory that the node has put into the copy.
+FILE, BLOB, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND, DATABASE, SYMLINK, MOUNT = range(11)
+# A larger blob is linked, and copied only when a call could tell the difference.
+_COPIED_BYTES_MAX = 64 << 20
 # These need the file itself, with its mode and its date, instead of a link to its content.
 _OWNING = {"os.truncate", "os.chmod", "os.utime", "shutil.copymode", "shutil.copystat"}
-_CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.system", "os.fork", *_OWNING}
-_READING = {"os.rename", "os.link", "ctypes.dlopen"}
-_EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", "subprocess.Popen", "sqlite3.connect", *_CHANGING, *_READING}
+_RUNNING = {"subprocess.Popen", "os.system", "os.posix_spawn"}
+_CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.rename", "os.link", "os.fork"}
+_CHANGING |= {"sqlite3.connect", "ctypes.dlopen", *_OWNING, *_RUNNING}
+_EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", *_CHANGING}
 _NOT_FOUND = ("no such file", "not exist", "n't exist", "not found", "not find", "not open", "to open")
 _DATE_ROUNDING_SECONDS = 2
+_PATH_BYTES_MAX = 1024
+#: The most that a call can ask for at once.
+WANTED_BYTES_MAX = 1 << 30
 
 
 class ProjectCopy:
-    def __init__(self, want: "Callable[[str], None]", note: "Callable[[str, str], None]" = lambda *_: None) -> None:
+    def __init__(self, want: "Callable[..., None]", note: "Callable[[str, str], None]" = lambda *_: None) -> None:
         self.home = os.getcwd()
         self.prefix = os.path.join(self.home, PREFIX)
         #: A file may have changed since the last look; and at any time, so that it may still be open.
         self.is_changed = self.was_changed = False
         self._want, self._note, self._lstat = want, note, os.lstat
+        self._readlink = os.readlink
         self._entries: dict[str, tuple[Any, ...]] = {}
         self._absent: dict[str, int] = {}
-        self._known: dict[str, tuple[int, int, int]] = {}
+        #: The mode, the length, the date and the inode of each path at the last look.
+        self._known: dict[str, tuple[int, ...]] = {}
+        self._mounts: set[str] = set()
+        #: The directories that were asked for as a whole, and up to how many bytes; ``None`` if calls cannot ask.
+        self.trees: dict[str, int] | None = None
+        #: Since the last look: the files that were read as the caller has them, and those whose names were removed.
+        self._read: set[str] = set()
+        self._unlinked: set[str] = set()
+        self._has_run = False
         #: The files that were opened for writing, and whether only to append.
         self._written: dict[str, bool] = {}
         #: The hashes of the files whose changes were reported; ``None`` for those that were removed.
@@ -60,7 +74,7 @@ class ProjectCopy:
         self.stale: set[str] = set()
         #: The last look has found a change that Python did not make.
         self.has_unexplained = False
-        os.mkdir(self.prefix)
+        os.makedirs(self.prefix, exist_ok=True)
         self.guard = PathGuard(self.prefix, self._stats, note)
         if hasattr(sys, "addaudithook"):
             sys.addaudithook(self._audit)
@@ -74,7 +88,7 @@ class ProjectCopy:
                     # A file that is open already would not be asked for.
                     self._want(path)
                 self._entries[path] = entries[path]
-                self._write(path, *(entries[path] if can_ask or entries[path][0] != CLOSED else (DIRECTORY,)))
+                self._write(path, *(entries[path][:4] if can_ask or entries[path][0] != CLOSED else (DIRECTORY,)))
         self.guard.is_on = True
 
     def undo(self) -> None:
@@ -95,7 +109,11 @@ class ProjectCopy:
         here = self.prefix + path
         self._absent.pop(path, None)
         self._hashes.pop(path, None)
-        if kind == LINK and self._is_held(path):
+        if kind == MOUNT:
+            self._mounts.add(path)
+            self.guard.own += (os.path.realpath(here) + "/",)
+            return
+        if kind == BLOB and self._is_held(path):
             kind, data = FILE, content.read(os.path.join(self.home, data))
         if kind in (STUB, HIDDEN, CLOSED):
             self._absent[path] = kind
@@ -114,8 +132,16 @@ class ProjectCopy:
             os.makedirs(here, exist_ok=True)
             if mode:
                 os.chmod(here, mode | 0o700)
-        elif kind == LINK:
+        elif kind == BLOB:
             os.symlink(os.path.join(self.home, data), here)
+            try:
+                if os.path.getsize(here) <= _COPIED_BYTES_MAX:
+                    self._make_real(path)
+            except OSError:
+                # Without room for a copy, the call can still read it.
+                pass
+        elif kind == SYMLINK:
+            os.symlink(self.prefix + data if data.startswith("/") else data, here)
         else:
             content.write(here, data if kind == FILE else b"", path in self._databases)
             try:
@@ -129,27 +155,40 @@ class ProjectCopy:
             os.utime(here, ns=(date_ns, date_ns))
         self._known[path] = self._about(here)
 
-    def _about(self, here: str) -> "tuple[int, int, int]":
+    def _about(self, here: str) -> "tuple[int, ...]":
         about = self._lstat(here)
         if stat.S_ISDIR(about.st_mode):
-            return about.st_mode, 0, 0
+            return about.st_mode, 0, 0, 0
         length, date = content.log_stamp(here) if here[len(self.prefix) :] in self._databases else (0, 0)
-        return about.st_mode, about.st_size + length, about.st_mtime_ns + date
+        return about.st_mode, about.st_size + length, about.st_mtime_ns + date, about.st_ino
 
-    def _inside(self, given: "Any") -> str:
+    def _target(self, here: str) -> str:
+        """The target of a link that the caller has, too; empty for anything else."""
+        if not here.startswith(self.prefix) or here[len(self.prefix) :] in self._mounts:
+            return ""
+        try:
+            target = self._readlink(here)
+        except (OSError, ValueError):
+            return ""
+        return "" if target.startswith(os.path.join(self.home, DATA)) else target
+
+    def _inside(self, given: "Any", follows: bool = True) -> str:
         """The caller's name of a path; empty if it is not in the copy."""
-        path = absolute(given)
+        path = resolved(absolute(given), self._target, follows)
         is_inside = path.startswith(self.prefix + "/") and "/__pycache__" not in path
         return path[len(self.prefix) :] if is_inside else ""
 
-    def _stats(self, given: "Any") -> None:
-        self._seen.add(self._inside(given))
-        self._missed(given)
+    def _stats(self, given: "Any", follows: bool) -> None:
+        path = self._inside(given, follows)
+        self._seen.add(path)
+        self._missed(path)
+        # `realpath` only looks for the content.
+        if not follows and "realpath" not in sys._getframe(2).f_code.co_name:
+            self._make_real(path)
 
-    def _missed(self, given: "Any", is_read: bool = False) -> None:
+    def _missed(self, path: str, is_read: bool = False) -> None:
         """Stops the call if the caller may have a path that is not here. Hidden paths only seem not to exist."""
-        path = self._inside(given) if self.guard.is_on else ""
-        if not path or os.access(self.prefix + path, os.F_OK):
+        if not path or not self.guard.is_on or os.access(self.prefix + path, os.F_OK):
             return
         while path not in self._entries and path not in self._known and path != "/":
             if os.path.basename(path).startswith(".") and not is_read:
@@ -158,99 +197,157 @@ class ProjectCopy:
             if self._absent.get(path) == CLOSED or (is_read and self._absent.get(path) == HIDDEN):
                 self._want(path)
 
-    def _reads(self, given: "Any") -> None:
-        path = self._inside(given)
+    def _needs(self, path: str) -> None:
         self._seen.add(path)
         if self._absent.get(path) in (STUB, HIDDEN):
             self._want(path)
-        self._missed(given, is_read=True)
+        self._missed(path, is_read=True)
+
+    def _reads(self, path: str) -> None:
+        self._needs(path)
+        if path in self._known and os.access(self.prefix + path, os.F_OK):
+            is_callers = self._about(self.prefix + path) == self._known[path]
+            self._read.update([path] if is_callers else [])
+
+    def _lists(self, path: str) -> None:
+        if self._absent.get(path) == CLOSED:
+            self._want(path)
+        self._missed(path)
+
+    def _needs_tree(self, top: str, bytes_max: int) -> "list[str]":
+        """Asks for all that is below a directory, and returns these paths."""
+        below = [path for path in self._entries if (path + "/").startswith(top + "/")]
+        lacked = (CLOSED, STUB) if bytes_max else (CLOSED,)
+        may_ask = self.trees is not None and self.trees.get(top, -1) < bytes_max
+        if may_ask and any(self._absent.get(path) in lacked for path in below):
+            self._want(top, bytes_max)
+        return below
 
     def _audit(self, event: str, args: "tuple[Any, ...]") -> None:
         if event not in _EVENTS or not self.guard.is_on:
             return
+        if event in _CHANGING:
+            self.is_changed = self.was_changed = True
+
         if event == "open":
             self._opens(args[0], args[2])
         elif event in ("os.listdir", "os.scandir"):
-            path = self._inside(args[0])
             # A closed directory on `sys.path` has all its modules.
-            is_import = args[0] in sys.path and "importlib" in sys._getframe(1).f_code.co_filename
-            if self._absent.get(path) == CLOSED and not is_import:
-                self._want(path)
-            self._missed(args[0])
+            if args[0] not in sys.path or "importlib" not in sys._getframe(1).f_code.co_filename:
+                self._lists(self._inside(absolute(".", args[0]) if isinstance(args[0], int) else args[0]))
         elif event == "os.chdir":
-            self._missed(args[0])
-        else:
-            self.is_changed = self.was_changed = True
-            if event in ("os.remove", "os.rename", "os.truncate"):
-                self._written.update({self._inside(each): False for each in args[: 1 + (event == "os.rename")]})
-            if event == "os.rename" and self._inside(args[1]) not in self._seen:
-                self._replaced.add(self._inside(args[1]))
-            if event in ("subprocess.Popen", "os.system"):
-                self._runs(*(args[1:3] if event == "subprocess.Popen" else (["-c", args[0]], None)))
-            elif event == "sqlite3.connect":
-                self._connects(args[0])
-            elif event in _OWNING:
-                self._reads(args[0])
-                self._make_writable(self._inside(args[0]))
-                if event == "os.chmod":
-                    self._chmodded.setdefault(self._inside(args[0]), 0)
-                elif "shutil" in event and self._inside(args[0]) and not self._inside(os.path.realpath(args[0])):
-                    # A directory that was named as data is read-only only here.
-                    self._chmodded[self._inside(args[1])] = 0o200
+            self._missed(self._inside(args[0]))
+        elif event in _RUNNING:
+            command = ["sh", "-c", args[0]] if event == "os.system" else args[1]
+            self._runs(command, args[2] if event == "subprocess.Popen" else None)
+        elif event == "sqlite3.connect":
+            self._connects(args[0])
+        elif event in _OWNING:
+            self._owns(event, *args)
+        elif event == "ctypes.dlopen" and args[0]:
             # `import ctypes` opens `None`, which is the program and not the current directory.
-            elif event in _READING and args[0]:
-                self._reads(args[0])
-                moved = self._inside(args[0])
-                for path in [each for each in self._entries if moved and (each + "/").startswith(moved + "/")]:
-                    if path in self._absent:
-                        self._want(path)
-                    if event == "os.rename":
-                        self._make_writable(path)
-                if event == "os.rename" and self._absent.get(self._inside(args[1])) == STUB:
-                    del self._absent[self._inside(args[1])]
-            elif event in ("os.remove", "os.rmdir", "os.mkdir") and args[-1] in (None, -1):
-                self._missed(args[0])
-                if event == "os.remove":
-                    self._absent.pop(self._inside(args[0]), None)
+            self._needs(self._inside(args[0]))
+        elif event in ("os.rename", "os.link"):
+            self._moves(event, *(self._inside(absolute(args[at], args[at + 2]), False) for at in (0, 1)))
+            self.guard.strays.update([] if self._inside(args[1], False) else [absolute(args[1])])
+        elif event in ("os.remove", "os.rmdir", "os.mkdir", "os.symlink"):
+            path = self._inside(absolute(args[event == "os.symlink"], args[-1]), False)
+            (self._lists if event == "os.rmdir" else self._missed)(path)
+            if event == "os.remove":
+                self._unlinks(path)
+
+    def _unlinks(self, path: str) -> None:
+        self._written[path] = False
+        self._unlinked.add(path)
+        if self._absent.get(path) == STUB:
+            del self._absent[path]
+
+    def _owns(self, event: str, *args: "Any") -> None:
+        path = self._inside(args[0])
+        self._needs(path)
+        self._make_real(path)
+        if event == "os.truncate":
+            self._reads(path)
+            self._written[path] = False
+        elif event == "os.chmod":
+            self._chmodded.setdefault(path, 0)
+        elif "shutil" in event and any((path + "/").startswith(top + "/") for top in self._mounts):
+            # A directory that was named as data is read-only only here.
+            self._chmodded[self._inside(args[1])] = 0o200
+
+    def _moves(self, event: str, source: str, target: str) -> None:
+        is_directory = source and os.path.isdir(self.prefix + source)
+        for path in [source, *(self._needs_tree(source, WANTED_BYTES_MAX) if is_directory else ())]:
+            self._lists(path)
+            self._reads(path)
+            self._make_real(path)
+
+        is_blind = event == "os.rename" and not is_directory
+        self._missed(os.path.dirname(target)) if is_blind else self._lists(target)
+        if event == "os.rename" and os.access(self.prefix + source, os.F_OK) and source != target:
+            self._replaced.update({target} - self._seen)
+            self._unlinks(source)
+            self._unlinks(target)
 
     def _runs(self, command: "Any", directory: "Any") -> None:
-        """Asks for the stubs that a command names, also by a pattern for the shell."""
+        """Asks for the files and directories that a command names, also by a pattern for the shell."""
+        import glob
+
+        from .programs import ALL, NAMES, operands
+
+        self._has_run = True
         if isinstance(command, list):
             # `Popen` has copied the caller's list, and goes on with this one.
             command[1:] = map(self.guard.redirected, command[1:])
-        given = command if isinstance(command, (list, tuple)) else [command]
-        words = [os.fsdecode(word) for word in given if isinstance(word, (str, bytes, os.PathLike))]
-        if "-c" in words[:-1]:
-            words += __import__("re").findall(r"""(?:>\s*)?[^\s'"|&;<>()=]+""", words[words.index("-c") + 1])
-        stubs = [path for path, kind in self._absent.items() if kind == STUB]
-        for path in filter(None, (self._inside(os.path.join(absolute(directory), word)) for word in words)):
-            is_pattern = "-c" in words and ("*" in path or "?" in path)
-            for each in __import__("fnmatch").filter(stubs, path) if is_pattern else [path]:
-                if self._absent.get(each) == STUB and each.count("/") == path.count("/"):
-                    self._want(each)
+
+        for word, need in operands(command, absolute(directory)):
+            # The look for a pattern asks for closed directories, which only some calls may do.
+            self.guard.is_on = self.trees is not None
+            self._missed(os.path.dirname(self._inside(word)))
+            found = glob.glob(word) if self._inside(word) and len(word) < _PATH_BYTES_MAX else []
+            self.guard.is_on = True
+
+            for top in filter(None, map(self._inside, {word, *found})):
+                if self._absent.get(top) == STUB:
+                    self._want(top)
+                for path in self._needs_tree(top, need) if stat.S_ISDIR(self._known.get(top, (0,))[0]) else [top]:
+                    if path in self._absent and need != NAMES:
+                        self._note("partial", top)
+                    elif need == ALL:
+                        self._make_real(path)
 
     def _connects(self, given: "Any") -> None:
         name, options = content.database_name(given)
         path = "" if name in ("", ":memory:") or "mode=memory" in options else self._inside(name)
         if not path:
             return
-        self._reads(name)
-        is_linked = self._entries.get(path, (GONE,))[0] == LINK
+        self._reads(path)
+        is_linked = self._entries.get(path, (GONE,))[0] == BLOB
         if not is_linked or not ("immutable=1" in options or ("mode=ro" in options and not content.needs_log(name))):
             self._databases.add(path)
-            self._make_writable(path)
+            self._make_real(path)
 
-    def _make_writable(self, path: str) -> None:
-        """Copies a file that is a link to read-only data."""
+    def _make_real(self, path: str) -> None:
+        """Copies a file that is a link to its blob."""
         here, entry = self.prefix + path, self._entries.get(path, (GONE,))
-        self.guard.is_on = False
-        if entry[0] == LINK and os.path.islink(here) and os.path.isfile(here):
-            os.remove(here)
-            __import__("shutil").copyfile(os.path.join(self.home, entry[1]), here)
-            os.chmod(here, entry[2] | 0o600)
-            os.utime(here, ns=(entry[3], entry[3]))
-            self._known[path] = self._about(here)
-        self.guard.is_on = True
+        if entry[0] != BLOB:
+            return
+
+        draft = f"{self.home}/{DATA}-copy-{os.urandom(8).hex()}"
+        was_on, self.guard.is_on = self.guard.is_on, False
+        try:
+            if os.path.islink(here) and not self._target(here):
+                # `shutil` takes longer to import than most files to copy.
+                with open(here, "rb") as source, open(draft, "wb") as copy:
+                    copy.writelines(iter(lambda: source.read(1 << 20), b""))
+                os.chmod(draft, entry[2] | 0o600)
+                os.utime(draft, ns=(entry[3], entry[3]))
+                os.replace(draft, here)
+                self._known[path] = self._about(here)
+        finally:
+            if os.path.exists(draft):
+                os.remove(draft)
+            self.guard.is_on = was_on
 
     def _opens(self, given: "Any", flags: int) -> None:
         path = self._inside(given)
@@ -261,9 +358,9 @@ class ProjectCopy:
         is_replaced = bool(flags & os.O_TRUNC and not flags & os.O_EXCL)
         is_appended = bool(flags & os.O_APPEND and flags & os.O_WRONLY)
         if not is_replaced and not is_appended:
-            self._reads(given)
+            (self._needs if flags & os.O_WRONLY else self._reads)(path)
         elif not os.access(os.path.dirname(self.prefix + path), os.F_OK):
-            self._missed(given)
+            self._missed(path)
         if not flags & (os.O_WRONLY | os.O_RDWR):
             return
         self.is_changed = self.was_changed = True
@@ -276,7 +373,7 @@ class ProjectCopy:
         if is_replaced and self._absent.pop(path, None) == STUB:
             self._unlock(path)
         else:
-            self._make_writable(path)
+            self._make_real(path)
 
     def _unlock(self, path: str) -> None:
         """Gives a stub the mode of the caller's file."""
@@ -344,31 +441,40 @@ class ProjectCopy:
         if any(words in text.lower() for words in _NOT_FOUND):
             for word in text.replace("'", " ").replace('"', " ").split():
                 if ("/" in word or "." in word.strip(".")) and "\0" not in word:
-                    self._missed(word.rstrip(".,:;)"))
+                    self._missed(self._inside(word.rstrip(".,:;)")))
 
     def changes(self) -> "list[tuple[Any, ...]]":
         """The changes since the last look."""
         self.guard.is_on = self.is_changed = False
-        found: dict[str, tuple[int, int, int]] = {}
-        waiting = [""]
-        while waiting:
-            directory = waiting.pop()
-            for name in os.listdir(self.prefix + directory):
-                path = f"{directory}/{name}"
-                if not content.is_log(self.prefix + path):
-                    found[path] = self._about(self.prefix + path)
-                    waiting += [path] if stat.S_ISDIR(found[path][0]) else []
-        gone = sorted(set(self._known) - set(found), reverse=True)
-        changes: list[tuple[Any, ...]] = [(path, GONE, self._base(path)) for path in gone]
-        self._hashes.update(dict.fromkeys(gone))
-        dates = {date for _, _, date in self._known.values()}
+        found = self._look()
+        stubs = {self._known.get(path): path for path, kind in self._absent.items() if kind == STUB}
+        for path, about in found.items():
+            if stubs.get(about, path) != path:
+                # A program has moved it.
+                self._want(stubs[about])
+
+        # An archive that stays on the device is no way back, and neither is one that a program has made of stubs.
+        is_blind = self._has_run or any(map(os.path.exists, self.guard.strays - {os.devnull}))
+        seen = (self._databases - self._unlinked) | (set() if is_blind else self._read)
+        gone = [path for path in self._known if path not in found or self._has_other_type(path, found[path][0])]
+        changes: list[tuple[Any, ...]] = [
+            (path, GONE, self._base(path), None, None, None, path in self._read and not is_blind, True) for path in gone
+        ]
+        dates = {about[2] for about in self._known.values()}
+        for path in gone:
+            self._hashes[path] = None
+            self._absent.pop(path, None)
+            del self._known[path]
+
         try:
             for path, about in sorted(found.items()):
                 before = self._known.get(path)
                 is_rewritten = self._written.get(path) is False and before is not None and before[1] == about[1]
                 if (about != before or is_rewritten or path in self._chmodded) and "/__pycache__" not in path:
-                    attributes = self._attributes(path, about, before, dates)
-                    changes += [(*change, *attributes) for change in self._change(path, about[0], before)]
+                    is_unlinked = path in self._unlinked or (before is not None and before[3] != about[3])
+                    attributes = self._attributes(path, about, None if is_unlinked else before, dates)
+                    details = (*attributes, path in seen, is_unlinked)
+                    changes += [(*change, *details) for change in self._change(path, about[0], before)]
                     if self._known.get(path) != before:
                         found[path] = (self._known[path][0], *about[1:])
             files = {path for path, kind, *_ in changes if kind == FILE}
@@ -377,20 +483,35 @@ class ProjectCopy:
         finally:
             self._known, self.guard.is_on, self._looked, self._chmodded = found, True, time(), {}
             self._seen, self._replaced = self._seen - self._replaced, set()
+            self._read, self._unlinked, self._has_run = set(), set(), False
             # A file may stay open from call to call.
             self._written = {path: True for path, is_appended in self._written.items() if is_appended}
         return changes
 
+    def _look(self) -> "dict[str, tuple[int, ...]]":
+        found = {}
+        waiting = [""]
+        for directory in waiting:
+            for name in os.listdir(self.prefix + directory):
+                path = f"{directory}/{name}"
+                if path not in self._mounts and not content.is_log(self.prefix + path):
+                    found[path] = self._about(self.prefix + path)
+                    waiting += [path] if stat.S_ISDIR(found[path][0]) else []
+        return found
+
+    def _has_other_type(self, path: str, mode: int) -> bool:
+        return stat.S_IFMT(mode) != stat.S_IFMT(self._known[path][0])
+
     def _hash(self, path: str) -> "Any":
         """The hash of a file as this process believes the caller to have it."""
         kind, data, *_ = (*self._entries.get(path, (GONE,)), None)
-        if path not in self._hashes and kind in (FILE, LINK):
-            source = os.path.join(self.home, data) if kind == LINK else ""
-            return None if os.path.isdir(source) else content.hashed(content.read(source) if source else data)
+        if path not in self._hashes and kind in (FILE, BLOB):
+            return content.hashed(content.read(os.path.join(self.home, data)) if kind == BLOB else data)
         return self._hashes.get(path)
 
     def _base(self, path: str) -> "bytes | None":
-        if path in self._replaced or "/__pycache__" in path:
+        is_link = stat.S_ISLNK(self._known.get(path, (0,))[0]) and self._entries.get(path, (GONE,))[0] != BLOB
+        if is_link or path in self._replaced or "/__pycache__" in path:
             return None
         hashed, nearest = self._hash(path), path
         if hashed is not None or path in self._hashes:
@@ -411,13 +532,13 @@ class ProjectCopy:
         is_chosen = (mode ^ usual) & 0o777 or path in self._chmodded
         return mode & 0o777 if is_chosen else None, None if is_now or path in self._databases else date or None
 
-    def _change(self, path: str, mode: int, before: "tuple[int, int, int] | None") -> "list[tuple[Any, ...]]":
+    def _change(self, path: str, mode: int, before: "tuple[int, ...] | None") -> "list[tuple[Any, ...]]":
         here = self.prefix + path
         if stat.S_ISDIR(mode):
             return [(path, DIRECTORY, None, None)]
-        target = os.readlink(here) if stat.S_ISLNK(mode) else ""
-        if target and not target.startswith(os.path.join(self.home, DATA)):
-            return [(path, LINK, None, target.replace(self.prefix, ""))]
+        if self._target(here):
+            self._hashes.pop(path, None)
+            return [(path, SYMLINK, None, self._target(here).replace(self.prefix, ""))]
         is_stub, is_appended = self._absent.get(path) == STUB, self._written.get(path, False)
         if not os.path.isfile(here):
             return []

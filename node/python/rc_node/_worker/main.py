@@ -102,6 +102,7 @@ class CallRunner:
             job = {**self._first, **job, "segments": {**self._first["segments"], **job["segments"]}}
         self._number, self._is_shared = 0, True
         self.files.guard.roots = job["roots"]
+        self.files.trees = job["trees"]
         base = {} if self.job else pickle.loads(self.part(job["project"]))
         self.files.update({**base, **job["changes"]}, can_ask=not job["is_task"])
         sys.path[:0] = [path for path in (self.files.prefix + path for path in job["path"]) if path not in sys.path]
@@ -291,10 +292,10 @@ class CallRunner:
         if kind == "broken" or (kind == "unfit" and details[0] == "import" and not self.is_initialized):
             self.exit()
 
-    def stop_for(self, path: str) -> None:
-        """Ends the process, because a function could catch an exception."""
+    def stop_for(self, path: str, tree_bytes: "int | None" = None) -> None:
+        """Ends the process, because a function could catch an exception. ``tree_bytes`` asks for all below a path."""
         self.channel.flush()
-        self.channel.report("wants", self._number, path, self._is_shared, self.channel.printed)
+        self.channel.report("wants", self._number, path, self._is_shared, self.channel.printed, tree_bytes)
         self.has_failed = True
         self.exit()
 

@@ -1,0 +1,61 @@
+"""No call destroys a file without a way back. test_oracle.py compares the files themselves with the standard pool's."""
+
+import unittest
+
+from test_pool import PoolCase
+
+
+class WayBack(PoolCase):
+    def backups(self):
+        return sorted(path.read_text() for path in self.project.glob(".rc-node-backup/**/*~"))
+
+    def test_content_that_a_call_has_not_seen_is_kept(self):
+        code = """
+        import shutil, tempfile
+        from pathlib import Path
+        def scratch(): Path("scratch").write_text("1"); Path("scratch").read_text(); os.remove("scratch")
+        def replace(n): Path("replaced").write_text(str(n)); Path(".hidden").write_text(str(n))
+        def program(): os.system("echo 1 > program; echo 2 >> longer"); Path("program").read_text()
+        def away(): shutil.move("away", tempfile.gettempdir())
+        def seen(): Path("edited").write_text(Path("edited").read_text().upper()); os.rename("moved", "there")
+        os.symlink("linked", ".hidden")
+        for call in ([scratch], [replace, 1], [replace, 2], [program], [away], [seen], [shutil.rmtree, "run"]):
+            pool.submit(*call).result()
+        rc_node.Executor(backup=False).submit(os.remove, "unwanted").result()
+        print(*sorted(name for name in os.listdir() if "." not in name))
+        """
+        kept = ["away", "linked", "program", "replaced", "run/deep/a", "scratch"]
+        lines = self.output(code, {name: name for name in [*kept, "longer", "edited", "moved", "unwanted"]})
+        self.assertEqual((lines, self.backups()), (["edited linked longer program replaced there"], kept))
+        self.assertEqual(self.errors.count("the old one is"), len(kept))
+
+    def test_a_directory_with_unsent_files_is_not_lost_in_silence(self):
+        code = """pool.submit(os.system, "tar cf run.tar run 2>/dev/null; rm -rf run").result()"""
+        self.output(code, {".gitignore": "*.key", "run/a.key": "ignored", "run/.env": "hidden"})
+        self.assertEqual((self.backups(), (self.project / "run/.env").read_text()), (["ignored"], "hidden"))
+        self.assertRegex(self.errors, "(?s)run without its hidden.*run, which stays here")
+
+    def test_a_result_that_does_not_fit_leaves_the_old_files(self):
+        code = """
+        import resource
+        def work():
+            open("a").read(); os.remove("a")
+            with open("b", "r+") as file: file.write("x" * 5000)
+        resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000))
+        print(pool.submit(work).exception().strerror, *sorted(os.listdir()), open("b").read())
+        """
+        self.assertEqual(self.output(code, {"a": "a", "b": "old"}), ["File too large a b main.py old"])
+
+    def test_named_data_is_a_real_and_current_directory(self):
+        code = """
+        def look(): return os.path.islink("set"), os.popen("find set -type f | xargs cat").read()
+        pool = rc_node.Executor(data=["set", "set/deep/a"])
+        print(*pool.submit(look).result())
+        with open("set/deep/a", "w") as file: file.write("newer")
+        print(*pool.submit(look).result())
+        """
+        self.assertEqual(self.output(code, {"set/deep/a": "old"}), ["False old", "False newer"])
+
+
+if __name__ == "__main__":
+    unittest.main()
