@@ -1,5 +1,5 @@
-"""Does here what a call has done to its copy of the project, by the rules for the results of a command: content that the
-call has not seen is kept as a backup, and nothing is replaced or removed before all new content is on the disk."""
+"""Does here what a call has done to its copy of the project, by the rules for the results of a command: unseen
+content is kept as a backup, and nothing is replaced or removed before all new content is on the disk."""
 
 from __future__ import annotations
 

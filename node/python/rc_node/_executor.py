@@ -373,7 +373,7 @@ class Executor(BaseExecutor):
             if calls and (is_probed or call.setting is not calls[0][1].setting or future.unfit != calls[0][0].unfit):
                 break
             calls.append((self._queue.popleft(), call))
-            size += len(call.args.data)
+            size += call.size
             seconds += math.inf if is_probed else self._means.get(future.kind, 0.0)
         if not calls:
             return None

@@ -80,10 +80,13 @@ def native_base(kind: type, is_own: Callable[[str], bool]) -> type | None:
     bases = [base for base in kind.__mro__ if base not in _NATIVE]
     is_python = not any(type(vars(base).get("__new__")) is BuiltinFunctionType for base in bases)
     others = [base for base in bases if base.__module__ not in _PLAIN_MODULES]
-    if not is_python or not others or not all(is_own(str(base.__module__)) for base in others):
+    hooks = {name for base in others for name in _HOOKS if vars(base).get(name)}
+    # Also in a library: `pickle` would send a lone `__getattr__` into endless recursion.
+    is_proxy = hooks == {"__getattr__"} and kind not in copyreg.dispatch_table
+    if not is_python or not others or not (is_proxy or all(is_own(str(base.__module__)) for base in others)):
         return None
     native = next(base for base in _NATIVE if base in kind.__mro__)
-    has_hooks = kind in copyreg.dispatch_table or any(vars(base).get(name) for base in others for name in _HOOKS)
+    has_hooks = kind in copyreg.dispatch_table or hooks
     return native if has_hooks or native is not object else None
 
 

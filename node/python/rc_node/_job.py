@@ -10,30 +10,31 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Callable
 
-from . import _changes, _inputs, _notes, _packages, _project, _reports, _settings
+from . import _changes, _inputs, _libraries, _notes, _packages, _project, _reports, _settings
 from ._client import Client
 from ._errors import RemoteError
+from ._files import umask
 from ._paths import AnyPath
 from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
-from ._snapshot import Plan, Snapshot
+from ._snapshot import Plan, Snapshot, SnapshotOutdated
 from ._worker import content
 from ._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
 from ._worker.main import RAW
 from ._worker.output import RESULTS
 from ._worker.rebuild import BYTECODE, PACKAGES
-from ._worker.reduce import is_definition
 
 _LOADER = f"import sys,os;sys.path[:1]=map(os.path.abspath,sys.argv[1:]);from {PACKAGES[1]}.main import serve;serve()"
 # Longer input travels as a blob, which takes one more request.
 _TEXT_BYTES_MAX = 32 * 1024
 # A longer part that many jobs share is a blob of its own.
-_PART_BYTES_MAX = 12 * 1024
+_PART_BYTES_MAX, _CHANGED_BYTES_MAX = 12 * 1024, 256 * 1024
 # A command takes 48 files.
 _PARTS_MAX, LARGE_FILES_MAX = 16, 24
 # Files whose names a job merely mentions travel up to this size.
@@ -84,9 +85,6 @@ class CallSetting:
     attached: dict[str, str] = field(default_factory=dict)
     #: The fields of an earlier job of a warm process, and their pickle.
     shared: tuple[Json, bytes] | None = None
-    #: The number of jobs so far, and whether a call has written files.
-    jobs: int = 0
-    has_written: bool = False
 
 
 @dataclass
@@ -96,6 +94,8 @@ class PreparedCall:
     function_plan: Plan
     args: PickledValue
     args_plan: Plan
+    #: The length of its arguments, and of the variables that have changed for it.
+    size: int
     #: The files that only this call gets, and the directories that it has asked for as a whole.
     files: list[str] = field(default_factory=list)
     trees: dict[str, int] = field(default_factory=dict)
@@ -138,6 +138,7 @@ class JobPacker:
         self._wanted: set[str] = set()
         self._stamps: dict[str, int] = {}
         self._next_look = 0.0
+        self._has_packed = self._has_written = False
 
     def reset(self) -> None:
         """Also follows ``fork``: the child has its own variables from then on."""
@@ -150,16 +151,17 @@ class JobPacker:
 
     # Pickling, in the thread that submits.
 
-    def _renew(self, is_for_lambda: bool = False) -> CallSetting:
-        old = self._setting
-        is_same = old is not None and old.project.cwd == os.getcwd() and is_for_lambda
-        project = old.project if old and is_same else ProjectFiles(self._named, self._options.is_keyed, self._is_wide)
-        setting = CallSetting(Snapshot(project.roots, self._is_wide), project, _settings.InterpreterSettings())
-        if not is_for_lambda:
-            setting.snapshot.take_early()
+    def _renew(self) -> CallSetting:
+        old, self._setting = self._setting, None
+        project = ProjectFiles(self._named, self._options.is_keyed, self._is_wide)
+        if old and (old.project.cwd, old.project.roots) == (project.cwd, project.roots):
+            project = old.project
+        snapshot = Snapshot(project.roots, self._is_wide, old.snapshot if old else None)
+        setting = CallSetting(snapshot, project, _settings.InterpreterSettings())
         if self._options.initializer:
             pickled = setting.snapshot.dumps(self._options.initializer)
             setting.initializer = (pickled, setting.snapshot.plan(pickled.needs))
+            snapshot.fixed = {key for key, _, _ in setting.initializer[1]}
         self._setting = setting
         return setting
 
@@ -168,40 +170,36 @@ class JobPacker:
         if not pickled.needs:
             return pickled, ()
         if setting.initializer:
-            parts = [setting.initializer[0], *(setting.snapshot.segments[key] for key, _ in setting.initializer[1])]
+            parts = [setting.initializer[0], *(made for _, _, made in setting.initializer[1])]
             assigned = [key for part in parts for key in part.assigns]
         return pickled, setting.snapshot.plan(pickled.needs, assigned)
 
-    def _is_outdated(self, setting: CallSetting, pickled: PickledValue, plan: Plan) -> bool:
-        """The standard pool keeps the variables of its first call. A lambda, which it cannot send, expects the current
-        ones; so does a function that was defined anew."""
-        rebound = setting.snapshot.rebound(plan)
-        if any(is_definition(value) for _, value in rebound):
-            return True
-        if pickled.has_lambda:
-            return not setting.snapshot.is_current(plan)
-        for (_, name), _ in rebound:
-            _notes.warn("rebound", name)
-        return False
-
     def prepare(self, function: object, calls: Sequence[object]) -> list[PreparedCall | Exception]:
-        """Pickles a function with each of some pairs of arguments and keywords."""
-        prepared: list[PreparedCall | Exception] = []
-        head: tuple[CallSetting, PickledValue, Plan] | None = None
+        """Pickles a function with each of some pairs of arguments and keywords, and the variables as they are now."""
         with self._pickling:
-            for call in calls:
-                try:
-                    is_new = self._setting is None
-                    setting = self._setting or self._renew()
-                    parts = [] if head and head[0] is setting else [self._pickled(setting, function)]
-                    parts.append(self._pickled(setting, call))
-                    if not is_new and any(plan and self._is_outdated(setting, made, plan) for made, plan in parts):
-                        setting = self._renew(any(made.has_lambda for made, _ in parts))
-                        parts = [self._pickled(setting, function), self._pickled(setting, call)]
-                    head = head if head and len(parts) == 1 else (setting, *parts[0])
-                    prepared.append(PreparedCall(*head, *parts[-1]))
-                except Exception as error:
-                    prepared.append(error)
+            try:
+                if self._setting and self._setting.settings.mark == _settings.mark():
+                    with suppress(SnapshotOutdated):
+                        self._setting.snapshot.advance()
+                        return self._prepared(self._setting, function, calls)
+                return self._prepared(self._renew(), function, calls)
+            except Exception as error:
+                return [error] * len(calls)
+
+    def _prepared(
+        self, setting: CallSetting, function: object, calls: Sequence[object]
+    ) -> list[PreparedCall | Exception]:
+        prepared: list[PreparedCall | Exception] = []
+        head = self._pickled(setting, function)
+        for call in calls:
+            try:
+                args, plan = self._pickled(setting, call)
+                changed, setting.snapshot.changed_bytes = setting.snapshot.changed_bytes, 0
+                prepared.append(PreparedCall(setting, *head, args, plan, len(args.data) + changed))
+            except SnapshotOutdated:
+                raise
+            except Exception as error:
+                prepared.append(error)
         return prepared
 
     # Packing, in the threads that send.
@@ -223,7 +221,7 @@ class JobPacker:
             return
         with _project.lock:
             _changes.write(changes, self._options.backup)
-            call.setting.has_written = True
+            self._has_written = True
             if self._options.warm:
                 call.setting.project.written.update({path: _changes.writes for path, *_ in changes})
 
@@ -298,19 +296,29 @@ class JobPacker:
             )
             for call in calls
         ]
-        segments = {key: snapshot.segments[key] for plan in plans for key, _ in plan}
+        segments = {(key, made.version): made for plan in plans for key, _, made in plan}
         given = {id(call.function): call.function for call in calls}.values()
         given_too = [*given, *(setting.initializer or ())[:1]]
         words = set[str]().union(*(each.words for each in [*segments.values(), *given_too, *(c.args for c in calls)]))
-        words.update(*(words_in(each.data) for each in given_too))
+        sent = set[str]().union(*(words_in(each.data) for each in given_too))
+        words |= sent
+        sent.update(name for (module, name), _ in segments if module == "__main__")
+        sent.update(*(made.words for (key, _), made in segments.items() if key[0] == "__main__"))
+        pickles = [each.data for each in [*segments.values(), *given_too, calls[0].args]]
+        _libraries.warn(list(snapshot.sources.values()), words, sent, pickles)
+
         with self._packing, _project.lock:
-            is_first, setting.jobs = setting.jobs == 0, setting.jobs + 1
+            is_first, self._has_packed = not self._has_packed, True
             project.include(dict(snapshot.temporary))
             roots = project.redirected() if self._is_wide else ()
             files = setting.attached if warm and len(setting.attached) < _PARTS_MAX else {}
 
-            def part(data: bytes) -> bytes | str:
-                is_short = len(data) <= _PART_BYTES_MAX or len(files) >= _PARTS_MAX
+            def part(data: bytes, version: int = 0) -> bytes | str:
+                # Another file would need another warm process.
+                is_short = (
+                    len(data) <= (_CHANGED_BYTES_MAX if warm and version else _PART_BYTES_MAX)
+                    or len(files) >= _PARTS_MAX
+                )
                 return data if is_short else self._attach(job, files, data)
 
             libraries = self._libraries() if uses_data else []
@@ -320,7 +328,9 @@ class JobPacker:
             archive, changes = project.packed(dict(snapshot.sources), (256 if warm else 16) * 1024)
             fields: Json = {
                 "project": archive if len(archive) <= _PART_BYTES_MAX else self._attach(job, files, archive),
-                "segments": {key: (part(made.data), made.kind, made.refusal) for key, made in segments.items()},
+                "segments": {
+                    key: (part(made.data, made.version), made.kind, made.refusal) for key, made in segments.items()
+                },
                 "functions": [data if warm else part(data) for data in functions],
                 "initializer": first and (first[0], part(first[1])),
             }
@@ -335,17 +345,16 @@ class JobPacker:
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
         trees = {path: size for call in calls[: job.count] for path, size in call.trees.items()}
         fields["trees"] = trees if self._options.repeats else None
-        fields.update(has_written=setting.has_written, umask=settings.umask, filters=settings.filters)
-        fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes, plans=list(plans))
+        fields.update(has_written=self._has_written, umask=umask(), filters=settings.filters)
+        fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes)
+        fields["plans"] = [[(key, is_required, made.version) for key, is_required, made in plan] for plan in plans]
         fields.update(calls=rows[: job.count], loggers=_settings.loggers(), is_task=self._options.is_task, **limits)
         fields.update({name: True for name in ("takes_files", "passes_files") if getattr(self._options, name)})
         fields.update(
             {"roots": roots, "notes": self._notes(words, settings), "late settings": settings.late(words, is_first)}
         )
         if self._options.is_one_process and not is_first and not warm:
-            used = [
-                snapshot.segments[key] for call in calls[:1] for key, is_required in call.function_plan if is_required
-            ]
+            used = [made for _, is_required, made in calls[0].function_plan if is_required]
             for _, name in sorted(key for part in used for key in part.assigns):
                 _notes.warn("assigned", name)
         # The payload of a task must be the same in each run.

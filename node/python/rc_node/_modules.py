@@ -15,6 +15,7 @@ import re
 import site
 import sys
 import sysconfig
+import warnings
 import zlib
 from contextlib import suppress
 from dataclasses import dataclass
@@ -136,10 +137,8 @@ class SourceFile:
         return places
 
     @cached_property
-    def assigned(self) -> list[list[str]]:
-        """The targets of assignments such as ``a.b.c = 1`` and of ``del a.b``, each as its names."""
-        nodes = [node for node in ast.walk(ast.parse(self.text)) if isinstance(node, ast.Attribute)]
-        return [ast.unparse(node).split(".") for node in nodes if not isinstance(node.ctx, ast.Load)]
+    def tree(self) -> ast.Module:
+        return _parsed(self.text)
 
     def alike(self, code: CodeType) -> list[CodeType]:
         return self._by_place.get((code.co_name, code.co_firstlineno), [])
@@ -215,15 +214,37 @@ def named_variables(words: set[str]) -> list[tuple[str, str]]:
     return found
 
 
-def assigned(script: ModuleType) -> list[list[str]]:
-    source = source_file(locations(script)[0]) if locations(script) else None
-    return source.assigned if source else []
+def script_trees() -> tuple[ast.Module, ...]:
+    """The script, or the cells that a notebook has run."""
+    variables = vars(sys.modules["__main__"])
+    return _trees(variables.get("__file__"), tuple(variables.get("_ih", ())))
+
+
+@lru_cache(1)
+def _trees(file: str | None, cells: tuple[str, ...]) -> tuple[ast.Module, ...]:
+    source = source_file(os.path.abspath(file)) if file else None
+    return (source.tree,) if source else tuple(map(_parsed, cells))
+
+
+@lru_cache(4096)
+def _parsed(text: str) -> ast.Module:
+    with suppress(SyntaxError, ValueError), warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        return ast.parse(text)
+    return ast.parse("")
+
+
+@lru_cache(1)
+def assigned(trees: tuple[ast.Module, ...]) -> list[list[str]]:
+    """The targets of assignments such as ``a.b.c = 1`` and of ``del a.b``, each as its names."""
+    nodes = [node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Attribute)]
+    return [ast.unparse(node).split(".") for node in nodes if not isinstance(node.ctx, ast.Load)]
 
 
 def patched(script: ModuleType) -> list[tuple[str, str]]:
     """The variables of other modules that a script assigns. Those of ``sys`` belong to this process."""
     found = []
-    for *path, name in assigned(script):
+    for *path, name in assigned(script_trees()):
         owner: Any = script
         for step in path:
             owner = vars(owner).get(step) if type(owner) is ModuleType else None

@@ -24,8 +24,11 @@ _TEXTS = {
     "to send it: Executor(env={{{0!r}: …}})",
     "import": "functions see {0} as the import of its module makes it, because a part of it cannot be pickled; "
     "change it in an `initializer=`",
-    "rebound": "functions see {0} as it was at the executor's first call, as with ProcessPoolExecutor; "
-    "pass the new value as an argument, or use a new executor",
+    "remade": "{0} cannot be pickled, so each process runs the statements again that define it; "
+    "make other changes to it in an `initializer=`",
+    "setting": "the program uses {0}, but such a setting does not reach the devices; repeat it in an `initializer=`",
+    "map": "{0} is a writable memory map, of which calls get a read-only copy; let them return their parts",
+    "slow": "each submit looks for changes in {0}, which takes long; use `map`, or make an array read-only",
     "assigned": "a call assigns {0}, but later calls may begin with its first value again; " + _KEEPS,
     "hash": "hash() of a string is the same in all calls, but not as in this program; "
     "start it with PYTHONHASHSEED=0, or use zlib.crc32",

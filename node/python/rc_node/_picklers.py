@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from . import _hidden, _modules
+from . import _hidden, _modules, _notes
 from ._client import Client
 from ._worker import rebuild
 from ._worker.reduce import ValuePickler, is_named
@@ -28,14 +28,17 @@ if TYPE_CHECKING:
 #: A module and the name of a variable; or ``IMPORT``, ``MAKE`` or ``SOURCE`` and what it applies to.
 Key = tuple[str, str]
 
-_NEVER_SENT = (Client, Executor, Future, threading.Thread)
+NEVER_SENT = (Client, Executor, Future, threading.Thread)
 # Objects of these modules link the processes of one machine.
 _SHARING = {f"multiprocessing.{name}" for name in ("connection", "heap", "managers", "pool", "queues", "shared_memory")}
 _SHARING |= {"multiprocessing.sharedctypes", "multiprocessing.synchronize"}
-# Code with one of these words may use any variable of its module.
-_DYNAMIC = {"globals", "eval", "exec", "modules", "__main__", "__subclasses__", "get_type_hints", "f_globals"}
-# A larger variable is taken when a call first needs it, not in advance.
-_EARLY_BYTES_MAX = 1 << 20
+# Code with one of these globals or words may use any variable of its module.
+_DYNAMIC_GLOBALS = {"globals", "eval", "exec"}
+_DYNAMIC = {"__main__", "__subclasses__", "get_type_hints", "f_globals"}
+#: Stands in a key for the list of a module's variables.
+NAMES = "*"
+# A larger cache is computed again on the device.
+_LIMITED_BYTES_MAX = 1 << 20
 _WORDS_BYTES_MAX = 1 << 16
 _LOGGER_FIELDS = {*vars(logging.Logger("")), "manager"}
 _WORD = re.compile(rb"[\w.-]+")
@@ -46,7 +49,7 @@ def words_in(data: bytes) -> set[str]:
     return {word.decode() for word in _WORD.findall(data[:_WORDS_BYTES_MAX])}
 
 
-@dataclass
+@dataclass(eq=False)
 class PickledValue:
     """A segment, a function or arguments."""
 
@@ -58,11 +61,15 @@ class PickledValue:
     assigns: set[Key] = field(default_factory=set)
     #: The objects that must live as long as it is used.
     kept: list[Any] = field(default_factory=list)
-    #: It has a function that the standard pool could not send, and that uses variables.
-    has_lambda: bool = False
+    #: The segments whose objects it refers to.
+    shares: set[Key] = field(default_factory=set)
+    #: Tells the segments of one variable apart.
+    version: int = 0
     #: The name of a variable's type; empty if the device's import may give the variable any other.
     kind: str = ""
-    #: Why a variable cannot travel.
+    #: The note for a variable that ``data`` makes anew.
+    note: str = ""
+    #: Why a variable cannot travel. With ``data``, the device makes it anew if a call needs it.
     refusal: str = ""
     #: No other object can take its place.
     is_unique: bool = False
@@ -88,7 +95,7 @@ class SegmentTooLong(Exception):
 
 class LimitedBuffer(io.BytesIO):
     def write(self, data: Any) -> int:
-        if self.tell() + len(data) > _EARLY_BYTES_MAX:
+        if self.tell() + len(data) > _LIMITED_BYTES_MAX:
             raise SegmentTooLong
         return super().write(data)
 
@@ -108,17 +115,20 @@ class CallPickler(ValuePickler):
             self.made.needs[thing.__module__, thing.__qualname__.partition(".")[0]] = True
         return True
 
+    def _may_need(self, module: str, names: list[str]) -> None:
+        for name in names:
+            self.made.needs.setdefault((module, name), False)
+
     def module_of(self, function: FunctionType) -> Any:
         name, module = self.snapshot.namespace(function.__globals__)
         used, assigned, words = _modules.usage(function.__code__)
         self.made.words |= words
         variables = vars(module)
-        self.made.has_lambda |= self.snapshot.is_own(name) and any(each in variables for each in used)
         if self.snapshot.is_by_value(name):
-            if words & _DYNAMIC:
-                self.made.needs.update(
-                    {(name, each): False for each in variables if (name, each) not in self.made.needs}
-                )
+            is_dynamic = words & _DYNAMIC or _DYNAMIC_GLOBALS.intersection(used) or {"sys", "modules"} <= words
+            # pandas evaluates the names in strings.
+            named = sorted(words & variables.keys()) if words & {"eval", "query"} else []
+            self._may_need(name, [NAMES, *variables] if is_dynamic else named)
             self.made.needs.update({(name, each): True for each in used})
             self.made.assigns.update((name, each) for each in assigned)
         added = [each for each in used if each not in variables and _is_added(each)]
@@ -148,13 +158,16 @@ class CallPickler(ValuePickler):
         return found[1]
 
     def instance(self, thing: Any) -> Any:
-        if issubclass(type(thing), _NEVER_SENT):
+        if issubclass(type(thing), NEVER_SENT):
             raise pickle.PicklingError(f"cannot pickle {type(thing).__name__!r} object")
         kind = type(thing)
         # As with threads, the lock of a module may exclude only the calls of one process.
         if kind.__module__ in _SHARING and kind.__name__ not in ("Lock", "RLock", "Namespace", "RemoteError"):
             why = "it works only among the processes of one machine; let the calls return their parts instead"
             raise SharedMemoryError(f"cannot send a {kind.__name__} of multiprocessing: {why}")
+        if _is_shared_array(thing):
+            _notes.warn("map", str(getattr(thing, "filename", None) or "an array"))
+            return rebuild.read_only, (thing.copy("K"),)
         holder = self.snapshot.holder(thing)
         reduced: Any = NotImplemented
         if holder is not None:
@@ -186,7 +199,7 @@ class SegmentPickler(PathPickler):
     def module(self, module: ModuleType) -> Any:
         reduced = super().module(module)
         if reduced[0] is rebuild.made_module and module is not self._globals:
-            self.made.needs.update({(reduced[1][0], each): False for each in vars(module)} | self.made.needs)
+            self._may_need(reduced[1][0], [NAMES, *vars(module)])
         return reduced
 
     def module_of(self, function: FunctionType) -> Any:
@@ -198,11 +211,16 @@ class SegmentPickler(PathPickler):
         if number in self.snapshot.shared:
             key, index = self.snapshot.shared[number]
             self.made.needs.setdefault(key, False)
+            self.made.shares.add(key)
             return "shared", *key, index
-        if number in self.snapshot.held and not self.snapshot.is_by_value(self.snapshot.held[number][0][0]):
+        if number in self.snapshot.held and self.snapshot.is_held(thing):
             key = self.snapshot.held[number][0]
             self.made.needs.update(self.snapshot.module_needs(key[0]))
             return "held", *key, type(thing)
+        if thing is self.snapshot.script:
+            # `pydantic.validate_call` keeps the globals, to look up annotations.
+            self._may_need("__main__", [name for name, value in thing.items() if isinstance(value, type)])
+            return ("script",)
         return super().persistent_id(thing) if type(thing) is str else None
 
 
@@ -220,6 +238,16 @@ class ForkPickler(SegmentPickler):
         if kind not in self.bases:
             self.bases[kind] = _hidden.native_base(kind, self.snapshot.is_own)
         return reduced if self.bases[kind] is None else _hidden.copied(thing, self.bases[kind])
+
+
+def _is_shared_array(thing: Any) -> bool:
+    """Whether other processes would see what a call writes into an array."""
+    array = getattr(sys.modules.get("numpy"), "ndarray", None)
+    if array is None or not issubclass(type(thing), array) or not thing.flags.writeable:
+        return False
+    while isinstance(thing, (array, memoryview)) and getattr(thing, "mode", "") != "c":
+        thing = thing.obj if isinstance(thing, memoryview) else thing.base
+    return type(thing).__name__ == "mmap"
 
 
 def _is_added(name: str) -> bool:

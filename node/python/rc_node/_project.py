@@ -126,8 +126,8 @@ class ProjectFiles:
 
     def include(self, temporary: dict[str, str]) -> None:
         """Adds temporary files and directories, each with the directory in it that a call has named."""
-        if len(temporary) > len(self._temporary):
-            self._temporary, self._stamps = temporary, None
+        if temporary.keys() - self._temporary.keys():
+            self._temporary, self._stamps = self._temporary | temporary, None
 
     def redirected(self) -> tuple[str, ...]:
         """The roots for paths that reach a device without a prefix. ``/tmp`` itself stays the device's."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copyreg
+import decimal
 import locale
 import logging
 import os
@@ -36,15 +37,6 @@ def _pattern(part: Any) -> str:
     return getattr(part, "pattern", part) or ""
 
 
-def _umask() -> int:
-    # The other way to read it changes it for a moment, also for other threads.
-    with suppress(OSError, IndexError), open("/proc/self/status", "rb") as file:
-        return int(file.read().split(b"Umask:")[1].split()[0], 8)
-    mask = os.umask(0o077)
-    os.umask(mask)
-    return mask
-
-
 def hooks(is_own: Callable[[str], bool]) -> list[tuple[set[str], tuple[Any, ...]]]:
     """The calls with which the program has given its own functions and classes to the standard library. Each has the
     words of the code that needs it, or none if all code may."""
@@ -52,12 +44,28 @@ def hooks(is_own: Callable[[str], bool]) -> list[tuple[set[str], tuple[Any, ...]
     calls.append(("logging", "setLoggerClass", (logging.getLoggerClass(),)))
     calls.append(("logging", "setLogRecordFactory", (logging.getLogRecordFactory(),)))
     found = [(set[str](), call) for call in calls if is_own(str(getattr(call[2][-1], "__module__", "")))]
-    for number in (getattr(signal, name) for name in _SIGNALS if hasattr(signal, name)):
-        # Systems number signals differently.
-        if signal.getsignal(number) not in (None, signal.SIG_DFL):
-            found.append(
-                (_SIGNALLING, (f"{PACKAGES[1]}.rebuild", "set_handler", (number.name, signal.getsignal(number))))
-            )
+    for name in _SIGNALS:
+        # Systems number signals differently. The public function takes ten times as long.
+        handler = sys.modules["_signal"].getsignal(getattr(signal, name)) if hasattr(signal, name) else None
+        if handler not in (None, signal.SIG_DFL):
+            found.append((_SIGNALLING, (f"{PACKAGES[1]}.rebuild", "set_handler", (name, handler))))
+
+    pandas = getattr(sys.modules.get("pandas"), "__dict__", {})
+    for kind in filter(None, map(pandas.get, ("DataFrame", "Series", "Index"))):
+        for name in sorted(vars(kind).keys() & getattr(kind, "_accessors", ())):
+            if not getattr(getattr(kind, name), "__module__", "").startswith("pandas."):
+                found.append(({name}, ("builtins", "setattr", (kind, name, vars(kind)[name]))))
+    return found
+
+
+def mark() -> list[Any]:
+    """Changes with the settings that programs change between calls, and is quick enough for each call."""
+    found: list[Any] = [os.getcwd(), dict(getattr(os.environ, "_data", os.environ)), sys.getrecursionlimit()]
+    found += [list(sys.path), list(sys.argv), list(warnings.filters), locale.setlocale(locale.LC_ALL)]
+    context = decimal.getcontext()
+    found += [context.prec, context.rounding, context.Emin, context.Emax, context.traps.copy()]
+    with suppress(KeyError, AttributeError):
+        found += [sys.modules["numpy"].geterr(), sys.modules["numpy"].get_printoptions()]
     return found
 
 
@@ -77,6 +85,7 @@ class InterpreterSettings:
         self._variables = {name: value for name, value in os.environ.items() if not _notes.MACHINE.fullmatch(name)}
         changed = {name for name, value in self._variables.items() if _inherited().get(name) != value}
         self._always = {"TZ", *(name for name in changed if not _SECRET.search(name))}
+        self.mark = mark()
         self.argv = list(sys.argv)
         self.flags = ["-" + "O" * sys.flags.optimize] if sys.flags.optimize else []
         self.at_start = {name: os.environ[name] for name in ["PYTHONHASHSEED"] if name in os.environ}
@@ -90,17 +99,14 @@ class InterpreterSettings:
         for aspect in (locale.LC_COLLATE, locale.LC_MONETARY, locale.LC_NUMERIC, locale.LC_TIME):
             if not locale.setlocale(aspect).startswith("C"):
                 self.calls.append(("locale", "setlocale", (aspect, locale.setlocale(aspect))))
-        if "decimal" in sys.modules:
-            context = sys.modules["decimal"].getcontext()
-            if repr(context).partition("flags")[::2] != repr(sys.modules["decimal"].Context()).partition("flags")[::2]:
-                self.calls.append(("decimal", "setcontext", (context.copy(),)))
+        if repr(decimal.getcontext()) != repr(decimal.Context()):
+            self.calls.append(("decimal", "setcontext", (decimal.getcontext().copy(),)))
         if "csv" in sys.modules and sys.modules["csv"].field_size_limit() != 128 * 1024:
             self.calls.append(("_csv", "field_size_limit", (sys.modules["csv"].field_size_limit(),)))
         if vars(logging).get("_warnings_showwarning"):
             self.calls.append(("logging", "captureWarnings", (True,)))
         levels = dict(vars(logging)["_levelToName"]).items()
         self.calls += [("logging", "addLevelName", level) for level in levels if level not in _LEVELS]
-        self.umask = _umask()
         #: The filters of `warnings`, with the names of their categories; ``None`` for those that Python begins with.
         self.filters: list[tuple[Any, ...]] | None = [
             (action, _pattern(message), (kind.__module__, kind.__qualname__), _pattern(module), line)

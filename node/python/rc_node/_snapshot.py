@@ -1,8 +1,8 @@
-"""The state of this program that functions see on a device, as they would in a forked process.
+"""The state of this program that functions see on a device, as it is when they are submitted.
 
-Each variable is pickled once, as a *segment*, and only the segments that a call can reach travel with it. A segment
-refers to the objects of earlier ones, so two variables that share an object here do so there. ``_worker/state.py``
-reads them.
+Each variable is pickled as a *segment*, and again when it has changed. Only the segments that a call can reach travel
+with it. A segment refers to the objects of earlier ones, so two variables that share an object here do so there.
+``_worker/state.py`` reads them.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import os
 import pickle
 import sys
 import tempfile
+import time
 from collections import defaultdict
 from collections.abc import Iterable
 from contextlib import suppress
@@ -21,9 +22,12 @@ from contextvars import ContextVar
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
-from . import _hidden, _modules, _settings
+from . import _hidden, _marks, _modules, _notes, _remade, _settings
 from ._hidden import CONTAINERS
+from ._marks import StateMark
 from ._picklers import (
+    NAMES,
+    NEVER_SENT,
     CallPickler,
     DeviceCall,
     ForkPickler,
@@ -41,7 +45,7 @@ from ._worker.reduce import is_cached, is_definition, is_dispatcher, is_named
 from ._worker.state import CACHE, IMPORT, MAKE, DeletedValue, ImportedPart, imported_like, kind_of
 
 #: Segments in the order in which they are read, and whether the call cannot do without each.
-Plan = tuple[tuple[Key, bool], ...]
+Plan = tuple[tuple[Key, bool, PickledValue], ...]
 
 #: Objects of these types stay as the import of the user's module makes them on the device.
 IMPORTED_TYPES: list[type] = []
@@ -52,15 +56,23 @@ _UNPICKLING = (
 )
 # An object that cannot be pickled is taken apart so far.
 _DEPTH_MAX = 4
+# The entries of a larger cache are not watched.
+_WATCHED_ENTRIES_MAX = 128
+_SLOW_SECONDS = 30
 _UNSHARED = (str, bytes, tuple, frozenset, ModuleType, CodeType, BuiltinFunctionType)
 _MODULE_ATTRIBUTES = ("__file__", "__package__", "__doc__", "__path__")
 _NO_VARIABLES = {*_MODULE_ATTRIBUTES, "__name__", "__spec__", "__loader__", "__builtins__", "__warningregistry__"}
 
 
+class SnapshotOutdated(Exception):
+    """The program has changed in a way that a running process cannot follow."""
+
+
 class Snapshot:
     """Not for several threads at once. ``roots`` are the directories of the project."""
 
-    def __init__(self, roots: Iterable[str], has_temporary: bool = False) -> None:
+    def __init__(self, roots: Iterable[str], has_temporary: bool = False, earlier: Snapshot | None = None) -> None:
+        self.script = vars(sys.modules["__main__"])
         self.roots = tuple(root + "/" for root in roots if root != "/")
         self._temp = [tempfile.gettempdir() + "/"] if has_temporary else []
         self._marks = [os.fsencode(root[:-1]) for root in (*self.roots, *self._temp)]
@@ -73,17 +85,30 @@ class Snapshot:
         self.held: dict[int, tuple[Key, Any]] = {}
         #: The files of the user's modules, as they were when a call first needed them.
         self.sources: dict[str, _modules.SourceFile] = {}
-        self._values: dict[Key, Any] = {}
+        #: The variables that an initializer may have changed in a process.
+        self.fixed: set[Key] = set()
+        #: The bytes of the segments that were pickled after a change.
+        self.changed_bytes = 0
+        self._version = 0
+        self._state_marks: dict[Key, StateMark] = {}
+        self._checked: set[Key] = set()
+        self._check_seconds: dict[Key, float] = defaultdict(float)
+        #: The last pickle of each variable, so that waiting calls share the memory of equal ones.
+        self._pickles: dict[Key, bytes] = earlier._pickles if earlier else {}
+        #: The variables of libraries that code names, and the modules that it may import.
+        self._named: dict[Key, Any] = {}
+        self._tops: set[str] = set()
         self._own: dict[str, ModuleType] = {}
         self._by_value: dict[str, bool] = {}
         self._unnamed: dict[int, tuple[str, Any]] = {}
         self._bound: dict[int, Key] = {}
         self._libraries: dict[str, dict[int, str]] = {}
-        self._plans: dict[frozenset[tuple[Key, bool]], Plan] = {}
+        self._plans: dict[frozenset[tuple[Key, bool]], tuple[dict[Key, bool], Plan]] = {}
         self._loaded = 0
-        self._hooks: dict[Key, tuple[set[str], tuple[Any, ...]]] = {}
         self._patched = _modules.patched(sys.modules["__main__"])
-        self._assigned = {path[-1] for path in _modules.assigned(sys.modules["__main__"])}
+        self._assigned = {path[-1] for path in _modules.assigned(_modules.script_trees())}
+        self._look_at_modules()
+        self._hooks = {("builtins", f"{at}{CACHE}"): hook for at, hook in enumerate(_settings.hooks(self.is_own))}
 
     def is_inside(self, path: str) -> bool:
         """Whether a string is a path into the project, or into something temporary that exists here."""
@@ -105,13 +130,13 @@ class Snapshot:
         for name, module in _modules.own_modules().items():
             if name in self._own:
                 continue
+            if name.partition(".")[0] in self._tops:
+                raise SnapshotOutdated
             self._own[name] = module
             for variable, value in _variables(module):
                 self._bound.setdefault(id(value), (name, variable))
                 if _is_filled_in_place(value) and id(value) not in self.shared:
                     self.held.setdefault(id(value), ((name, variable), value))
-        hooks = enumerate(_settings.hooks(self.is_own))
-        self._hooks = self._hooks or {("builtins", f"{number}{CACHE}"): hook for number, hook in hooks}
 
     def is_own(self, name: str) -> bool:
         return name in self._own or self.is_by_value(name)
@@ -126,6 +151,10 @@ class Snapshot:
                 self._by_value[name] = name in ("__main__", "__mp_main__") or (is_made and "." not in name)
         return self._by_value[name]
 
+    def is_held(self, thing: Any) -> bool:
+        module, name = self.held[id(thing)][0]
+        return not self.is_by_value(module) and vars(self._own[module]).get(name) is thing
+
     def namespace(self, variables: dict[str, Any], module: Any = None) -> tuple[str, Any]:
         """The name and the module of some globals; ``exec`` and ``runpy`` make some that belong to no module."""
         name = str(variables.get("__name__"))
@@ -139,6 +168,9 @@ class Snapshot:
 
     def _module(self, name: str) -> Any:
         return sys.modules.get(name) or next((module for each, module in self._unnamed.values() if each == name), None)
+
+    def _globals(self, module: str) -> dict[str, Any]:
+        return getattr(self._module(module), "__dict__", {})
 
     def module_needs(self, name: str) -> dict[Key, bool]:
         if self.is_by_value(name):
@@ -168,12 +200,11 @@ class Snapshot:
 
     def dumps(self, value: Any) -> PickledValue:
         """Pickles a function or arguments."""
-        self._look_at_modules()
         made = self._dumped(CallPickler, value)[0]
         return self._dumped(PathPickler, value)[0] if any(mark in made.data for mark in self._marks) else made
 
-    def _dumped(self, kind: type[CallPickler], value: Any, is_early: bool = False) -> tuple[PickledValue, Any]:
-        file = LimitedBuffer() if is_early else io.BytesIO()
+    def _dumped(self, kind: type[CallPickler], value: Any, is_limited: bool = False) -> tuple[PickledValue, Any]:
+        file = LimitedBuffer() if is_limited else io.BytesIO()
         pickler = kind(file, self)
         try:
             pickler.dump(value)
@@ -181,7 +212,7 @@ class Snapshot:
             if isinstance(error, SegmentTooLong) or not any(getattr(pickler, "bases", {}).values()):
                 raise
             # The hooks may leave out what cannot travel.
-            return self._dumped(SegmentPickler, value, is_early)
+            return self._dumped(SegmentPickler, value, is_limited)
         made = pickler.made
         made.data = file.getvalue()
         if made.words:
@@ -191,12 +222,14 @@ class Snapshot:
     def _mentioned(self, words: set[str]) -> dict[Key, bool]:
         """The user's loaded modules that some code may import, and the script's changes to others that it may use."""
         tops = {word.partition(".")[0] for word in words}
+        self._tops |= tops
         names = [name for name in self._own if name.partition(".")[0] in tops]
         needs = {(MAKE if self.is_by_value(name) else IMPORT, name): False for name in names}
         for module, variable in self._patched:
             if not self.is_own(module) and (variable in words or module.partition(".")[0] in tops):
                 needs.update({(IMPORT, module): False, (module, variable): False})
         for module, variable in _modules.named_variables(words):
+            self._named[module, variable] = vars(sys.modules[module])[variable]
             if not self.is_own(module) and self._is_patch(vars(sys.modules[module])[variable]):
                 needs.update({(IMPORT, module): False, (module, variable): True})
         needs.update({key: False for key, (named, _) in self._hooks.items() if not named or named & words})
@@ -212,36 +245,32 @@ class Snapshot:
             return hasattr(type(value), "assert_called")
         return is_definition(value) and self.is_own(str(getattr(value, "__module__", "")))
 
-    def take_early(self) -> None:
-        """Takes the small variables that the script's functions use, so that later calls see the same moment."""
-        self._look_at_modules()
-        variables = list(_variables(sys.modules["__main__"]))
-        todo = [("__main__", name) for name, value in variables if is_definition(value) and is_named(value)]
-        todo = [key for key in todo if vars(sys.modules["__main__"])[key[1]].__module__ == "__main__"]
-        for key in todo:
-            if key not in self.segments and key[0] == "__main__":
-                with suppress(SegmentTooLong):
-                    todo += [each for each, is_required in self._take(key, is_early=True).needs.items() if is_required]
+    def _take(self, key: Key) -> PickledValue:
+        if key not in self._state_marks:
+            if key not in self.segments and (made := self._pickled(key)):
+                made.version = self._version
+                if made.data == self._pickles.get(key):
+                    made.data = self._pickles[key]
+                elif self._version:
+                    self.changed_bytes += len(made.data)
+                self.segments[key], self._pickles[key] = made, made.data
+            self._state_marks[key] = self._mark(key)
+            self._checked.add(key)
+        return self.segments.get(key) or PickledValue()
 
-    def _take(self, key: Key, is_early: bool = False) -> PickledValue:
-        if key in self.segments:
-            return self.segments[key]
+    def _pickled(self, key: Key) -> PickledValue | None:
         if key[0] in (IMPORT, MAKE):
-            made = self.segments[key] = self._take_module(*key)
-            return made
-        variables = getattr(self._module(key[0]), "__dict__", {})
+            return self._take_module(*key)
+        variables = self._globals(key[0])
         if key[1].endswith(CACHE):
-            made = self.segments[key] = self._take_hidden(key, variables)
-            return made
+            return self._take_hidden(key, variables)
         if (key[1] not in variables and key not in self._patched) or key[1] in _NO_VARIABLES:
-            return PickledValue()
-        value = self._values[key] = variables.get(key[1], DeletedValue)
+            return None
+
+        value = variables.get(key[1], DeletedValue)
         parts = self._parts(key, value)
         try:
-            made = self._segment(key, parts, is_early)
-        except SegmentTooLong:
-            del self._values[key]
-            raise
+            made = self._segment(key, parts)
         except Exception as error:
             made = self._instead(key, parts, error)
         made.needs.update({(key[0], key[1] + member + CACHE): False for member in self._hiding(key[0], value)})
@@ -252,13 +281,14 @@ class Snapshot:
         if any(step == MAKE for step, _ in made.needs) or made.is_unique:
             # No import can make it, for example because it holds something of the script.
             made.kind = MAKE
-        self.segments[key] = made
+        if value is self.script:
+            made.needs.update({("__main__", name): False for name in [NAMES, *value]})
         return made
 
     def _segment(self, key: Key, parts: tuple[Any, Any, Any], is_limited: bool = False) -> PickledValue:
         made, pickler = self._dumped(ForkPickler, parts, is_limited)
         for number, (index, thing) in pickler.memo.copy().items():
-            if not issubclass(type(thing), _UNSHARED) and not self._is_imported(thing):
+            if not issubclass(type(thing), _UNSHARED) and not self.is_imported(thing):
                 self.shared[number] = (key, index)
                 made.kept.append(thing)
         return made
@@ -283,7 +313,7 @@ class Snapshot:
             calls = _hidden.cached_calls(function)
             if self._failure(calls, is_limited=True):
                 calls = [call for call in calls[-128:] if not self._failure(call, is_limited=True)]
-            if calls:
+            if calls or self._version:
                 return self._segment(key, (target, calls, None), is_limited=True)
         return PickledValue(pickle.dumps((None, None, None), 4))
 
@@ -305,7 +335,7 @@ class Snapshot:
                 parts[name] = ImportedPart(kind_of(part), self._partly(inner, depth + 1), refusal)
         return parts
 
-    def _is_imported(self, thing: Any) -> bool:
+    def is_imported(self, thing: Any) -> bool:
         if is_definition(thing):
             return is_named(thing) and not self.is_by_value(thing.__module__)
         return self.holder(thing) is not None
@@ -324,8 +354,25 @@ class Snapshot:
                 return self._segment(key, (value, content, attributes))
         except Exception as later:
             error = later
-        refusal = f"the variable {key[1]} cannot be sent to another device: {error}"
-        return PickledValue(refusal=refusal, is_unique=isinstance(error, SharedMemoryError))
+
+        is_unique = isinstance(error, SharedMemoryError)
+        may_remake = key[0] == "__main__" and not is_unique and not issubclass(type(value), NEVER_SENT)
+        made = self._made_anew(key[1], value) if may_remake else PickledValue(is_unique=is_unique)
+        made.refusal = f"the variable {key[1]} cannot be sent to another device: {error}"
+        return made
+
+    def _made_anew(self, name: str, value: Any) -> PickledValue:
+        text, names = _remade.statements(name)
+        # A connection does not tell whether it converts types.
+        if _remade.is_connection(value) and "detect_types" not in text and (call := _remade.connection(value)):
+            return self._dumped(SegmentPickler, (call, None, None))[0]
+        if not text:
+            return PickledValue()
+
+        made = self._dumped(CallPickler, (DeviceCall(rebuild.remake, name, text), None, None))[0]
+        made.needs.update({("__main__", each): True for each in sorted(names)})
+        made.note = name
+        return made
 
     def _parts(self, key: Key, value: Any) -> tuple[Any, Any, Any]:
         """A variable's value; and the content and the attributes to put into it, if the device's import makes it."""
@@ -372,6 +419,8 @@ class Snapshot:
         source = _modules.source_file(_modules.locations(module)[0])
         made = PickledValue(words=set(source.words) if source else set())
         if source:
+            # Parsing changes the filters of `warnings`, which the threads that send must not do.
+            _ = source.tree
             self.sources[source.file] = source
         made.needs = self._mentioned(made.words | {name})
         for variable, value in _variables(module):
@@ -396,36 +445,100 @@ class Snapshot:
         """All segments that a pickle needs. Raises if one that it cannot do without cannot travel, unless a function or
         the initializer assigns that variable."""
         asked = frozenset(needs.items())
-        if asked not in self._plans:
-            reached: dict[Key, bool] = {}
-            todo = list(needs.items())
-            for key, is_required in todo:
-                if reached.get(key) not in (True, is_required):
-                    reached[key] = is_required
-                    todo += [(each, is_required and is_hard) for each, is_hard in self._take(key).needs.items()]
-            keys = [key for key in self.segments if key in reached]
-            replaced = {*assigned, *(each for key in keys for each in self.segments[key].assigns)}
-            for key in keys:
-                if self.segments[key].refusal and reached[key] and key not in replaced:
-                    remedy = (
-                        "" if self.segments[key].is_unique else "; create it in the function or in an `initializer=`"
-                    )
-                    raise pickle.PicklingError(self.segments[key].refusal + remedy)
-            self._plans[asked] = tuple((key, reached[key] and not self.segments[key].refusal) for key in keys)
-        return self._plans[asked]
+        while True:
+            reached, plan = self._plans.get(asked) or (self._reached(needs), None)
+            changed = {key for key in reached if key not in self._checked and self._has_changed(key)}
+            if not changed:
+                break
+            self._forget(changed)
+        if plan is not None:
+            return plan
 
-    def rebound(self, plan: Plan) -> list[tuple[Key, Any]]:
-        """The variables of a plan that the program has since given other objects, and these objects."""
-        taken = [(key, self._values[key]) for key, _ in plan if key in self._values]
-        now = [(key, old, getattr(self._module(key[0]), "__dict__", {}).get(key[1], old)) for key, old in taken]
-        return [(key, new) for key, old, new in now if new is not old]
+        segments = {key: made for key, made in self.segments.items() if key in reached}
+        replaced = {*assigned, *(each for made in segments.values() for each in made.assigns)}
+        for key, made in segments.items():
+            reached[key] &= not (made.refusal and key in replaced)
+            if reached[key] and made.refusal and not made.data:
+                remedy = "" if made.is_unique else "; create it in the function or in an `initializer=`"
+                raise pickle.PicklingError(made.refusal + remedy)
+            if reached[key] and made.note:
+                _notes.warn("remade", made.note)
+        self._plans[asked] = reached, tuple((key, reached[key], made) for key, made in segments.items())
+        return self._plans[asked][1]
 
-    def is_current(self, plan: Plan) -> bool:
-        """Whether the variables of a plan would pickle as they did."""
-        other = Snapshot((root[:-1] for root in self.roots), bool(self._temp))
-        other._own, other._by_value, other._unnamed = self._own, self._by_value, self._unnamed
-        other._bound, other.held, other._libraries = self._bound, self.held, self._libraries
-        return all(other._take(key).data == self.segments[key].data for key, _ in plan if key in self._values)
+    def _reached(self, needs: dict[Key, bool]) -> dict[Key, bool]:
+        reached: dict[Key, bool] = {}
+        todo = list(needs.items())
+        for key, is_required in todo:
+            if reached.get(key) not in (True, is_required):
+                reached[key] = is_required
+                todo += [(each, is_required and is_hard) for each, is_hard in self._take(key).needs.items()]
+        return reached
+
+    # Changes.
+
+    def advance(self) -> None:
+        """Begins a new moment: the next plans look at each of their variables once more."""
+        self._checked.clear()
+        self._look_at_modules()
+        for (module, name), old in self._named.items():
+            new = self._globals(module).get(name)
+            if new is not old and not self.is_own(module) and self._is_patch(new):
+                raise SnapshotOutdated
+        has_other_hooks = _settings.hooks(self.is_own) != list(self._hooks.values())
+        if has_other_hooks or not set(_modules.patched(sys.modules["__main__"])).issubset(self._patched):
+            raise SnapshotOutdated
+
+    def _mark(self, key: Key) -> StateMark:
+        if key[0] in (IMPORT, MAKE):
+            return _marks.of_module(self._globals(key[1])) if key[1] in self._own else StateMark()
+        if key in self._hooks:
+            return StateMark().with_content(self._hooks[key][1], self)
+        if key[1] == NAMES:
+            return StateMark(*self._globals(key[0]))
+
+        name, _, member = key[1].removesuffix(CACHE).partition(".")
+        value = self._globals(key[0]).get(name, DeletedValue)
+        if value is DeletedValue or type(value) in _marks.IMMUTABLE or name in _NO_VARIABLES:
+            return StateMark(value)
+        if not key[1].endswith(CACHE):
+            return StateMark(value).with_content(self._parts(key, value) if is_definition(value) else value, self)
+
+        function = rebuild.unwrapped(getattr(value, "__dict__", {}).get(member)) if member else value
+        content: Any = _hidden.attributes(function, set()) if type(function) is FunctionType else None
+        if is_cached(function):
+            info = function.cache_info()
+            content = info.misses, info.currsize > _WATCHED_ENTRIES_MAX or _hidden.cached_calls(function)
+        return StateMark(function).with_content(content, self)
+
+    def _has_changed(self, key: Key) -> bool:
+        began = time.monotonic()
+        self._checked.add(key)
+        mark = self._mark(key)
+        self._check_seconds[key] += time.monotonic() - began
+        if self._check_seconds[key] > _SLOW_SECONDS:
+            _notes.warn("slow", key[1])
+        return mark != self._state_marks[key]
+
+    def _forget(self, changed: set[Key]) -> None:
+        """Drops segments, and those that refer to their objects. A running process reads their next versions."""
+        listed = {key for key in changed if key[1] == NAMES}
+        for key, made in self.segments.items():
+            if made.shares & changed or listed & made.needs.keys():
+                changed.add(key)
+
+        for key in changed:
+            if key in self.fixed or not self.is_own(key[0]):
+                raise SnapshotOutdated
+            old = self._state_marks.pop(key).objects[0]
+            is_deleted = key[1].isidentifier() and key[1] not in self._globals(key[0])
+            if is_deleted or (self.held.get(id(old), [None])[0] == key and not self.is_held(old)):
+                raise SnapshotOutdated
+            for thing in self.segments.pop(key, PickledValue()).kept:
+                if self.shared.get(id(thing), [None])[0] == key:
+                    del self.shared[id(thing)]
+        self._plans.clear()
+        self._version += 1
 
 
 def _variables(module: ModuleType) -> list[tuple[str, Any]]:

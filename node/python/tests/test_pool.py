@@ -183,15 +183,14 @@ class Processes(PoolCase):
 class Variables(PoolCase):
     def test_a_variable_that_cannot_travel_is_refused_before_anything_runs(self):
         code = """
-        import sqlite3
-        DB = sqlite3.connect(":memory:")
-        def query(): return DB.execute("select 1")
+        if __name__ == "__main__": DB = (row for row in "ab")
+        def query(): return next(DB)
         def other(): return 1
         print(pool.submit(query).exception())
         print(rc_node.Client().tasks(limit=1000).__repr__().count(pool._fields["name"]), pool.submit(other).result())
         """
         refusal, after = self.output(code)
-        self.assertRegex(refusal, "variable DB cannot be sent.*sqlite3.*initializer")
+        self.assertRegex(refusal, "variable DB cannot be sent.*generator.*initializer")
         self.assertEqual(after, "0 1")
 
     def test_lambdas_and_new_definitions_see_current_values(self):
@@ -218,9 +217,9 @@ class Variables(PoolCase):
         print(pool.submit(draw).result() != pool.submit(draw).result(), rc_node.Executor().submit(job.f).result())
         """
         job = "import rc_node\ndef f(): return 7\nprint(rc_node.Executor().submit(f).result())"
-        expected = ["7", "[(0, [0]), (1, [0, 1])] True", "2", "('first', 1)", "('first', 1)", "('second', 5)", "True 7"]
+        expected = ["7", "[(0, [0]), (1, [0, 1])] True", "2", "('first', 1)", "('first', 5)", "('second', 5)", "True 7"]
         self.assertEqual(self.output(code, {"job.py": job}), expected)
-        self.assertIn("functions see i as it was", self.errors)
+        self.assertEqual(self.errors, "")
 
 
 class Files(PoolCase):
@@ -305,12 +304,12 @@ class WithLibraries(PoolCase):
 
     @classmethod
     def setUpClass(cls):
-        needs("sklearn", "pydantic")
+        needs("sklearn", "pydantic", "pandas")
         # Commands cannot look into the home directory of root.
         cls.packages = tempfile.mkdtemp(prefix="rc-py-")
         cls.addClassCleanup(shutil.rmtree, cls.packages)
         os.chmod(cls.packages, 0o755)
-        for distribution in _packages._required(["scikit-learn", "pydantic"]).values():
+        for distribution in _packages._required(["scikit-learn", "pydantic", "pandas"]).values():
             for file in (file for file in distribution.files if not {"..", "tests", "__pycache__"} & set(file.parts)):
                 copy, compiled = Path(cls.packages, file), cache_from_source(file.locate())
                 (copy.parent / "__pycache__").mkdir(parents=True, exist_ok=True)
@@ -329,7 +328,9 @@ class WithLibraries(PoolCase):
             @pydantic.field_validator("n")
             @classmethod
             def more(cls, n): return n + 1
-        def draw(): return np.random.rand(), np.geterr()["divide"], User(n="1")
+        @pydantic.validate_call
+        def checked(user: User): return user
+        def draw(): return np.random.rand(), np.geterr()["divide"], checked({"n": "1"})
         np.random.seed(0); np.seterr(divide="raise")
         pool = rc_node.Executor(env=ENV)
         first, second = pool.submit(draw).result(), pool.submit(draw).result()
@@ -344,6 +345,25 @@ class WithLibraries(PoolCase):
         self.assertEqual(self.output(code.replace("ENV", repr({"PYTHONPATH": self.packages}))), ["True True", "True"])
         self.assertIn("only the first process continues from numpy.random.seed()", self.errors)
         self.assertTrue(any(task["name"] == "search" for task in self.client.tasks()))
+
+    def test_the_state_of_libraries_follows_or_warns(self):
+        code = """
+        import numpy as np, pandas as pd
+        @pd.api.extensions.register_series_accessor("mine")
+        class Mine:
+            def __init__(self, series): self.total = int(series.sum())
+        def total(): return pd.Series(NUMBERS).mine.total
+        def fill(table): table[0] = 1
+        def start(): pd.options.display.width = 50
+        NUMBERS = np.zeros(3)
+        start(); pd.set_option("display.precision", 2); pd.options.display.max_rows = 3
+        pool = rc_node.Executor(env=ENV, warm="20s", initializer=start)
+        for NUMBERS[1] in (1, 2): print(pool.submit(total).result())
+        print(pool.submit(fill, np.asarray(np.memmap("table", int, "w+", shape=2))[1:]).exception())
+        """
+        lines = self.output(code.replace("ENV", repr({"PYTHONPATH": self.packages})))
+        self.assertRegex(" ".join(lines), "^1 2 .*read-only: a call cannot write into a memory map")
+        self.assertRegex(self.errors, "^.*display.max_rows.*\n.*pandas.set_option.*\n.*memory map.*\n$")
 
 
 class Packages(PoolCase):

@@ -112,6 +112,9 @@ class CallRunner:
         self._variables.update(variables)
         if "hash" in job["notes"] and isinstance(hash, types.BuiltinFunctionType):
             watch_hashes(self.files.prefix, self._note)
+        if job["umask"] != self.job.get("umask"):
+            self.files.umask = job["umask"]
+            os.umask(self.files.umask)
         if not self.job:
             self._adopt(job)
         self.job, self._number, self._limit = job, 0, len(job["calls"])
@@ -152,8 +155,7 @@ class CallRunner:
         os.chdir(self.files.prefix + job["cwd"])
         _limit_threads(job.get("processes", 1))
         watch_variables(self.files.prefix, self._note)
-        self._late, self.files.umask = job["late settings"], job["umask"] & 0o077
-        os.umask(self.files.umask)
+        self._late = job["late settings"]
         if job["filters"] is not None:
             rebuild.set_filters(job["filters"])
         sys.argv, settings = self.state.loads(job["settings"])
@@ -188,14 +190,11 @@ class CallRunner:
                     self.channel.report("returns", self._limit)
 
     def _load(self, plan: int, data: "bytes | str") -> "Any":
-        segments = self.job["segments"]
         # The caller has imported its modules before, so their output and their files must not reach it again.
         self.channel.is_muted, was_changed = True, self.files.is_changed
         filters = None if self.job["filters"] is None else list(sys.modules["warnings"].filters)
         try:
-            self.state.restore(
-                self.job["plans"][plan], lambda key: (self.part(segments[key][0]), segments[key][1], segments[key][2])
-            )
+            self.state.restore(self.job["plans"][plan], self.job["segments"], self.part)
             self._forward_logs()
             loaded = self.state.loads(self.part(data))
             self._adopt_late()
@@ -215,6 +214,8 @@ class CallRunner:
         self._is_shared = True
         try:
             if function not in functions:
+                # Its variables may replace those of the function before it.
+                functions.clear()
                 functions[function] = self._load(function[0], self.job["functions"][function[1]])
             if not self.is_initialized and self.job["initializer"]:
                 initializer, initargs = self._load(*self.job["initializer"])
@@ -235,6 +236,8 @@ class CallRunner:
     def _failure(self, error: BaseException, stage: str, seconds: float) -> "tuple[Any, ...]":
         if isinstance(error, Exception) and _has_text(error):
             self.files.ask_for_named(str(error))
+            if rebuild.has_map_copies and type(error) is ValueError and "read-only" in str(error):
+                error.args = (f"{error}: a call cannot write into a memory map of the caller",)
         self.has_failed = True
         described = self._described(error)
         missing = _missing_module(error)

@@ -23,6 +23,9 @@ sources: "dict[str, bytes]" = {}
 classes: "dict[str, Callable[[], Any]]" = {}
 #: The classes among them that were rebuilt in this process.
 copies: "dict[int, tuple[str, type]]" = {}
+#: A writable memory map has arrived as a read-only copy.
+has_map_copies = False
+_filled: "dict[int, set[str]]" = {}
 _compiled: "dict[str, list[types.CodeType]]" = {}
 
 
@@ -178,6 +181,37 @@ def call(module: str, name: str, args: "tuple[Any, ...]", keywords: "dict[str, A
     return imported(module, name)(*args, **keywords)
 
 
+def read_only(array: "Any") -> "Any":
+    global has_map_copies
+    has_map_copies = True
+    array.flags.writeable = False
+    return array
+
+
+def connect(file: str, script: str, attributes: "dict[str, Any]") -> "Any":
+    db = imported("sqlite3").connect(file, check_same_thread=False)
+    db.executescript(script)
+    set_attributes(db, attributes)
+    return db
+
+
+def remake(name: str, statements: str) -> "Any":
+    variables = vars(sys.modules["__main__"])
+    exec(statements, variables)
+    return variables[name]
+
+
+def make_alias(name: str, module: str, parameters: "list[str]", value: "list[Any]") -> "Any":
+    """Only the statement ``type`` makes an alias whose value, which may contain the alias, comes later."""
+    scope = {"__name__": module, "_rc_value": value}
+    exec(f"type {name}{'[' + ', '.join(parameters) + ']' if parameters else ''} = _rc_value[0]", scope)
+    return scope[name]
+
+
+def fill_alias(_alias: object, state: "tuple[list[Any], object]") -> None:
+    state[0].append(state[1])
+
+
 def become_child() -> None:
     """Tells ``multiprocessing`` that this is not the main process."""
     process = imported("multiprocessing.process")
@@ -279,7 +313,10 @@ def tuple_class(_meta: type, name: str, _bases: "tuple[type, ...]", fields: "Any
 def enum_class(
     meta: "Any", name: str, bases: "tuple[type, ...]", mixin: "Any", members: "Any", options: "Any"
 ) -> "Any":
-    def new(kind: type, raw: "tuple[Any, ...]", value: object) -> object:
+    waiting = iter(members.values())
+
+    def new(kind: type, _given: object) -> object:
+        raw, value = next(waiting)
         member = mixin.__new__(kind, *raw)
         member._value_ = value
         return member
@@ -287,8 +324,9 @@ def enum_class(
     body = meta.__prepare__(name, bases)
     if members:
         body["__new__"], body["__init__"] = new, lambda *_: None
-    for member, raw_and_value in members.items():
-        body[member] = raw_and_value
+    for member, (_, value) in members.items():
+        # Early versions of Python 3.11 take the bits of a flag from here.
+        body[member] = value if isinstance(value, int) else None
     if options and sys.version_info >= (3, 11):
         options = {"boundary": imported("enum").FlagBoundary(options)}
     else:
@@ -302,7 +340,11 @@ def enum_class(
 def fill_class(kind: "Any", state: "dict[str, Any]") -> None:
     if id(kind) not in copies:
         return
-    if "dataclass" in state:
+    # The class arrives again when the caller has changed it.
+    for name in _filled.get(id(kind), set()).intersection(vars(kind)).difference(state["attributes"]):
+        type.__delattr__(kind, name)
+    _filled[id(kind)] = set(state["attributes"])
+    if "dataclass" in state and "__dataclass_fields__" not in vars(kind):
         _generate_methods(kind, *state["dataclass"])
     for name, value in state["attributes"].items():
         type.__setattr__(kind, name, value)

@@ -100,10 +100,12 @@ class ValuePickler(pickle.Pickler):
             return self.module(thing)
         if kind is types.MethodType:
             return self._method(thing)
-        if kind in _REDUCERS:
-            return _REDUCERS[kind](thing)
+        if kind in REDUCERS:
+            return REDUCERS[kind](thing)
         if issubclass(kind, PurePath) and kind.__module__.startswith("pathlib"):
             return rebuild.call, ("pathlib", kind.__name__, (str(thing),), {})
+        if (kind.__module__, kind.__name__) == ("typing", "TypeAliasType"):
+            return _alias(thing)
         if kind.__module__ == "typing" and kind.__name__ in _TYPING and not self.is_importable(thing):
             return rebuild.call, ("typing", kind.__name__, *_TYPING[kind.__name__](thing))
         for name in ("stdout", "stderr"):
@@ -240,6 +242,14 @@ def _dataclass(kind: Any, attributes: dict[str, Any]) -> tuple[Any, ...]:
     return options, fields, hasattr(kind, "__post_init__")
 
 
+def _alias(alias: Any) -> Any:
+    stars = {"TypeVarTuple": "*", "ParamSpec": "**"}
+    parameters = [stars.get(type(each).__name__, "") + each.__name__ for each in alias.__type_params__]
+    value: list[Any] = []
+    made_of = (alias.__name__, alias.__module__, parameters, value)
+    return rebuild.make_alias, made_of, (value, alias.__value__), None, None, rebuild.fill_alias
+
+
 def _cell(cell: Any) -> Any:
     try:
         return rebuild.make_cell, (), (cell.cell_contents,), None, None, rebuild.fill_cell
@@ -252,7 +262,7 @@ def _new(module: str, name: str) -> Callable[[Any], Any]:
 
 
 _TUPLE_FILE = rebuild.imported("collections").namedtuple.__code__.co_filename
-_REDUCERS: dict[type, Callable[[Any], Any]] = {
+REDUCERS: dict[type, Callable[[Any], Any]] = {
     types.CellType: _cell,
     types.MappingProxyType: lambda proxy: (types.MappingProxyType, (dict(proxy),)),
     types.GetSetDescriptorType: lambda descriptor: (getattr, (descriptor.__objclass__, descriptor.__name__)),
@@ -281,6 +291,5 @@ _TYPING: dict[str, Callable[[Any], tuple[Any, Any]]] = {
     "ParamSpec": lambda variable: ((variable.__name__,), {}),
     "TypeVarTuple": lambda variable: ((variable.__name__,), {}),
     "NewType": lambda new: ((new.__name__, new.__supertype__), {}),
-    "TypeAliasType": lambda alias: ((alias.__name__, alias.__value__), {}),
     "ForwardRef": lambda reference: ((reference.__forward_arg__,), {}),
 }

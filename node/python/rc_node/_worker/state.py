@@ -102,11 +102,15 @@ class ModuleState:
         self._held: dict[Key, Any] = {}
         self._claimed: set[int] = set()
         self._made: set[str] = set()
+        self._versions: dict[Key, object] = {}
 
     def loads(self, data: bytes) -> "Any":
         return StateUnpickler(data, self).load()
 
-    # The three kinds of persistent references.
+    # The kinds of persistent references.
+
+    def script(self) -> "dict[str, Any]":
+        return vars(sys.modules["__main__"])
 
     def path(self, path: bytes) -> str:
         return self._prefix + path.decode("utf-8", "surrogatepass")
@@ -128,31 +132,38 @@ class ModuleState:
             self._claimed.add(id(found))
         return self._held[module, name]
 
-    def restore(self, plan: "list[tuple[Key, bool]]", read: "Callable[[Key], tuple[bytes, str, str]]") -> None:
-        """Reads the segments of a plan, and raises if a required one fails. All imports come first, because they change
-        the variables of other modules."""
-        todo = [key for key, _ in plan if key not in self._objects and key not in self._failures]
+    def restore(self, plan: "list[tuple[Key, bool, int]]", segments: "Any", part: "Callable[[Any], bytes]") -> None:
+        """Reads the segments of a plan that are new or have changed, and raises if a required one fails. All imports
+        come first, because they change the variables of other modules."""
+        new = {}
+        for key, is_required, version in plan:
+            data, kind, refusal = segments[key, version]
+            if self._versions.get(key) != version or (refusal and is_required and key in self._failures):
+                self._versions[key] = version
+                new[key] = (part(data), kind, "" if is_required else refusal)
+
+        todo = list(new)
         for step in (SOURCE, MAKE, IMPORT):
             for key in todo:
                 if key[0] == step:
-                    self._prepare(key, read(key)[0])
+                    self._prepare(key, new[key][0])
         todo = [key for key in todo if key[0] not in (SOURCE, MAKE, IMPORT)]
         values: dict[Key, Any] = {}
         failed: list[Key] = []
         # A value may need a later variable while it is read, for example in its `__hash__`.
         while todo:
-            failed = [key for key in todo if not self._read(key, read(key), values)]
+            failed = [key for key in todo if not self._read(key, new[key], values)]
             is_late = any(isinstance(self._failures[key], NameError) for key in failed)
             todo = failed if is_late and len(failed) < len(todo) else []
         failed = [key for key in failed if not key[1].endswith(CACHE)]
         for key in failed:
-            self._fall_back(key, read(key)[1])
+            self._fall_back(key, new[key][1])
         # A module that has done without an optional import keeps the flags that say so.
         lacking = {key[0] for key in failed if isinstance(self._failures[key], ImportError)} - self._made
         for (module, name), flag in values.items():
             if module not in lacking:
                 vars(sys.modules[module])[name] = flag
-        for key, is_required in plan:
+        for key, is_required, _ in plan:
             if key in self._failures and (is_required or isinstance(self._failures[key], rebuild.OtherPython)):
                 raise self._failures[key]
 
@@ -197,7 +208,11 @@ class ModuleState:
         """Keeps what the import has made of a variable, if that is of the caller's type."""
         module, name = key
         variables = vars(sys.modules.get(module, types.ModuleType(module)))
-        if name in variables and (module == "builtins" or kind in ("", kind_of(variables[name]))):
+        if (
+            name in variables
+            and module not in self._made
+            and (module == "builtins" or kind in ("", kind_of(variables[name])))
+        ):
             if isinstance(self._failures[key], MissingPart):
                 self._note("import", f"{module}.{name}")
         else:
@@ -214,6 +229,9 @@ def _fill(value: "Any", content: "Any", attributes: "dict[str, Any] | None") -> 
         content = _merged(value, content, later) if isinstance(content, dict) else content
         value.clear()
         (value.extend if isinstance(value, list) else value.update)(content)
+    if attributes is not None and content is None and not callable(value):
+        for name in getattr(value, "__dict__", {}).keys() - attributes.keys():
+            del vars(value)[name]
     for name, part in (attributes or {}).items():
         if name.startswith("<") and callable(value):
             rebuild.fill_cell(value.__closure__[value.__code__.co_freevars.index(name[1:-1])], (part,))
