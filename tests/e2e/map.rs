@@ -290,7 +290,7 @@ fn mistakes_are_named_before_anything_runs() {
 
 /// Runs the last shell block of a section of the manual on a device.
 pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> CliOutput {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page);
+    let path = crate::types::repository().join("node/docs").join(page);
     let text = fs::read_to_string(path).expect("a page of the manual");
     let (_, rest) = text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));
     let section = rest.split("\n#").next().unwrap_or_default();

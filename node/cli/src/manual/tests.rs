@@ -14,8 +14,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// `RC_TEST_RELEASE` names the checkout of a release, which may lack some of the documents.
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    let release = std::env::var_os("RC_TEST_RELEASE");
+    release.map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), PathBuf::from)
 }
 
 fn read(path: &Path) -> String {
@@ -24,10 +26,11 @@ fn read(path: &Path) -> String {
 
 /// The pages below `node/docs`, and the others that people read.
 fn documents() -> Vec<(PathBuf, String)> {
-    let dirs = ["node/docs", "scheduler/protocol"].map(|dir| fs::read_dir(root().join(dir)).expect(dir));
-    let docs = dirs.into_iter().flatten().flatten().map(|entry| entry.path());
+    let dirs = ["node/docs", "scheduler/protocol"].map(|dir| fs::read_dir(root().join(dir)));
+    let docs = dirs.into_iter().flatten().flatten().flatten().map(|entry| entry.path());
     let others = ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md"].map(|name| root().join(name));
-    let mut all: Vec<_> = docs.chain(others).map(|path| (path.clone(), read(&path))).collect();
+    let mut all: Vec<_> =
+        docs.chain(others).filter(|path| path.exists()).map(|path| (path.clone(), read(&path))).collect();
     all.sort();
     all
 }
@@ -164,7 +167,8 @@ fn the_command_line_accepts_every_example() {
         }
     }
     assert!(bad.is_empty(), "refused:\n{}", bad.join("\n"));
-    assert!(seen > 100, "only {seen} command lines were found");
+    // The first release has only its README.
+    assert!(seen > if root().join("node/docs").exists() { 100 } else { 40 }, "only {seen} command lines were found");
 }
 
 #[test]

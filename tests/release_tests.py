@@ -1,0 +1,54 @@
+"""Runs one file of a release's Python tests, without those that cannot pass any more: `release_tests.py COMMIT MODULE`.
+
+A test that fails here shows that a program of that release is broken. List it only if it checks a wrong result, or
+something that no program can rely on.
+"""
+
+import sys
+import unittest
+from collections.abc import Iterator
+
+#: For each release: a part of the name of a file, a test or a subtest, and why it is left out.
+LEFT_OUT: dict[str, dict[str, str]] = {
+    "b447ad51": {
+        "test_a_lambda_needs_the_same_version": "it patches a private module, to get an error that is gone",
+        "test_what_the_devices_lack_is_named": "it patches a private module",
+        "test_executor.Scripts": "it tests a private module",
+        "test_time_limits_and_errors": "it expects that a Celery task cannot send another one",
+        "test_page": "the web page is for people, and has changed",
+        "test_wheel": "it builds the release",
+    },
+    "89935ab1": {
+        "[variables are those of the first call]": "it expects stale values",
+        "test_lambdas_and_new_definitions_see_current_values": "it expects a stale value",
+        "test_a_variable_that_cannot_travel_is_refused": "it expects that a connection is refused",
+        "[files]": "it expects no backups; today's test_oracle.py runs the same program",
+        "[modes and dates]": "the same",
+        "test_page": "the web page is for people, and has changed",
+        "test_wheel": "it builds the release",
+    },
+}
+
+
+def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
+    for test in suite:
+        yield from cases(test) if isinstance(test, unittest.TestSuite) else [test]
+
+
+def main(release: str, module: str) -> int:
+    def counts(name: str) -> bool:
+        return not any(part in name for part in LEFT_OUT[release])
+
+    found = cases(unittest.defaultTestLoader.loadTestsFromName(module)) if counts(module) else []
+    result = unittest.TestResult()
+    unittest.TestSuite(test for test in found if counts(test.id())).run(result)
+
+    failed = [(test.id(), trace) for test, trace in [*result.errors, *result.failures] if counts(test.id())]
+    for name, trace in failed:
+        print(name, trace, sep="\n")
+    print(f"{result.testsRun} tests, {len(failed)} failed", *(name for name, _ in failed), sep="\n")
+    return len(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
