@@ -199,9 +199,9 @@ impl TaskCgroup {
         self.part(CgroupController::Memory).is_some()
     }
 
-    /// How often the task was throttled because it used up its CPU time.
-    pub(crate) fn throttled(&self) -> u64 {
-        self.part(CgroupController::Cpu).and_then(|part| part.number("cpu.stat", "nr_throttled ")).unwrap_or(0)
+    /// Whether the kernel has begun to count the task's CPU time against its limit.
+    pub(crate) fn is_cpu_metered(&self) -> bool {
+        self.part(CgroupController::Cpu).and_then(|part| part.number("cpu.stat", "nr_periods ")) > Some(0)
     }
 
     /// Number of processes that the kernel killed because the memory limit was reached.

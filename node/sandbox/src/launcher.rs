@@ -1,35 +1,31 @@
 //! Runs untrusted programs, isolated as well as this device can. Test runs at the start find out what works.
 
+mod trial;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::io::AsyncReadExt;
-
 use super::WORK;
 use super::groups::{CgroupController, CgroupFactory, TaskCgroup};
 use super::platform::{SpawnerClient, guards_signals};
 use super::report::{SandboxReport, advice};
+use super::sys::is_transient;
 use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
-    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramChannels, ProgramSpec,
-    SandboxConfig, SandboxTier, SandboxedProcess,
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, PlainLauncher, ProgramChannels, ProgramSpec, SandboxConfig,
+    SandboxTier, SandboxedProcess,
 };
 
-/// Time limit for testing a tier.
-const TRIAL_TIME_MAX: Duration = Duration::from_secs(10);
+/// The first time limit for a spawner to get ready, and for a test program. It doubles whenever it was too short.
+const FIRST_TIME_LIMIT: Duration = Duration::from_secs(5);
+const TIME_LIMIT_MAX: Duration = Duration::from_secs(600);
+/// The pause before either is tried again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a count of the user's processes stays valid.
 const COUNT_AGE_MAX: Duration = Duration::from_secs(1);
-/// The test program: checks that the work directory is writable and that the pipes work.
-const TRIAL: &str = "echo held >probe && read word <probe && echo $word";
-
-/// The test program for limits on CPU time. It never ends by itself.
-const SPIN: &str = "while :; do :; done";
-/// Time that the kernel has to throttle the test program, and the pause between two checks.
-const THROTTLE_TIME_MAX: Duration = Duration::from_secs(2);
-const THROTTLE_PAUSE: Duration = Duration::from_millis(5);
 
 /// One spawner for programs without network access, and one for those with it.
 #[derive(Default)]
@@ -62,10 +58,11 @@ struct GroupSupport {
 }
 
 impl Sandbox {
-    /// Tests the tiers, the highest first. Where none works, programs run on [`SandboxTier::Limits`].
+    /// Tests the tiers, the highest first. Where none works, programs run on [`SandboxTier::Limits`]. Waits for
+    /// as long as the device stalls or is short of memory, because only a refusal rules a tier out.
     ///
     /// # Errors
-    /// No thread can be created.
+    /// No thread can be created, or no directory for the tests.
     pub async fn new(config: SandboxConfig) -> io::Result<Self> {
         // Runs on a blocking thread, because it looks at all processes.
         let root = config.work_root.clone();
@@ -82,11 +79,12 @@ impl Sandbox {
             Err(error) => shelter.shortfalls.push(format!("cannot start the spawner process: {error}")),
             Ok(spawner) => {
                 shelter.own_network = spawner.own_network();
+                let dir = trial::TrialDir::create(&shelter)?;
                 for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
                     if tier > shelter.config.tier_max {
                         continue;
                     }
-                    match shelter.test_tier(&spawner, tier).await {
+                    match shelter.test_tier(tier, &dir).await {
                         Ok(()) => {
                             shelter.tier = tier;
                             break;
@@ -113,7 +111,7 @@ impl Sandbox {
         if self.tier == SandboxTier::Limits || !(cpu || memory) {
             return;
         }
-        match self.try_groups(&groups, GroupSupport { cpu, memory }).await {
+        match self.test_groups(&groups, GroupSupport { cpu, memory }).await {
             Ok(supported) => self.groups = Some((groups, supported)),
             Err(why) => self.shortfalls.push(format!("control groups: {why}")),
         }
@@ -139,42 +137,6 @@ impl Sandbox {
             return Ok(None);
         }
         groups.make(&limits).map(Some)
-    }
-
-    /// Runs a program that uses all the CPU time it gets, in a group with a low limit.
-    async fn try_groups(&self, groups: &CgroupFactory, mut supported: GroupSupport) -> Result<GroupSupport, String> {
-        let limits = GroupLimits {
-            cpu_percent: supported.cpu.then_some(5.0),
-            memory_bytes: supported.memory.then_some(64 << 20),
-            processes: None,
-        };
-        let group = groups.make(&limits).map_err(|error| error.to_string())?;
-        let work = self.config.work_root.join(format!("trial-{}-groups", std::process::id()));
-        let tried = async {
-            make_work(&work, self.other_user()).map_err(|error| error.to_string())?;
-            let groups = group.procs_fds().map_err(|error| error.to_string())?;
-            let hold = AccessPolicy { groups, ..trial_hold(work.clone()) };
-            let mut process = self.launch(trial_program(SPIN), &hold).await.map_err(|error| error.to_string())?;
-            let until = Instant::now() + THROTTLE_TIME_MAX;
-            while !group.has_processes() || (supported.cpu && group.throttled() == 0) {
-                if Instant::now() > until {
-                    break;
-                }
-                tokio::time::sleep(THROTTLE_PAUSE).await;
-            }
-            let occupied = group.has_processes();
-            supported.cpu &= group.throttled() > 0;
-            process.kill_tree(Vec::new()).await;
-            // It was killed, so its exit status does not matter.
-            let _ = process.wait().await;
-            if occupied { Ok(supported) } else { Err("a test program could not join them".to_owned()) }
-        };
-        let tried = tokio::time::timeout(TRIAL_TIME_MAX, tried).await;
-        if let Err(error) = std::fs::remove_dir_all(&work) {
-            tracing::debug!(%error, "cannot remove the work directory of a test program");
-        }
-        group.remove().await;
-        tried.unwrap_or_else(|_| Err("the test program did not finish".to_owned()))
     }
 
     /// The tier on which programs run.
@@ -308,13 +270,23 @@ impl Sandbox {
         if let Some(spawner) = known {
             return Ok(spawner);
         }
-        let program = self.config.program.clone();
-        let started = tokio::task::spawn_blocking(move || SpawnerClient::start(&program, network)).await;
-        let started = Arc::new(started.map_err(io::Error::other)??);
+        let started = Arc::new(self.start_spawner(network).await?);
         let mut spawners = self.spawners();
         let place = if network { &mut spawners.online } else { &mut spawners.offline };
         // If two were started at the same time, the first one is kept.
         Ok(Arc::clone(place.get_or_insert(started)))
+    }
+
+    async fn start_spawner(&self, network: bool) -> io::Result<SpawnerClient> {
+        let mut time_limit = FIRST_TIME_LIMIT;
+        loop {
+            let program = self.config.program.clone();
+            let started = tokio::task::spawn_blocking(move || SpawnerClient::start(&program, network, time_limit));
+            match started.await.map_err(io::Error::other)? {
+                Err(error) if is_transient(&error) => prepare_retry(&error.to_string(), &mut time_limit).await,
+                started => return started,
+            }
+        }
     }
 
     fn forget(&self, gone: &Arc<SpawnerClient>) {
@@ -331,68 +303,12 @@ impl Sandbox {
     fn spawners(&self) -> MutexGuard<'_, SpawnerPair> {
         self.spawners.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// Runs the test program on a tier.
-    async fn test_tier(&self, spawner: &SpawnerClient, tier: SandboxTier) -> Result<(), String> {
-        let work = self.config.work_root.join(format!("trial-{}-{}", std::process::id(), tier as u8));
-        let made = make_work(&work, self.other_user());
-        let tried = match made {
-            Ok(()) => tokio::time::timeout(TRIAL_TIME_MAX, trial(spawner, tier, work.clone())).await,
-            Err(error) => {
-                return Err(format!("cannot create a work directory in {}: {error}", self.config.work_root.display()));
-            }
-        };
-        if let Err(error) = std::fs::remove_dir_all(&work) {
-            tracing::debug!(%error, "cannot remove the work directory of a test program");
-        }
-        tried.unwrap_or_else(|_| Err("the test program did not finish".to_owned()))
-    }
 }
 
-/// Creates a work directory that only its user can enter.
-fn make_work(path: &Path, user: Option<TaskUser>) -> io::Result<()> {
-    use std::os::unix::fs::DirBuilderExt;
-    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    user.map_or(Ok(()), |user| std::os::unix::fs::chown(path, Some(user.uid), Some(user.gid)))
-}
-
-fn trial_program(script: &str) -> ProgramSpec {
-    ProgramSpec {
-        program: "/bin/sh".into(),
-        args: vec!["-c".into(), script.into()],
-        env: Vec::new(),
-        cwd: PathBuf::new(),
-        stdin: false,
-        limits: ProcessLimits { file_bytes: Some(4096), open_files: Some(64), ..ProcessLimits::default() },
-    }
-}
-
-fn trial_hold(work: PathBuf) -> AccessPolicy {
-    AccessPolicy { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 16, groups: Vec::new() }
-}
-
-async fn trial(spawner: &SpawnerClient, tier: SandboxTier, work: PathBuf) -> Result<(), String> {
-    let hold = trial_hold(work);
-    let mut process = spawner
-        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK, ProgramChannels::default())
-        .await
-        .map_err(|error| error.to_string())?;
-    let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
-    let read = |pipe: Option<_>| async move {
-        let mut text = String::new();
-        if let Some(pipe) = pipe {
-            let mut pipe: std::pin::Pin<Box<dyn tokio::io::AsyncRead + Send>> = pipe;
-            let _ = (&mut pipe).take(4096).read_to_string(&mut text).await;
-        }
-        text
-    };
-    let stdout = read(stdout.map(|pipe| Box::pin(pipe) as _)).await;
-    let stderr = read(stderr.map(|pipe| Box::pin(pipe) as _)).await;
-    let exit = process.wait().await.map_err(|error| error.to_string())?;
-    if stdout == "held\n" && exit.code() == 0 {
-        return Ok(());
-    }
-    Err(format!("a test program exited with code {} and printed {:?}", exit.code(), stderr.trim()))
+async fn prepare_retry(why: &str, time_limit: &mut Duration) {
+    tracing::warn!(why, "the sandbox is not ready yet; trying again");
+    *time_limit = TIME_LIMIT_MAX.min(2 * *time_limit);
+    tokio::time::sleep(RETRY_PAUSE).await;
 }
 
 impl Drop for Sandbox {

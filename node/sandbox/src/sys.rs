@@ -9,6 +9,13 @@ pub(super) fn check<T: PartialEq + From<i8>>(returned: T) -> io::Result<T> {
     if returned == T::from(-1) { Err(io::Error::last_os_error()) } else { Ok(returned) }
 }
 
+/// Whether an error comes from a stall or a shortage, so that the same call may work later.
+pub(super) fn is_transient(error: &io::Error) -> bool {
+    use io::ErrorKind::{Interrupted, OutOfMemory, TimedOut, WouldBlock};
+    matches!(error.kind(), Interrupted | OutOfMemory | TimedOut | WouldBlock)
+        || matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+}
+
 /// Whether a signal is ignored, as `nohup` arranges for programs that must outlive their terminal, and scripts for those
 /// in the background. Ask before installing a handler, which replaces that setting.
 #[must_use]

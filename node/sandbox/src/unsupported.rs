@@ -13,7 +13,7 @@ use super::{AccessPolicy, LaunchError, ProcessExit, ProgramSpec, SandboxTier, Sa
 pub(super) enum SpawnerClient {}
 
 impl SpawnerClient {
-    pub(super) fn start(_: &Path, _: bool) -> io::Result<Self> {
+    pub(super) fn start(_: &Path, _: bool, _: std::time::Duration) -> io::Result<Self> {
         Err(io::Error::other("rc-node has no sandbox for this operating system"))
     }
 

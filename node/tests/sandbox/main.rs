@@ -16,6 +16,7 @@ mod network;
 mod processes;
 mod reuse;
 mod software;
+mod start;
 mod terminal;
 mod users;
 mod warm;

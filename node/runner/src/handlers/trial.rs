@@ -38,10 +38,8 @@ pub async fn failing_types(program: &Path, allow: &std::collections::BTreeSet<St
                 _ => json!({"expression": "6 * 7"}),
             };
             let trial = handler.execute(TaskContext::detached("trial"), payload);
-            let why = match tokio::time::timeout(TRIAL_TIME_MAX, trial).await {
-                Ok(result) => result.err()?.message,
-                Err(_) => "its worker does not answer".to_owned(),
-            };
+            // A stall says nothing about the type, and its tasks have time limits of their own.
+            let why = tokio::time::timeout(TRIAL_TIME_MAX, trial).await.ok()?.err()?.message;
             Some((handler.task_type().to_owned(), why))
         });
     }

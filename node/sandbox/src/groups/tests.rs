@@ -42,8 +42,8 @@ fn version_2_is_used_where_the_subtree_is_the_nodes_own() {
         assert_eq!(read(&format!("NODE/task-0/{file}")), text);
     }
     fs::write(own.join(format!("{node}/task-0/memory.events")), "oom 4\noom_kill 3\n").unwrap();
-    fs::write(own.join(format!("{node}/task-0/cpu.stat")), "usage_usec 7\nnr_throttled 5\n").unwrap();
-    assert_eq!((group.out_of_memory(), group.throttled()), (3, 5));
+    fs::write(own.join(format!("{node}/task-0/cpu.stat")), "usage_usec 7\nnr_periods 5\n").unwrap();
+    assert_eq!((group.out_of_memory(), group.is_cpu_metered()), (3, true));
     fs::write(own.join(format!("{node}/task-0/cgroup.procs")), "").unwrap();
     assert!(!group.has_processes());
     assert_eq!(group.procs_fds().unwrap().len(), 1);

@@ -21,6 +21,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
+use super::super::sys::is_transient;
 use super::super::{AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxTier, SocketSource};
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
@@ -29,8 +30,6 @@ use super::wire::{
 };
 use rc_node_base::usage::ResourceUsage;
 
-/// Time that the spawner has to get ready.
-const HELLO_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time that a program has to start. Enough for slow storage.
 const START_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -53,7 +52,7 @@ impl SpawnerClient {
     ///
     /// # Errors
     /// The process cannot be started, or reports that it cannot serve.
-    pub(crate) fn start(program: &Path, network: bool) -> io::Result<Self> {
+    pub(crate) fn start(program: &Path, network: bool, time_limit: Duration) -> io::Result<Self> {
         let (mut ours, theirs) = UnixStream::pair()?;
         let mut child = Command::new(program)
             .args(["__worker", SPAWNER_KIND])
@@ -63,8 +62,8 @@ impl SpawnerClient {
             .stdout(Stdio::null())
             .spawn()?;
         let hello = (|| {
-            ours.set_read_timeout(Some(HELLO_TIME_MAX))?;
-            ours.set_write_timeout(Some(HELLO_TIME_MAX))?;
+            ours.set_read_timeout(Some(time_limit))?;
+            ours.set_write_timeout(Some(time_limit))?;
             send(&mut ours, &SpawnerMessage::Configure { network }, &[])?;
             let (hello, _) =
                 receive::<SpawnerHello>(&mut ours)?.ok_or_else(|| io::Error::other("the process exited at once"))?;
@@ -77,8 +76,11 @@ impl SpawnerClient {
         let hello = match hello {
             Ok(hello) => hello,
             Err(error) => {
+                drop(ours);
                 end(&mut child);
-                return Err(error);
+                // Either it has stalled, or the system was short of memory.
+                let was_killed = child.wait()?.signal() == Some(libc::SIGKILL);
+                return Err(if was_killed { io::ErrorKind::TimedOut.into() } else { error });
             }
         };
         let (orders, queue) = mpsc::channel();
@@ -154,6 +156,7 @@ impl SpawnerClient {
                 Ok(Ok(Some((LaunchStep::Execute | LaunchStep::Clone | LaunchStep::Fork, error)))) => {
                     return Err(failed(error));
                 }
+                Ok(Ok(Some((_, error)))) if is_transient(&error) => return Err(failed(error)),
                 Ok(Ok(Some((LaunchStep::Directory, error)))) => return Err(LaunchError::Directory(error)),
                 Ok(Ok(Some((step, error)))) => {
                     return Err(LaunchError::Hold(format!("cannot {}: {error}", step.text())));

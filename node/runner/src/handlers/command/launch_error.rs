@@ -38,7 +38,7 @@ pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest) -> Tas
         ErrorKind::NotFound => failed(127),
         ErrorKind::PermissionDenied => failed(126),
         ErrorKind::ArgumentListTooLong => TaskError::invalid("the arguments and the environment are too long"),
-        ErrorKind::WouldBlock | ErrorKind::OutOfMemory => {
+        ErrorKind::WouldBlock | ErrorKind::OutOfMemory | ErrorKind::TimedOut => {
             TaskError::new(ErrorClass::ResourceExhausted, error.to_string())
         }
         // Includes ENOEXEC: the file is not a program.
