@@ -32,7 +32,12 @@ fn heard(name: &str) -> HeardView {
 
 /// `attic` is this device; `pixel` and `nas` are connected.
 fn healthy() -> DoctorInputs {
-    let me = PeerView { me: true, task_types: vec!["command".to_owned()], ..peer("attic") };
+    let me = PeerView {
+        me: true,
+        task_types: vec!["command".to_owned()],
+        enforces: vec!["cpu".to_owned()],
+        ..peer("attic")
+    };
     DoctorInputs {
         status: ClusterView {
             id: me.id.clone(),
@@ -199,6 +204,11 @@ fn each_reason_for_accepting_no_work_is_named() {
             }
         });
     }
+}
+
+#[test]
+fn missing_control_groups_are_named() {
+    leads_to("control_groups", false, &["--cpu-limit", "service install"], |facts| facts.peers[0].enforces.clear());
 }
 
 #[test]

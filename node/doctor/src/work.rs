@@ -2,6 +2,7 @@
 
 use crate::facts::DoctorInputs;
 use crate::finding::DoctorFinding;
+use rc_node_model::task_limits;
 use rc_scheduler::{Blocked, shell_word};
 
 /// The strongest level of the sandbox.
@@ -9,7 +10,7 @@ const LEVEL_MAX: u8 = 2;
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found: Vec<_> = blocked(facts).collect();
-    found.extend([role(facts), commands(facts), damage(facts)].into_iter().flatten());
+    found.extend([role(facts), commands(facts), control_groups(facts), damage(facts)].into_iter().flatten());
     found
 }
 
@@ -80,6 +81,16 @@ fn commands(facts: &DoctorInputs) -> Option<DoctorFinding> {
             cause,
             advice.unwrap_or_else(|| "`rc-node help sandbox` explains the levels".into()),
         )
+    })
+}
+
+/// A sandbox that could use control groups has them.
+fn control_groups(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let limits_cpu = facts.me()?.enforces.iter().any(|limit| limit == task_limits::CPU);
+    (facts.status.sandbox_level? > 0 && !limits_cpu).then(|| {
+        let cause = "the node has no control group for CPU time, so commands with --cpu-limit go to other devices";
+        let advice = "systemd gives one to a service of the system: `sudo rc-node service install`";
+        DoctorFinding::note("control_groups", cause, advice)
     })
 }
 

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use super::CgroupController;
+use rc_node_base::processes::descendants;
 
 /// Most processes in the node's control group for it to count as the node's own. The node has only just started.
 const OWN_PROCESSES_MAX: usize = 8;
@@ -161,8 +162,10 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
         let node_group = own.join(format!("{}-self", name(key)));
         make(&node_group).map_err(|error| failed("cannot create a group in", error))?;
         for pid in pids.split_whitespace() {
-            fs::write(node_group.join("cgroup.procs"), pid)
-                .map_err(|error| failed("cannot move processes within", error))?;
+            match fs::write(node_group.join("cgroup.procs"), pid) {
+                Err(error) if error.raw_os_error() == Some(libc::ESRCH) => {}
+                moved => moved.map_err(|error| failed("cannot move processes within", error))?,
+            }
         }
     }
     for controller in wanted {
@@ -178,12 +181,13 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
     Ok(place)
 }
 
-/// Whether a group contains only this process and its children.
+/// Whether a group contains only this process and its descendants, such as the spawner and its cells.
 fn only_own_processes(pids: &str) -> bool {
-    let me = std::process::id().to_string();
-    let parent = |pid: &str| -> Option<String> {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        status.lines().find_map(|line| line.strip_prefix("PPid:").map(|pid| pid.trim().to_owned()))
-    };
-    pids.split_whitespace().all(|pid| pid == me || parent(pid).is_some_and(|parent| parent == me))
+    let proc = Path::new("/proc");
+    let me = std::process::id().cast_signed();
+    let own = descendants(proc, me);
+
+    // 0 stands for a process in another namespace.
+    let has_ended = |pid: i32| pid > 0 && !proc.join(pid.to_string()).exists();
+    pids.split_whitespace().flat_map(str::parse).all(|pid| pid == me || own.contains(&pid) || has_ended(pid))
 }
