@@ -11,7 +11,7 @@ use super::WORK;
 use super::groups::{CgroupController, CgroupFactory, TaskCgroup};
 use super::platform::{SpawnerClient, guards_signals};
 use super::report::{SandboxReport, advice};
-use super::sys::is_transient;
+use super::sys::{is_transient, kernel_version};
 use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
@@ -242,9 +242,9 @@ impl Sandbox {
     }
 
     /// The kernel's limit on the user's processes that lets this program have `processes_max`. Only a namespace has its
-    /// own count; elsewhere all other processes of the user count too.
+    /// own count, since Linux 5.14; elsewhere all other processes of the user count too.
     async fn processes_max(&self, hold: &AccessPolicy) -> u64 {
-        if self.tier == SandboxTier::Namespaces {
+        if self.tier == SandboxTier::Namespaces && kernel_version() >= [5, 14] {
             return hold.processes_max;
         }
         let known = *self.counted.lock().unwrap_or_else(PoisonError::into_inner);

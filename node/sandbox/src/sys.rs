@@ -16,6 +16,13 @@ pub(super) fn is_transient(error: &io::Error) -> bool {
         || matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
+/// The major and minor version of the running kernel.
+pub(super) fn kernel_version() -> [u32; 2] {
+    let system = rustix::system::uname();
+    let mut numbers = system.release().to_str().unwrap_or_default().split(|c: char| !c.is_ascii_digit());
+    [(); 2].map(|()| numbers.next().and_then(|number| number.parse().ok()).unwrap_or(0))
+}
+
 /// Whether a signal is ignored, as `nohup` arranges for programs that must outlive their terminal, and scripts for those
 /// in the background. Ask before installing a handler, which replaces that setting.
 #[must_use]

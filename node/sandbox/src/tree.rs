@@ -136,12 +136,28 @@ fn memory(dir: &Path) -> Option<u64> {
         let line = status.lines().find_map(|line| line.strip_prefix(name))?;
         line.split_whitespace().next()?.parse().ok()
     };
-    Some((kib("RssAnon:")? + kib("RssShmem:").unwrap_or(0)) * 1024)
+    if let Some(private) = kib("RssAnon:") {
+        return Some((private + kib("RssShmem:").unwrap_or(0)) * 1024);
+    }
+
+    // Before Linux 4.5, only `statm` tells which part of the resident pages belongs to files.
+    let statm = fs::read_to_string(dir.join("statm")).ok()?;
+    let pages = |column: usize| statm.split_whitespace().nth(column)?.parse::<u64>().ok();
+    let resident = pages(1)?;
+    (kib("VmRSS:")? * resident.saturating_sub(pages(2)?)).checked_div(resident).map(|kib| kib * 1024)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn memory_is_measured_before_linux_4_5() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("status"), "VmSize:\t 8000 kB\nVmRSS:\t 4000 kB\n").unwrap();
+        fs::write(dir.path().join("statm"), "2000 1000 250 10 0 900 0\n").unwrap();
+        assert_eq!(memory(dir.path()), Some(3000 * 1024));
+    }
 
     #[test]
     fn a_tree_is_summed_whatever_the_process_names() {
