@@ -40,21 +40,31 @@ attempt("raw", lambda: socket.socket(socket.AF_INET, socket.SOCK_RAW, 1))
 attempt("sctp", lambda: socket.socket(socket.AF_INET, socket.SOCK_SEQPACKET))
 attempt("mptcp", lambda: socket.socket(socket.AF_INET, socket.SOCK_STREAM, 262))
 attempt("packet", lambda: socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 3))
-attempt("netlink", lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0))
+attempt("netlink", lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 15))
+def interfaces():
+    call(libc.getifaddrs, ctypes.byref(ctypes.c_void_p()))
+    if socket.if_nameindex()[0] != (1, "lo"): raise ValueError
+def change_interface():
+    import struct
+    s = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)
+    s.send(struct.pack("IHHIIHHiII", 32, 19, 5, 1, 0, 0, 0, 1, 1, 1))
+    if code := struct.unpack_from("i", s.recv(100), 16)[0]: raise OSError(-code, "")
+attempt("interfaces", interfaces)
+attempt("change an interface", change_interface)
 attempt("vsock", lambda: socket.socket(40, socket.SOCK_STREAM))
 attempt("alg", lambda: socket.socket(38, socket.SOCK_SEQPACKET))
 attempt("abstract", lambda: unix("\0{name}"))
 attempt("path", lambda: unix("{path}"))
 attempt("io_uring", lambda: call(libc.syscall, ctypes.c_long(425), ctypes.c_long(8), ctypes.create_string_buffer(256)))
-attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long(16 | 1 << 32), ctypes.c_long(2), ctypes.c_long(0)))
+attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long(16 | 1 << 32), ctypes.c_long(2), ctypes.c_long(15)))
 "#
             ))
             .await;
         let has_loopback = has_own_network(&cell);
-        for own in ["udp", "listen"] {
+        for own in ["udp", "listen", "interfaces"] {
             assert_eq!(seen.remove(own).unwrap(), if has_loopback { "done" } else { "EACCES" });
         }
-        all_refused(cell.tier, &seen, 14);
+        all_refused(cell.tier, &seen, 15);
         assert!(udp.recv(&mut [0]).is_err(), "somebody sent a datagram");
         assert!(listener.accept().is_err(), "somebody connected");
         assert!(abstract_listener.accept().is_err(), "somebody connected");

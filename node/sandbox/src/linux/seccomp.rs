@@ -249,6 +249,9 @@ impl BpfProgram {
             for family in [libc::AF_INET, libc::AF_INET6].into_iter().filter(|_| loopback) {
                 out.if_equal(family as u32, Self::only_tcp_and_udp);
             }
+            if internet || loopback {
+                out.if_equal(libc::AF_NETLINK as u32, Self::only_routing);
+            }
             out.refuse(libc::EACCES);
         });
         // Most programs for 32-bit PCs create sockets with this call, whose second argument, a place in memory, has the
@@ -272,6 +275,13 @@ impl BpfProgram {
             self.if_equal(protocol as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
         }
         self.refuse(libc::EPROTONOSUPPORT);
+    }
+
+    /// Answers a call of `socket` for netlink. `getifaddrs` reads the interfaces in this way; changes need a capability.
+    fn only_routing(&mut self) {
+        self.load(argument(2));
+        self.if_equal(libc::NETLINK_ROUTE as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+        self.refuse(libc::EACCES);
     }
 
     /// Refuses a call with this first argument.
