@@ -17,6 +17,7 @@ mod remount;
 mod root;
 mod seccomp;
 mod server;
+mod shm;
 mod stamp;
 mod view;
 mod wire;

@@ -136,3 +136,15 @@ async fn a_tree_too_deep_to_have_a_path_hides_nothing_and_is_removed() {
         assert_eq!(left, 0, "{}", cell.tier.text());
     }
 }
+
+#[tokio::test]
+async fn shared_memory_is_a_tmpfs_within_the_memory_limit() {
+    for cell in cells().await.into_iter().filter(|cell| cell.tier == SandboxTier::Namespaces) {
+        let line = "stat -fc %T /dev/shm; head -c 20000000 /dev/zero >/dev/shm/a; stat -c %s /dev/shm/a";
+        cell.shell("true").await;
+        let limits = TaskLimits { memory_bytes_max: Some(16 << 20), ..quick() };
+        let (_, done) = cell.run_with(limits, json!({"command": line, "shell": true})).await;
+        assert_eq!(done.unwrap()["stdout"], "tmpfs\n16777216\n");
+        assert_eq!(cell.shell(line).await, "tmpfs\n20000000\n");
+    }
+}

@@ -6,6 +6,7 @@
 //! | part | between two programs |
 //! |---|---|
 //! | work directory, IPC namespace, landlock domain | new |
+//! | `/dev/shm` | new if a program has touched it |
 //! | processes | all killed; ids start again |
 //! | file system, `/proc` | read-only |
 //! | init process | hidden; its capabilities and its filter keep programs from changing it |
@@ -29,6 +30,7 @@ use super::privilege::{die_with_parent, hide_memory, no_new_privileges};
 use super::root;
 use super::seccomp::{SeccompProfile, install};
 use super::server::child_signals;
+use super::shm::ShmMount;
 use super::stamp::PathStamp;
 use super::wire::{LaunchMessage, LaunchStep, ProgramReport, receive};
 
@@ -41,6 +43,7 @@ struct SandboxCell<'a> {
     /// Readable when a child has ended.
     ended: OwnedFd,
     stack: Vec<u8>,
+    shm: ShmMount,
     /// The node asks for sockets in the cell's network here.
     sockets: Option<OwnedFd>,
     /// `None` if the current program is the last.
@@ -108,6 +111,8 @@ impl<'a> SandboxCell<'a> {
         // SAFETY: a plain integer; this process has one thread.
         check(unsafe { libc::unshare(libc::CLONE_NEWNS) }).map_err(at(LaunchStep::Root))?;
         let built = root::build(site, first)?;
+        let mut shm = ShmMount::default();
+        shm.prepare(first).map_err(at(LaunchStep::Root))?;
         site.own_tmp = !built.tmp_dirs.is_empty();
         // A grant in the work directory would leave with it.
         let is_lasting = built.hides_init
@@ -132,7 +137,7 @@ impl<'a> SandboxCell<'a> {
         hide_memory().and_then(|()| no_new_privileges()).map_err(at(LaunchStep::Limits))?;
         let local = loopback || guards_signals();
         install(SeccompProfile::Cell { internet: first.network, loopback, local }).map_err(at(LaunchStep::Filter))?;
-        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], sockets: None, reuse })
+        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], shm, sockets: None, reuse })
     }
 
     /// Starts a program without copying this process. Returns once it runs or has failed.
@@ -199,6 +204,7 @@ impl<'a> SandboxCell<'a> {
     /// Waits for a further program and mounts its work directory. `None` if the cell has to end.
     fn next_program(&mut self) -> Option<PreparedLaunch> {
         self.reuse.as_mut()?.clear()?;
+        self.shm.clear().ok()?;
         self.sleep_until_readable(self.socket.as_raw_fd());
         let reuse = self.reuse.as_ref()?;
         let (launch, files) = receive(&mut self.socket).ok()??;
@@ -210,6 +216,7 @@ impl<'a> SandboxCell<'a> {
         (identity(&work)? == identity(start.work.as_ref()?)?).then_some(())?;
         enter_mounts(&reuse.inner)?;
         root::attach_work(&work, &start.launch).ok()?;
+        self.shm.prepare(&start.launch).ok()?;
         ProgramReport::Accepted { cpu_micros: used_cpu_micros() }.send(&self.socket);
         Some(start)
     }
@@ -227,7 +234,7 @@ impl ReuseState {
             // Without this, ids tell how many processes came before, as `/proc/stat` does anyway.
             let _ = last_pid.write_at(b"1", 0);
         }
-        root::detach_work(self.mount_point).ok()
+        root::detach(self.mount_point).ok()
     }
 }
 

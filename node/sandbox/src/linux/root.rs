@@ -16,7 +16,8 @@ use super::super::user::TaskUser;
 use super::super::{WORK, mounted_at};
 use super::child::{LaunchFailure, LaunchSite, at};
 use super::remount::remount;
-use super::stamp::PathStamp;
+use super::shm::SHM_DIR;
+use super::stamp::{PathStamp, await_later_time};
 use super::view::{self, VisiblePath, is_system};
 use super::wire::{LaunchMessage, LaunchStep, OsBytes};
 
@@ -99,7 +100,7 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     for (path, piece) in &site.view.pieces {
         show(path, piece)?;
     }
-    make_devices(&tmp)?;
+    make_devices()?;
     for (path, file) in granted {
         let target = staged_path(&path);
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -122,7 +123,8 @@ fn write_settings(user: TaskUser, home: &str, network: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn make_devices(tmp: &str) -> io::Result<()> {
+fn make_devices() -> io::Result<()> {
+    make_dir(&staged(SHM_DIR))?;
     make_dir(&staged("/dev/pts"))?;
     // Programs without terminals also run on a kernel that has none.
     let _ = mount(c"devpts", &staged("/dev/pts"), Some(c"devpts"), libc::MS_NOSUID | libc::MS_NOEXEC, Some(TERMINALS));
@@ -139,7 +141,6 @@ fn make_devices(tmp: &str) -> io::Result<()> {
         ("/proc/self/fd/1", "/dev/stdout"),
         ("/proc/self/fd/2", "/dev/stderr"),
         ("pts/ptmx", "/dev/ptmx"),
-        (tmp, "/dev/shm"),
     ] {
         std::os::unix::fs::symlink(target, staged(name))?;
     }
@@ -178,17 +179,7 @@ fn open_tmp(launch: &LaunchMessage) -> io::Result<Vec<PathStamp>> {
     for (_, seen) in granted(launch) {
         stamps.extend(seen.ancestors().filter(is_own).map(PathStamp::of_content));
     }
-    // A change shows only once the clock for files has moved on, which a file without a name tells.
-    let probe = rustix::fs::open(tmp, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-    let probe_path = PathBuf::from(format!("/proc/self/fd/{}", probe.as_raw_fd()));
-    for pause_ms in [0, 0, 1, 1, 2, 4, 8] {
-        std::thread::sleep(std::time::Duration::from_millis(pause_ms));
-        rustix::fs::fchmod(&probe, Mode::empty())?;
-        let now = PathStamp::of_content(&probe_path);
-        if stamps.iter().all(|stamp| now.is_later_than(stamp)) {
-            break;
-        }
-    }
+    await_later_time(tmp, &stamps)?;
     Ok(stamps)
 }
 
@@ -226,11 +217,11 @@ fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes the work directory out of the file system.
-pub(super) fn detach_work(mount_point: &str) -> io::Result<()> {
-    let work = CString::new(mount_point)?;
+/// Takes a mount out of the file system.
+pub(super) fn detach(mount_point: &str) -> io::Result<()> {
+    let path = CString::new(mount_point)?;
     // SAFETY: a NUL-terminated string.
-    check(unsafe { libc::umount2(work.as_ptr(), libc::MNT_DETACH) }).map(drop)
+    check(unsafe { libc::umount2(path.as_ptr(), libc::MNT_DETACH) }).map(drop)
 }
 
 /// Mounts or links a part of the device at its own path.

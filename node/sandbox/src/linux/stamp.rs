@@ -1,9 +1,13 @@
 //! Notices that files have changed, so that a view of them is not used for another program.
 
 use std::fs;
+use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+
+use rustix::fs::{Mode, OFlags};
 
 /// The longest step of the clock for files, where dates have fractions of a second and where they have none.
 const FINE_STEP: Duration = Duration::from_millis(20);
@@ -47,7 +51,23 @@ impl PathStamp {
     }
 
     /// Whether the file changed after the other one.
-    pub(super) fn is_later_than(&self, other: &Self) -> bool {
+    fn is_later_than(&self, other: &Self) -> bool {
         self.changed > other.changed
     }
+}
+
+/// Waits until a change would show in stamps of the file system of `dir`. For that, the clock for files must have moved
+/// on, which a file without a name tells.
+pub(super) fn await_later_time(dir: &Path, stamps: &[PathStamp]) -> io::Result<()> {
+    let probe = rustix::fs::open(dir, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+    let probe_path = PathBuf::from(format!("/proc/self/fd/{}", probe.as_raw_fd()));
+    for pause_ms in [0, 0, 1, 1, 2, 4, 8] {
+        std::thread::sleep(Duration::from_millis(pause_ms));
+        rustix::fs::fchmod(&probe, Mode::empty())?;
+        let now = PathStamp::of_content(&probe_path);
+        if stamps.iter().all(|stamp| now.is_later_than(stamp)) {
+            break;
+        }
+    }
+    Ok(())
 }
