@@ -13,6 +13,8 @@
 mod affinity;
 pub mod directory;
 #[cfg(unix)]
+mod family;
+#[cfg(unix)]
 mod freeze;
 #[cfg(unix)]
 mod groups;

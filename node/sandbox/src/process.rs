@@ -13,6 +13,7 @@ use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::spawn_blocking;
 
+use super::family::ProcessFamily;
 use super::freeze::{SPARE_GROUP, TaskProcesses};
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
@@ -340,6 +341,8 @@ impl SandboxedProcess {
             // The spawner does this too, but it may have died.
             if self.exit.is_none() {
                 let _ = kill_process_group(self.pid, Signal::KILL);
+                let family = ProcessFamily::of(self.id());
+                drop(spawn_blocking(move || family.kill()).await);
             }
         }
         let leader = self.id();

@@ -8,6 +8,7 @@ use std::path::Path;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
+use super::family::ProcessFamily;
 use super::{SandboxTier, TreeUsage};
 
 /// Measures the processes of a task. `None` if there are none or they cannot be seen.
@@ -77,7 +78,10 @@ pub(super) fn awaits_input(proc: &Path, leader: i32, tier: SandboxTier) -> bool 
 pub(super) fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     match tier {
         SandboxTier::Namespaces => below(proc, leader),
-        SandboxTier::Limits | SandboxTier::Filters => group(proc, leader),
+        SandboxTier::Filters => {
+            group(proc, leader).into_iter().chain(ProcessFamily::of(leader).members(proc)).collect()
+        }
+        SandboxTier::Limits => group(proc, leader),
     }
 }
 
@@ -90,18 +94,6 @@ fn session(proc: &Path, leader: i32) -> BTreeSet<i32> {
         rest.split_whitespace().nth(3).and_then(|session| session.parse().ok()) == Some(leader)
     };
     if is_member(&leader) { pids(proc).filter(is_member).collect() } else { BTreeSet::new() }
-}
-
-/// Kills the session of a leader that has not been collected. Its processes cannot flee by forking for long: those that
-/// end count towards their limit until the caller collects them.
-#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has a spawner"))]
-pub(super) fn kill_session(proc: &Path, leader: i32) {
-    let mut done = BTreeSet::new();
-    while let new @ [_, ..] = &session(proc, leader).difference(&done).copied().collect::<Vec<_>>()[..] {
-        // An error means that the process has ended.
-        new.iter().filter_map(|pid| Pid::from_raw(*pid)).for_each(|pid| _ = kill_process(pid, Signal::KILL));
-        done.extend(new);
-    }
 }
 
 /// All processes in the group and the session of a leader, and its descendants.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::cell::{
-    SandboxRig, alive_with, cells, eventually, open, program as program_of_tests, quick, timed_out, token,
+    SandboxRig, alive_with, attack, cells, eventually, open, program as program_of_tests, quick, timed_out, token,
 };
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{ErrorClass, TaskContext, TaskLimits};
@@ -53,6 +53,32 @@ fn hiding_without_a_name(token: &str) -> String {
         "env -i setsid sh -c 'sleep {token} >/dev/null 2>&1 </dev/null & sleep {token} >/dev/null 2>&1 </dev/null &' ; \
          (env -i nohup sleep {token} >/dev/null 2>&1 </dev/null &) ; echo ready"
     )
+}
+
+#[tokio::test]
+async fn a_daemon_is_measured_and_killed_although_it_tries_to_lose_its_mark() {
+    for cell in cells().await {
+        let token = token();
+        let daemon = format!(
+            r#"
+if os.fork() == 0:
+    os.setsid()
+    libc.setrlimit(10, bytes(16))
+    libc.syscall(160 if os.uname().machine == "x86_64" else 164, 10, bytes(16))
+    hog = "import mmap, time; m = mmap.mmap(-1, 99 << 20); [m.write(bytes(1 << 20)) for _ in range(99)]; time.sleep(600)"
+    subprocess.Popen([sys.executable, "-c", hog, "{token}"], env={{}})
+    os._exit(0)
+time.sleep(120)
+"#
+        );
+        let (_, done) =
+            cell.run_with(TaskLimits { memory_bytes_max: Some(64 << 20), ..quick() }, attack(&daemon)).await;
+        assert_eq!(done.unwrap_err().class, ErrorClass::ResourceExhausted);
+        eventually("0 survivors", async || alive_with(&token).is_empty()).await;
+
+        assert_eq!(cell.shell(&hiding_without_a_name(&token)).await, "ready\n");
+        eventually("0 survivors of an end", async || alive_with(&token).is_empty()).await;
+    }
 }
 
 #[tokio::test]
@@ -161,9 +187,7 @@ async fn all_levels() -> Vec<SandboxRig> {
 #[tokio::test]
 async fn a_program_behind_a_shell_gets_the_time_to_save() {
     for cell in all_levels().await {
-        // Level 1 refuses new sessions.
-        let daemon = Some("(setsid sh -c \"$0\" &); sleep 600").filter(|_| cell.tier != SandboxTier::Filters);
-        for line in ["sh -c \"$0\"; true"].into_iter().chain(daemon) {
+        for line in ["sh -c \"$0\"; true", "(setsid sh -c \"$0\" &); sleep 600"] {
             let ctx = cell.ctx(TaskLimits { stop_grace: Duration::from_secs(60), ..quick() });
             let cancel = async {
                 eventually("it is ready", async || is_ready(&ctx)).await;

@@ -24,6 +24,7 @@ attempt("kill", lambda: os.kill({other}, signal.SIGKILL))
 attempt("kill the node", lambda: os.kill({node}, signal.SIGKILL))
 attempt("kill the node's group", lambda: os.killpg(os.getpgid({node}), signal.SIGKILL))
 attempt("by descriptor", lambda: signal.pidfd_send_signal(os.pidfd_open({other}), signal.SIGKILL))
+attempt("join its parent's group", lambda: os.setpgid(0, os.getppid()))
 attempt("queue", lambda: call(libc.sigqueue, {other}, 9, None))
 attempt("trace", lambda: call(libc.ptrace, 16, {other}, None, None))
 attempt("seize", lambda: call(libc.ptrace, 0x4206, {other}, None, None))
@@ -40,7 +41,7 @@ attempt("disk priority of another", lambda: call(libc.syscall, 251 if os.uname()
 "#
             ))
             .await;
-        all_refused(cell.tier, &seen, 19);
+        all_refused(cell.tier, &seen, 20);
         assert!(victim.is_alive());
         // By user instead of by process id: in a namespace this succeeds, but affects only the program itself.
         cell.attack(r#"attempt("everybody", lambda: os.setpriority(os.PRIO_USER, 0, 19))"#).await;

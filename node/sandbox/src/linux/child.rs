@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use rustix::fs::{Mode, OFlags};
 
+use super::super::family::ProcessFamily;
 use super::super::limits::{RlimitResource, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
@@ -168,7 +169,8 @@ impl PreparedLaunch {
             SeccompProfile::Command {
                 internet: launch.network,
                 everybody: enforced.scopes,
-                jobs: launch.terminal.is_some(),
+                is_marked: ProcessFamily::of(std::process::id().cast_signed()).join().is_ok(),
+                own_session: launch.terminal.is_some(),
             }
         };
         install(filter).map_err(at(LaunchStep::Filter))?;

@@ -405,7 +405,8 @@ impl SpawnedProgram {
 
 impl Drop for SpawnedProgram {
     fn drop(&mut self) {
-        if self.is_over {
+        // A program that was claimed may have spared processes, which the spawner kills below.
+        if self.is_over && self.is_passed_on.get().is_none() {
             return;
         }
         let is_fit = self.exit.is_some() && self.read.is_empty() && *self.is_passed_on.get_or_init(|| true);

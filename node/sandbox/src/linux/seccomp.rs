@@ -12,7 +12,7 @@ use libc::{c_long, sock_filter};
 
 use calls::{
     ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES,
-    REFUSED_TO_WORKERS, SHARED_MEMORY, SHARED_RESOURCES,
+    REFUSED_TO_WORKERS, SETRLIMIT, SHARED_MEMORY, SHARED_RESOURCES,
 };
 
 /// The kind of filter, and what it allows.
@@ -24,8 +24,10 @@ pub(super) enum SeccompProfile {
         internet: bool,
         /// Allow a signal to every process at once. Only safe where it reaches none outside the task.
         everybody: bool,
-        /// Allow new process groups. Only safe in a session of the task's own, which is killed as a whole.
-        jobs: bool,
+        /// Allow new process groups and sessions. Only safe if the processes have the mark of their family.
+        is_marked: bool,
+        /// Allow joining any process group. Only safe in a session that no other task shares.
+        own_session: bool,
     },
     /// For the init process of a cell. Its programs inherit the filter, because installing a long one takes a quarter of
     /// the time of a whole process.
@@ -86,16 +88,19 @@ pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
 fn build(filter: SeccompProfile) -> Vec<sock_filter> {
     let mut out = BpfProgram::default();
     match filter {
-        SeccompProfile::Command { internet, everybody, jobs } => {
+        SeccompProfile::Command { internet, everybody, is_marked, own_session } => {
             out.refuse_to_all();
             out.refuse_all(MOUNTS, libc::EPERM);
             if !everybody {
                 // -1 stands for every process that the user has.
                 out.refuse_first_argument(libc::SYS_kill, u32::MAX);
             }
-            if !jobs {
-                out.refuse_all(&[libc::SYS_setpgid], libc::EPERM);
+            if !is_marked {
+                out.refuse_all(&[libc::SYS_setpgid, libc::SYS_setsid], libc::EPERM);
+            } else if !own_session {
+                out.only_new_groups();
             }
+            out.keep_family_mark();
             out.refuse_all(SHARED_RESOURCES, libc::EPERM);
             out.refuse_all(SHARED_MEMORY, libc::EPERM);
             out.only_for_caller();
@@ -210,6 +215,35 @@ impl BpfProgram {
         self.refuse_all(ALWAYS_REFUSED_ARCH, libc::EPERM);
         // A filter cannot check the flags of `clone3`, which are in memory. On ENOSYS, programs use `clone`.
         self.refuse_all(&[libc::SYS_clone3], libc::ENOSYS);
+    }
+
+    /// Allows `setpgid` only to make a process the leader of a group.
+    fn only_new_groups(&mut self) {
+        self.if_equal(libc::SYS_setpgid as u32, |out| {
+            out.load(argument(0));
+            out.push(libc::BPF_MISC | libc::BPF_TAX, 0, 0, 0);
+            out.load(argument(1));
+            out.if_equal(0, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+            out.when(libc::BPF_JEQ | libc::BPF_X, 0, true, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+            out.refuse(libc::EPERM);
+        });
+    }
+
+    /// Refuses to change the limit on file locks, by which the processes of a task are found.
+    fn keep_family_mark(&mut self) {
+        let locks = rustix::process::Resource::Locks as u32;
+        self.refuse_first_argument(SETRLIMIT, locks);
+        self.if_equal(libc::SYS_prlimit64 as u32, |out| {
+            out.load(argument(1));
+            out.if_equal(locks, |out| {
+                // The pointer to the new limit is null if the call only reads.
+                for half in [argument(2), argument(2) + 4] {
+                    out.load(half);
+                    out.unless_equal(0, |out| out.refuse(libc::EPERM));
+                }
+            });
+            out.load(NUMBER);
+        });
     }
 
     /// Allows a process to change only its own limits and priorities.

@@ -12,8 +12,8 @@ use std::process::ExitCode;
 
 use rustix::fs::{Mode, OFlags};
 
+use super::super::family::ProcessFamily;
 use super::super::sys::{check, convert};
-use super::super::tree::kill_session;
 use super::super::user::{TaskUser, drop_root, task_user};
 use super::cell;
 use super::child::{LaunchSite, PreparedLaunch};
@@ -40,6 +40,8 @@ struct SpawnerServer {
     network: bool,
     site: LaunchSite,
     children: HashMap<libc::pid_t, RunningChild>,
+    /// The programs whose other processes may outlive the first one, until the node asks to kill them.
+    spared: HashMap<u64, ProcessFamily>,
 }
 
 /// Serves the node at the other end of standard input until the node closes it.
@@ -78,7 +80,7 @@ fn begin() -> io::Result<SpawnerServer> {
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
     let site = LaunchSite { user, view: SystemView::find(network), own_tmp: false };
-    Ok(SpawnerServer { socket, network, site, children: HashMap::new() })
+    Ok(SpawnerServer { socket, network, site, children: HashMap::new(), spared: HashMap::new() })
 }
 
 /// A system that shuts down may signal all processes at once. Programs die with this one, so it must last until the node
@@ -227,8 +229,12 @@ impl SpawnerServer {
 
     fn signal(&mut self, id: u64, signal: i32) {
         if let Some((pid, child)) = self.children.iter_mut().find(|(_, child)| child.id == id) {
-            child.is_spared |= signal == crate::freeze::SPARE_GROUP;
+            child.is_spared = signal != libc::SIGKILL && (child.is_spared || signal == crate::freeze::SPARE_GROUP);
             send_signal(*pid, child.namespaces, signal);
+        } else if signal == libc::SIGKILL
+            && let Some(family) = self.spared.remove(&id)
+        {
+            family.kill();
         }
     }
 
@@ -248,10 +254,10 @@ impl SpawnerServer {
                 return;
             }
             let child = self.children.remove(&pid);
-            if child.as_ref().is_some_and(|child| !child.namespaces && !child.is_spared) {
-                // The group's id cannot be reused before its leader is collected.
-                send_signal(pid, false, libc::SIGKILL);
-                kill_session("/proc".as_ref(), pid);
+            match child.as_ref().filter(|child| !child.namespaces) {
+                Some(child) if child.is_spared => drop(self.spared.insert(child.id, ProcessFamily::of(pid))),
+                Some(_) => self.kill_rest(pid),
+                None => {}
             }
             let mut status = 0;
             // SAFETY: a child of this process that has ended, and plain data to fill in.
@@ -269,12 +275,27 @@ impl SpawnerServer {
         }
     }
 
+    /// Kills the other processes of a program whose leader has ended. Its id is not reused before it is collected.
+    fn kill_rest(&self, leader: libc::pid_t) {
+        send_signal(leader, false, libc::SIGKILL);
+
+        // Orphans become children of this process. Most programs leave none, which saves a search of all processes.
+        let is_leader = |pid: &str| pid.parse().is_ok_and(|pid| pid == leader || self.children.contains_key(&pid));
+        let children = std::fs::read_to_string("/proc/thread-self/children");
+        if !children.is_ok_and(|pids| pids.split_whitespace().all(is_leader)) {
+            ProcessFamily::of(leader).kill();
+        }
+    }
+
     /// Kills all programs. Called when the node is gone.
     fn end_all(&mut self) {
         for (pid, child) in &self.children {
             send_signal(*pid, child.namespaces, libc::SIGKILL);
-            kill_session("/proc".as_ref(), *pid);
+            if !child.namespaces {
+                ProcessFamily::of(*pid).kill();
+            }
         }
+        self.spared.values().for_each(|family| family.kill());
     }
 }
 

@@ -78,8 +78,8 @@ pub(super) const NAMESPACES: libc::c_int = libc::CLONE_NEWUSER
     | libc::CLONE_NEWUTS
     | libc::CLONE_NEWCGROUP;
 
-/// Calls that reach outside a task that shares its PID and IPC namespaces with the rest of the machine.
-pub(super) const SHARED_RESOURCES: &[c_long] = &[libc::SYS_setsid, libc::SYS_mq_open];
+/// Calls that reach outside a task that shares its IPC namespace with the rest of the machine.
+pub(super) const SHARED_RESOURCES: &[c_long] = &[libc::SYS_mq_open];
 
 #[cfg(not(target_arch = "x86"))]
 pub(super) const SHARED_MEMORY: &[c_long] = &[libc::SYS_shmget, libc::SYS_shmat, libc::SYS_msgget, libc::SYS_semget];
@@ -105,6 +105,12 @@ const MIGRATE_PAGES: c_long = libc::SYS_migrate_pages;
 /// From the kernel's `arch/arm/tools/syscall.tbl`; `libc` has no name for it there.
 #[cfg(target_arch = "arm")]
 const MIGRATE_PAGES: c_long = 400;
+
+#[cfg(not(any(target_arch = "aarch64", target_arch = "riscv64")))]
+pub(super) const SETRLIMIT: c_long = libc::SYS_setrlimit;
+/// From `asm-generic/unistd.h`; `libc` does not name it for every C library.
+#[cfg(any(target_arch = "aarch64", target_arch = "riscv64"))]
+pub(super) const SETRLIMIT: c_long = 164;
 
 /// The same for calls whose first argument says what the second one is: a process, a group, or a user (always refused).
 pub(super) const BY_KIND_AND_ID: &[(c_long, u32)] =
