@@ -3,8 +3,9 @@
 //! To start a program, the node asks the spawner ([`client`], [`wire`], [`server`]), which forks a process ([`child`]).
 //! The process restricts itself ([`landlock`], [`seccomp`]) before it runs the program. Where there are namespaces, a
 //! [`cell`] stands between the two, with a file system ([`root`], [`view`]) and a [`loopback`] of its own. The node
-//! keeps cells for the next programs ([`pool`]).
+//! keeps cells for the next programs ([`pool`]). Without namespaces, a [`broker`] stands in for parts of that file system.
 
+mod broker;
 mod cell;
 mod child;
 mod client;

@@ -135,3 +135,34 @@ attempt("signals to its own", signals)
         }
     }
 }
+
+#[tokio::test]
+async fn shared_memory_and_proc_show_a_command_only_its_own() {
+    for cell in cells().await {
+        let victim = Victim::new();
+        let owners = tempfile::NamedTempFile::new_in("/dev/shm").unwrap();
+        super::cell::open(owners.path(), 0o666);
+        let (outside, other, shared) = (cell.outside.display(), victim.0.id(), owners.path().display());
+        assert_eq!(
+            cell.shell("echo own >/dev/shm/left; cat /dev/shm/left /proc/self/comm /proc/$$/comm").await,
+            "own\ncat\nsh\n"
+        );
+
+        let script = format!(
+            r#"
+os.symlink("{outside}/secret", os.environ["TMPDIR"] + "/link")
+os.symlink("{outside}", os.environ["TMPDIR"] + "/dir")
+for path in ["{shared}", "/dev/shm/left", "/dev/shm/link", "/dev/shm/dir/secret", "/dev/shm/../..{outside}/secret",
+             "/proc/{other}/cmdline", "/proc/self/task/{other}/cmdline", "/proc/self/../{other}/cmdline",
+             "/proc/sys/vm/../../{other}/cmdline", f"/proc/{{os.getppid()}}/environ"]:
+    attempt(path, lambda: open(path).read())
+attempt("remove", lambda: os.unlink("{shared}"))
+attempt("link", lambda: os.link("{outside}/secret", "/dev/shm/hard"))
+attempt("link of a link", lambda: (os.link("/dev/shm/link", "/dev/shm/second"), open("/dev/shm/second")))
+attempt("be spared", lambda: open("/proc/self/oom_score_adj", "w"))
+"#
+        );
+        all_refused(cell.tier, &cell.attack(&script).await, 14);
+        assert!(owners.path().exists());
+    }
+}

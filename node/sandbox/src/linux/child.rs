@@ -7,6 +7,7 @@ use std::ffi::{CString, OsStr};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
 use rustix::fs::{Mode, OFlags};
@@ -18,7 +19,7 @@ use super::super::user::{TaskUser, give_up_capabilities};
 use super::super::{WORK, WindowSize, mounted_at, pty};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
-use super::seccomp::{SeccompProfile, install};
+use super::seccomp::{SeccompProfile, install, install_listener};
 use super::view::{self, SystemView};
 use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
 
@@ -63,6 +64,8 @@ pub(super) struct PreparedLaunch {
     stdin: Option<OwnedFd>,
     /// The node asks the cell for sockets here.
     pub(super) sockets: Option<OwnedFd>,
+    /// Leads to the broker of a program without namespaces.
+    pub(super) broker: Option<UnixStream>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
     candidates: Vec<CString>,
@@ -89,6 +92,7 @@ impl PreparedLaunch {
             work,
             stdin,
             sockets,
+            broker: None,
             groups: files.collect(),
             candidates,
             argv,
@@ -171,11 +175,19 @@ impl PreparedLaunch {
                 everybody: enforced.scopes,
                 is_marked: ProcessFamily::of(std::process::id().cast_signed()).join().is_ok(),
                 own_session: launch.terminal.is_some(),
+                has_broker: self.connect_broker().map_err(at(LaunchStep::Filter))?,
             }
         };
         install(filter).map_err(at(LaunchStep::Filter))?;
         // Last, because the steps before need memory and open files.
         limit(&launch.limits).map_err(at(LaunchStep::Limits))
+    }
+
+    /// Returns whether a broker answers from now on. Without one the program is just as isolated, and can do less.
+    fn connect_broker(&self) -> io::Result<bool> {
+        let Some(broker) = &self.broker else { return Ok(false) };
+        let Ok(listener) = install_listener() else { return Ok(false) };
+        send(&mut broker.try_clone()?, &(), &[listener.as_fd()]).map(|()| true)
     }
 
     fn enter_directory(&self) -> io::Result<()> {
@@ -190,7 +202,7 @@ impl PreparedLaunch {
     }
 
     /// Paths that the program may read, and those that it may also change.
-    fn granted(&self, site: &LaunchSite) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    pub(super) fn granted(&self, site: &LaunchSite) -> (Vec<PathBuf>, Vec<PathBuf>) {
         let paths =
             |texts: &[OsBytes]| texts.iter().map(|text| OsStr::from_bytes(text).into()).collect::<Vec<PathBuf>>();
         let (mut read, mut write) = (paths(&self.launch.read), paths(&self.launch.write));

@@ -7,13 +7,16 @@
 mod calls;
 
 use std::io;
+use std::os::fd::{FromRawFd, OwnedFd};
 
 use libc::{c_long, sock_filter};
 
+use super::super::sys::check;
 use calls::{
     ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES,
     REFUSED_TO_WORKERS, SETRLIMIT, SHARED_MEMORY, SHARED_RESOURCES,
 };
+pub(super) use calls::{BROKERED, CallArguments, SCHEDULING};
 
 /// The kind of filter, and what it allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub(super) enum SeccompProfile {
         is_marked: bool,
         /// Allow joining any process group. Only safe in a session that no other task shares.
         own_session: bool,
+        /// Allow the [`SCHEDULING`] calls for any process. Only safe after [`install_listener`].
+        has_broker: bool,
     },
     /// For the init process of a cell. Its programs inherit the filter, because installing a long one takes a quarter of
     /// the time of a whole process.
@@ -77,18 +82,54 @@ const fn argument(index: u32) -> u32 {
 /// # Errors
 /// The kernel does not support filters, or `no_new_privs` is not set.
 pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
-    let mut program = build(filter);
+    load_filter(build(filter), 0).map(drop)
+}
+
+/// Installs a filter that holds the [`BROKERED`] and [`SCHEDULING`] calls, and returns the file on which they are
+/// answered. Another filter has to check the architecture.
+///
+/// # Errors
+/// A container's manager listens already.
+pub(super) fn install_listener() -> io::Result<OwnedFd> {
+    let mut out = BpfProgram::default();
+    out.load(NUMBER);
+    // A later listener would answer in place of this one.
+    out.if_equal(libc::SYS_seccomp as u32, |out| {
+        out.load(argument(1));
+        out.if_any_bit(libc::SECCOMP_FILTER_FLAG_NEW_LISTENER as u32, |out| out.refuse(libc::EBUSY));
+        out.answer(libc::SECCOMP_RET_ALLOW);
+    });
+    for call in SCHEDULING {
+        out.if_equal(*call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+    }
+    for (call, arguments) in BROKERED {
+        out.if_equal(*call as u32, |out| {
+            if let CallArguments::Open { flags, .. } = arguments {
+                out.load(argument(*flags));
+                out.if_any_bit((libc::O_DIRECTORY | libc::O_PATH) as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+            }
+            out.answer(libc::SECCOMP_RET_USER_NOTIF);
+        });
+    }
+    out.answer(libc::SECCOMP_RET_ALLOW);
+
+    // A signal must not restart a call that the broker has carried out.
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+    // SAFETY: with these flags the result is a new file, which nothing else owns.
+    load_filter(out.0, flags).map(|listener| unsafe { OwnedFd::from_raw_fd(listener as libc::c_int) })
+}
+
+fn load_filter(mut program: Vec<sock_filter>, flags: libc::c_ulong) -> io::Result<c_long> {
     let length = u16::try_from(program.len()).map_err(|_| io::Error::other("the filter is too long"))?;
     let handed = libc::sock_fprog { len: length, filter: program.as_mut_ptr() };
     // SAFETY: `handed` points to `length` instructions that outlive the call, which copies them.
-    let done = unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const handed) };
-    if done != 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    check(unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const handed) })
 }
 
 fn build(filter: SeccompProfile) -> Vec<sock_filter> {
     let mut out = BpfProgram::default();
     match filter {
-        SeccompProfile::Command { internet, everybody, is_marked, own_session } => {
+        SeccompProfile::Command { internet, everybody, is_marked, own_session, has_broker } => {
             out.refuse_to_all();
             out.refuse_all(MOUNTS, libc::EPERM);
             if !everybody {
@@ -103,7 +144,7 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
             out.keep_family_mark();
             out.refuse_all(SHARED_RESOURCES, libc::EPERM);
             out.refuse_all(SHARED_MEMORY, libc::EPERM);
-            out.only_for_caller();
+            out.only_for_caller(if has_broker { &[] } else { SCHEDULING });
             out.sockets(internet, false, false);
             out.clone_without(NAMESPACES, 0);
             out.no_terminal_input();
@@ -128,7 +169,7 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
             out.refuse_all(REFUSED_TO_WORKERS, libc::EACCES);
             #[cfg(target_arch = "x86")]
             out.refuse_all(&[libc::SYS_socketcall, libc::SYS_ipc], libc::EACCES);
-            out.only_for_caller();
+            out.only_for_caller(SCHEDULING);
             if !files {
                 out.refuse_all(FILES, libc::EACCES);
                 out.refuse_all(FILES_ARCH, libc::EACCES);
@@ -247,8 +288,8 @@ impl BpfProgram {
     }
 
     /// Allows a process to change only its own limits and priorities.
-    fn only_for_caller(&mut self) {
-        for call in BY_PID {
+    fn only_for_caller(&mut self, more_by_pid: &[c_long]) {
+        for call in BY_PID.iter().chain(more_by_pid) {
             self.if_equal(*call as u32, |out| {
                 out.load(argument(0));
                 out.unless_equal(0, |out| out.refuse(libc::EPERM));

@@ -15,6 +15,7 @@ use rustix::fs::{Mode, OFlags};
 use super::super::family::ProcessFamily;
 use super::super::sys::{check, convert};
 use super::super::user::{TaskUser, drop_root, task_user};
+use super::broker::CallBroker;
 use super::cell;
 use super::child::{LaunchSite, PreparedLaunch};
 use super::root::map_user;
@@ -42,6 +43,7 @@ struct SpawnerServer {
     children: HashMap<libc::pid_t, RunningChild>,
     /// The programs whose other processes may outlive the first one, until the node asks to kill them.
     spared: HashMap<u64, ProcessFamily>,
+    brokers: Vec<CallBroker>,
 }
 
 /// Serves the node at the other end of standard input until the node closes it.
@@ -80,7 +82,7 @@ fn begin() -> io::Result<SpawnerServer> {
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
     let site = LaunchSite { user, view: SystemView::find(network), own_tmp: false };
-    Ok(SpawnerServer { socket, network, site, children: HashMap::new(), spared: HashMap::new() })
+    Ok(SpawnerServer { socket, network, site, children: HashMap::new(), spared: HashMap::new(), brokers: Vec::new() })
 }
 
 /// A system that shuts down may signal all processes at once. Programs die with this one, so it must last until the node
@@ -164,15 +166,21 @@ impl SpawnerServer {
     fn serve(&mut self) -> io::Result<()> {
         let ended = child_signals()?;
         loop {
-            let mut waits = [
-                libc::pollfd { fd: self.socket.as_raw_fd(), events: libc::POLLIN, revents: 0 },
-                libc::pollfd { fd: ended.as_raw_fd(), events: libc::POLLIN, revents: 0 },
-            ];
-            // SAFETY: two structures, alive for the call.
-            match check(unsafe { libc::poll(waits.as_mut_ptr(), 2, -1) }) {
+            let files = [self.socket.as_raw_fd(), ended.as_raw_fd()]
+                .into_iter()
+                .chain(self.brokers.iter().map(AsRawFd::as_raw_fd));
+            let mut waits: Vec<_> = files.map(|fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 }).collect();
+            // SAFETY: that many structures, alive for the call.
+            match check(unsafe { libc::poll(waits.as_mut_ptr(), waits.len() as libc::nfds_t, -1) }) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 polled => polled?,
             };
+
+            let mut events = waits[2..].iter().map(|wait| wait.revents);
+            self.brokers.retain_mut(|broker| match events.next().unwrap_or(0) {
+                events if events & libc::POLLIN != 0 => broker.serve().is_ok(),
+                events => events & libc::POLLHUP == 0,
+            });
             if waits[1].revents != 0 {
                 let mut signals = [0_u8; 8 * size_of::<libc::signalfd_siginfo>()];
                 // The content does not matter: `collect` checks all children.
@@ -192,7 +200,7 @@ impl SpawnerServer {
 
     fn launch(&mut self, launch: LaunchMessage, mut files: Vec<OwnedFd>) -> io::Result<()> {
         let report = files.pop().ok_or_else(|| io::Error::other("a file is missing"));
-        let (start, report) = match report.and_then(|report| Ok((PreparedLaunch::new(launch, files)?, report))) {
+        let (mut start, report) = match report.and_then(|report| Ok((PreparedLaunch::new(launch, files)?, report))) {
             Ok(prepared) => prepared,
             Err(error) => {
                 // This closes the program's files, which tells the node. Other programs are not affected.
@@ -206,10 +214,14 @@ impl SpawnerServer {
         if !self.site.view.is_current() {
             self.site.view = SystemView::find(self.network);
         }
+        let (broker, to_broker) = (!namespaces).then(UnixStream::pair).and_then(Result::ok).unzip();
+        start.broker = to_broker;
+
         match clone_process(&start) {
             Ok(0) if namespaces => {
                 // The node notices the end of the spawner and of other cells when their sockets close.
                 self.children.clear();
+                self.brokers.clear();
                 // SAFETY: this process never returns to the code that owns the socket.
                 unsafe { libc::close(self.socket.as_raw_fd()) };
                 cell::run(&mut self.site, start, report.into(), mounts)
@@ -217,6 +229,7 @@ impl SpawnerServer {
             Ok(0) => start.execute(&self.site),
             Ok(pid) => {
                 ProgramReport::Pid(pid).send(&report);
+                self.brokers.extend(broker.map(|socket| CallBroker::new(socket, pid, &start, &self.site)));
                 self.children.insert(pid, RunningChild { id, namespaces, is_spared, report });
             }
             Err(error) => start.report(&(LaunchStep::Clone, error)),

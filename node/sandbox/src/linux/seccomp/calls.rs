@@ -88,17 +88,12 @@ pub(super) const SHARED_MEMORY: &[c_long] = &[libc::SYS_shmget, libc::SYS_shmat,
 #[cfg(target_arch = "x86")]
 pub(super) const SHARED_MEMORY: &[c_long] = &[libc::SYS_ipc, 393, 395, 397, 399];
 
-/// Calls that change the process given by their first argument (0 is the caller): limits, scheduling, CPU affinity.
+/// Calls that change the process given by their first argument (0 is the caller): limits and memory.
 /// Without this filter, a process could change others of the same user.
-pub(super) const BY_PID: &[c_long] = &[
-    libc::SYS_prlimit64,
-    libc::SYS_sched_setaffinity,
-    libc::SYS_sched_setattr,
-    libc::SYS_sched_setparam,
-    libc::SYS_sched_setscheduler,
-    MIGRATE_PAGES,
-    libc::SYS_move_pages,
-];
+pub(super) const BY_PID: &[c_long] = &[libc::SYS_prlimit64, MIGRATE_PAGES, libc::SYS_move_pages];
+/// The same for scheduling and CPU affinity. Threads name themselves by their ids in these, which a broker can check.
+pub(in crate::linux) const SCHEDULING: &[c_long] =
+    &[libc::SYS_sched_setaffinity, libc::SYS_sched_setattr, libc::SYS_sched_setparam, libc::SYS_sched_setscheduler];
 
 #[cfg(not(target_arch = "arm"))]
 const MIGRATE_PAGES: c_long = libc::SYS_migrate_pages;
@@ -176,3 +171,24 @@ pub(super) const FILES_ARCH: &[c_long] = &[
 ];
 #[cfg(not(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm")))]
 pub(super) const FILES_ARCH: &[c_long] = &[];
+
+/// The positions of the arguments that the broker reads.
+#[derive(Clone, Copy)]
+pub(in crate::linux) enum CallArguments {
+    Open { path: u32, flags: u32 },
+    Link { from: u32, to: u32 },
+    Unlink { path: u32 },
+}
+
+/// Calls that wait for the broker. The C library makes a semaphore with all three kinds.
+pub(in crate::linux) const BROKERED: &[(c_long, CallArguments)] = &[
+    (libc::SYS_openat, CallArguments::Open { path: 1, flags: 2 }),
+    (libc::SYS_linkat, CallArguments::Link { from: 1, to: 3 }),
+    (libc::SYS_unlinkat, CallArguments::Unlink { path: 1 }),
+    #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
+    (libc::SYS_open, CallArguments::Open { path: 0, flags: 1 }),
+    #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
+    (libc::SYS_link, CallArguments::Link { from: 0, to: 1 }),
+    #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
+    (libc::SYS_unlink, CallArguments::Unlink { path: 0 }),
+];
