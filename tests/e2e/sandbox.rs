@@ -213,3 +213,31 @@ fn a_command_has_its_exit_code_where_the_parent_of_the_node_ignores_children() {
         assert_eq!((said.code, said.out.as_str()), (3, "hi\n"), "{said:?}");
     }
 }
+
+/// The files of NVIDIA's driver after a boot, and its program that makes the device nodes.
+const NVIDIA: &str = r#"umask 022; chmod 755 .
+mkdir -p bin dev proc/driver/nvidia/gpus/01 sys/bus/pci/devices/01 sys/class/drm/card0
+echo 0x10de >sys/bus/pci/devices/01/vendor; ln -s "$PWD/sys/bus/pci/devices/01" sys/class/drm/card0/device
+echo 'Device Minor: 0' >proc/driver/nvidia/gpus/01/information
+cat >bin/nvidia-modprobe <<END
+#!/bin/sh
+umask 0; cd "$PWD/dev"
+case \$* in '-c 0') : >nvidia0 ;; '-c 255') : >nvidiactl ;; '-u -c 0') : >nvidia-uvm ;; esac
+END
+chmod +x bin/nvidia-modprobe"#;
+
+#[test]
+fn a_command_with_a_gpu_of_nvidia_has_what_cuda_needs_to_start() {
+    let [dir, system] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    assert!(Command::new("sh").args(["-ec", NVIDIA]).current_dir(&system).status().expect("a shell").success());
+    let mut node = device(&dir, "attic", &["--allow", "command,gpu"]);
+    node.prefix = vec!["env".to_owned(), format!("RC_NODE_SENSORS={}", system.path().display())];
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    std::fs::write(system.path().join("dev/nvidia-uvm-tools"), "").expect("room");
+
+    let line = "printf cuda >/proc/self/task/$$/comm && cat /proc/$$/comm && ls ${RC_GPU_NODE%/*}";
+    let said = node.say(&["exec", "--gpu", "--", "sh", "-c", line]);
+    assert_eq!(said.out, "cuda\nnvidia-uvm\nnvidia-uvm-tools\nnvidia0\nnvidiactl\n", "{said:?}");
+    assert_eq!(node.say(&["exec", "--", "sh", "-c", line]).out, "", "for others /proc stays read-only");
+}

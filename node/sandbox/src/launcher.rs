@@ -227,6 +227,8 @@ impl Sandbox {
             let launched = self.plain.launch_as(program, self.other_user(), umask, channels.terminal).await;
             return launched.map(|process| process.spared(channels.is_spared));
         }
+        // Root owns the kernel's settings there, and needs no capability to change them.
+        let channels = ProgramChannels { writes_proc: channels.writes_proc && self.user.uid != 0, ..channels };
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
         match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels.clone()).await {

@@ -284,6 +284,8 @@ pub struct ProgramChannels {
     pub sockets: bool,
     /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
     pub is_spared: bool,
+    /// It may write to `/proc` in its namespaces, as CUDA does to name its threads.
+    pub writes_proc: bool,
     /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
     ///
     /// This field and the next one count only for [`SandboxTier::Namespaces`].

@@ -1,6 +1,7 @@
 //! Finds the files through which programs use a GPU or a sensor, so that a sandbox can show these and no others.
 
 use super::hardware::{card_name, sensor_devices};
+use super::platform::helper;
 use super::{SystemDirs, entries, read_text};
 use std::path::{Path, PathBuf};
 
@@ -51,9 +52,36 @@ pub struct GpuFiles {
     pub files: HardwareFiles,
 }
 
-/// The GPUs of this device; those that are usually more powerful come first.
+impl GpuFiles {
+    /// Its files as they are now. A driver makes some of its nodes only when a program first needs them.
+    pub fn current_files(&self) -> HardwareFiles {
+        let mut all = gpus_below(&SystemDirs::from_environment()).into_iter().map(|gpu| gpu.files);
+        all.find(|files| self.files.nodes.iter().all(|node| files.nodes.contains(node)))
+            .unwrap_or_else(|| self.files.clone())
+    }
+}
+
+/// The GPUs of this device; those that are usually more powerful come first. Has their drivers make missing nodes.
 pub fn gpu_files() -> Vec<GpuFiles> {
-    gpus_below(&SystemDirs::from_environment())
+    let roots = SystemDirs::from_environment();
+    make_nvidia_nodes(&roots);
+    gpus_below(&roots)
+}
+
+/// Runs the setuid program that the first CUDA program after a boot would run. In a sandbox it gains no rights.
+fn make_nvidia_nodes(roots: &SystemDirs) {
+    for minor in entries(roots.proc.join("driver/nvidia/gpus")).iter().filter_map(|gpu| nvidia_minor(gpu)) {
+        let own = [&format!("nvidia{minor}"), &format!("-c {minor}")];
+        for [node, args] in [own.map(String::as_str), ["nvidiactl", "-c 255"], ["nvidia-uvm", "-u -c 0"]] {
+            if !roots.dev.join(node).exists() {
+                helper(roots, "nvidia-modprobe", &Vec::from_iter(args.split(' ')));
+            }
+        }
+    }
+}
+
+fn nvidia_minor(gpu: &Path) -> Option<u8> {
+    read_text(gpu.join("information"))?.lines().find_map(|line| line.strip_prefix("Device Minor:")?.trim().parse().ok())
 }
 
 /// The files of all sensors of a kind that are connected now.
@@ -77,10 +105,7 @@ fn gpus_below(roots: &SystemDirs) -> Vec<GpuFiles> {
     found.dedup();
     let gpu = |(maker, device): (String, PathBuf)| {
         let mut files = HardwareFiles::default();
-        let about = read_text(nvidia.join(name_of(&device)).join("information")).unwrap_or_default();
-        if let Some(minor) =
-            about.lines().find_map(|line| line.strip_prefix("Device Minor:")?.trim().parse::<u8>().ok())
-        {
+        if let Some(minor) = nvidia_minor(&nvidia.join(name_of(&device))) {
             let nodes = [&format!("nvidia{minor}"), "nvidiactl", "nvidia-uvm", "nvidia-uvm-tools"];
             files.add(roots, &nodes, &["module/nvidia", "module/nvidia_uvm", "devices/system/memory"]);
         }

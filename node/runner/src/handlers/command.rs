@@ -390,8 +390,15 @@ impl CommandHandler {
         adjust(&mut program);
         let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
         let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
-        let channels =
-            ProgramChannels { terminal, sockets, is_spared: is_replica, is_nested: dirs.is_nested(), mounts };
+        let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
+        let channels = ProgramChannels {
+            terminal,
+            sockets,
+            is_spared: is_replica,
+            writes_proc,
+            is_nested: dirs.is_nested(),
+            mounts,
+        };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))

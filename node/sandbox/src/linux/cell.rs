@@ -117,6 +117,7 @@ impl<'a> SandboxCell<'a> {
         // A grant in the work directory would leave with it.
         let is_lasting = built.hides_init
             && !first.sockets
+            && !first.writes_proc
             && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);

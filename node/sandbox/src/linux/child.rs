@@ -213,6 +213,7 @@ impl PreparedLaunch {
             write.push("/dev".into());
             write.extend(self.launch.directories().map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));
+            write.extend(self.launch.writes_proc.then(|| "/proc".into()));
         } else {
             write.extend(view::DEVICES.iter().map(PathBuf::from));
             write.extend(self.launch.terminal.iter().flat_map(|_| ["/proc/self/fd/0", "/dev/tty"]).map(PathBuf::from));

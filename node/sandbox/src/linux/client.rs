@@ -105,7 +105,7 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        ProgramChannels { terminal, sockets, is_spared, is_nested, mounts }: ProgramChannels,
+        ProgramChannels { terminal, sockets, is_spared, writes_proc, is_nested, mounts }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
@@ -118,6 +118,7 @@ impl SpawnerClient {
             terminal,
             sockets,
             is_spared,
+            writes_proc,
             is_nested,
             mounts,
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -234,6 +235,7 @@ fn launch_message(
         terminal: None,
         sockets: false,
         is_spared: false,
+        writes_proc: false,
         is_nested: false,
         mounts: Vec::new(),
         network: hold.network,

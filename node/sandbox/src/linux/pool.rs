@@ -63,7 +63,7 @@ impl CellPool {
     /// Takes the latest cell that was built for the grants of this program.
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
         let cells = &mut self.idle().cells;
-        let may_reuse = launch.namespaces && !launch.sockets;
+        let may_reuse = launch.namespaces && !launch.sockets && !launch.writes_proc;
         let fits = |cell: &CellHandle| {
             may_reuse && cell.read == launch.read && cell.write == launch.write && cell.is_nested == launch.is_nested
         };

@@ -158,6 +158,9 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(launch.mount_point()), ATTR_NODEV, ATTR_RDONLY, false)?;
+    if launch.writes_proc {
+        set_attributes(Path::new("/proc"), 0, ATTR_RDONLY, false)?;
+    }
     mount_in_work(launch)?;
     for path in launch.write.iter().map(path_of).map(mounted_at) {
         if !is_system(&path) {

@@ -70,6 +70,8 @@ pub(super) struct LaunchMessage {
     pub(super) sockets: bool,
     /// Its end is reported without killing the other processes; the node ends them.
     pub(super) is_spared: bool,
+    /// Its cell has a writable `/proc`, and serves no other program.
+    pub(super) writes_proc: bool,
     pub(super) network: bool,
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,

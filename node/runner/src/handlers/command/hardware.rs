@@ -30,6 +30,11 @@ impl CommandHandler {
         self
     }
 
+    /// The GPU of an attempt, if the owner allows it.
+    pub(super) fn gpu(&self, ctx: &TaskContext) -> Option<&GpuFiles> {
+        self.hardware.gpus.get(variable(ctx, GPU_VARIABLE)?.parse::<usize>().ok()?)
+    }
+
     /// Adds the hardware of an attempt to what its program may reach.
     pub(super) fn grant_hardware(&self, ctx: &TaskContext, access: &mut AccessPolicy, program: &mut ProgramSpec) {
         let mut show = |what: &str, files: Option<HardwareFiles>| match files {
@@ -45,12 +50,12 @@ impl CommandHandler {
             }
             None => {}
         };
-        if let Some(number) = variable(ctx, GPU_VARIABLE) {
-            let gpu = number.parse().ok().and_then(|number: usize| self.hardware.gpus.get(number));
+        if variable(ctx, GPU_VARIABLE).is_some() {
+            let gpu = self.gpu(ctx);
             program
                 .env
                 .extend(gpu.and_then(|gpu| gpu.files.nodes.first()).map(|node| ("RC_GPU_NODE".into(), node.into())));
-            show(GPU_PERMISSION, gpu.map(|gpu| gpu.files.clone()));
+            show(GPU_PERMISSION, gpu.map(GpuFiles::current_files));
         }
         let asked = variable(ctx, SENSORS_VARIABLE).into_iter().flat_map(|kinds| kinds.split(','));
         for kind in asked.filter(|kind| SENSOR_KINDS.contains(kind)) {
