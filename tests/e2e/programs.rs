@@ -119,3 +119,16 @@ fn a_command_knows_its_device_and_its_cores() {
     let cores = node.json(&["peers"])[0]["cpu_cores"].as_f64().expect("a number");
     assert_eq!(node.say(&["exec", "--", "sh", "-c", "echo $RC_DEVICE $RC_CORES"]).out, format!("attic {cores}\n"));
 }
+
+#[test]
+fn a_job_leaves_a_device_whose_cpu_is_too_old() {
+    let trio = crate::trio::Trio::start(&["--allow", "command", "--max-concurrent-tasks", "1"]);
+    let attic = &trio.nodes[0];
+    let line = "[ $RC_DEVICE = barn ] || kill -ILL $$";
+    let said =
+        attic.say(&["batch", "submit", "--array", "1-12", "--max-retries", "0", "--wait", "--", "sh", "-c", line]);
+    assert_eq!(said.code, 0, "{said:?}");
+
+    let said = attic.say(&["exec", "--only-device", "attic", "--", "sh", "-c", line]);
+    assert!(said.code == 132 && said.err.contains("CPU lacks an instruction"), "{said:?}");
+}

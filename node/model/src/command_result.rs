@@ -9,6 +9,9 @@ use serde_json::Value;
 
 /// The field that is `true` in the result of a command whose work directory was kept.
 pub const KEPT_FIELD: &str = "workdir_kept";
+/// The field in the result of a failed command that names a likely cause which its own output does not.
+#[doc(hidden)]
+pub const HINT_FIELD: &str = "hint";
 /// Ends the entry of a symbolic link in `files_skipped`. Clients up to 0.2.0 do not read the links in `files_details`.
 pub const SKIPPED_LINK: &str = "is a symbolic link";
 /// Ends the entry of a pipe or a socket there, which has no content to lose.

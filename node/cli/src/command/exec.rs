@@ -264,7 +264,8 @@ pub(super) async fn see_through(
                 let code = finished.as_ref().ok().copied();
                 let hint = hints::shell(&args.argv, code)
                     .or_else(|| hints::repository(args))
-                    .or_else(|| hints::missing_file(args, code));
+                    .or_else(|| hints::missing_file(args, code))
+                    .or_else(|| hints::of_device(&view));
                 let kept = super::workdir::listing(&view)
                     .filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
                 let kept = kept.filter(|_| progress.is_terminal()).map(|command| {

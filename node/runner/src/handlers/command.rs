@@ -36,6 +36,7 @@ mod search;
 mod secrets;
 mod software;
 mod supervise;
+mod surroundings;
 #[cfg_attr(windows, path = "command/windows/system.rs")]
 mod system;
 #[cfg(unix)]
@@ -461,7 +462,8 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
-        let done = conclusion::conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
+        let done =
+            conclusion::conclude(ctx, self.shelter.tier(), payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
 use windows_sys::Win32::Foundation::{
     DBG_TERMINATE_PROCESS, STATUS_ACCESS_VIOLATION, STATUS_CONTROL_C_EXIT, STATUS_DLL_INIT_FAILED_LOGOFF,
-    STATUS_DLL_NOT_FOUND, STATUS_ENTRYPOINT_NOT_FOUND, STATUS_STACK_OVERFLOW,
+    STATUS_DLL_NOT_FOUND, STATUS_ENTRYPOINT_NOT_FOUND, STATUS_ILLEGAL_INSTRUCTION, STATUS_STACK_OVERFLOW,
 };
 
 /// Killed processes keep their files open until they are gone. The pause between two looks, and the most looks.
@@ -24,6 +24,7 @@ pub struct Signal(i32);
 
 #[expect(missing_docs, reason = "the names are those of POSIX")]
 impl Signal {
+    pub const ILL: Self = Self(4);
     pub const ABORT: Self = Self(6);
     pub const KILL: Self = Self(9);
     pub const SEGV: Self = Self(11);
@@ -63,6 +64,7 @@ impl ProcessExit {
             STATUS_DLL_NOT_FOUND | STATUS_ENTRYPOINT_NOT_FOUND => return None,
             // The user logs off, or the system shuts down.
             STATUS_CONTROL_C_EXIT | STATUS_DLL_INIT_FAILED_LOGOFF | DBG_TERMINATE_PROCESS => Signal::TERM,
+            STATUS_ILLEGAL_INSTRUCTION => Signal::ILL,
             STATUS_ACCESS_VIOLATION | STATUS_STACK_OVERFLOW => Signal::SEGV,
             code if code.cast_unsigned() == KILLED => Signal::KILL,
             code if code.cast_unsigned() >> 16 == 0xC000 => Signal::ABORT,

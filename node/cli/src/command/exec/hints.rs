@@ -1,6 +1,8 @@
 //! Hints for a command that failed because it does not run where it was typed: no shell, and none of the user's files.
 
 use crate::args::ExecArgs;
+use rc_node_model::api::ResultView;
+use rc_node_model::command_result::HINT_FIELD;
 use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
 use rc_scheduler::shell_word;
 use std::path::{Component, Path};
@@ -22,6 +24,12 @@ pub(super) fn repository(args: &ExecArgs) -> Option<String> {
     let sent = || args.files.ins.iter().map(|given| plain(Path::new(given)));
     let repository = sent().map(|dir| dir.join(".git")).find(|git| git.is_dir() && sent().all(|path| path != git))?;
     runs_git.then(|| format!("rc-node: if git misses its repository, add --in {}", repository.display()))
+}
+
+/// The cause that the device has recognised, such as its sandbox.
+pub(super) fn of_device(view: &ResultView) -> Option<String> {
+    let result: serde_json::Value = serde_json::from_str(view.result.as_ref()?.get()).ok()?;
+    result[HINT_FIELD].as_str().map(|hint| format!("rc-node: {hint}"))
 }
 
 fn plain(path: &Path) -> &Path {

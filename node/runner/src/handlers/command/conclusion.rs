@@ -8,14 +8,14 @@ use super::files::WorkDirSnapshot;
 use super::memory::{self, SystemKills};
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
-use super::{missing, outputs};
+use super::{missing, outputs, surroundings};
 use rc_node_base::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
-use rc_node_model::command_result::CommandResult;
+use rc_node_model::command_result::{CommandResult, HINT_FIELD};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::Signal;
+use rc_node_sandbox::{SandboxTier, Signal};
 use rc_scheduler::DeviceFault;
 
 /// With less room than this for its work directory, the failure of a command is blamed on the device.
@@ -24,6 +24,7 @@ const FULL_DISK_BYTES: u64 = 1 << 20;
 /// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on memory.
 pub(super) async fn conclude(
     ctx: &TaskContext,
+    tier: SandboxTier,
     payload: CheckedCommand,
     inputs: Arc<WorkDirSnapshot>,
     ended: Result<CommandEnd, TaskError>,
@@ -69,6 +70,11 @@ pub(super) async fn conclude(
         ctx.set_device_fault(Some(DeviceFault::Killed));
         return Err(error.with_result(result.to_value()));
     }
+    if matches!(ended.why, CommandEndCause::Exited) && surroundings::lacks_instruction(code, &result.output.stderr) {
+        ctx.set_device_fault(Some(DeviceFault::Unable));
+        return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
+    }
+
     let error = match ended.why {
         CommandEndCause::Exited => match ended.exit.signal() {
             Some(signal) => {
@@ -110,5 +116,22 @@ pub(super) async fn conclude(
             TaskError::new(ErrorClass::TimeoutError, message)
         }
     };
-    Err(error.with_result(result.to_value()))
+
+    let has_network = ctx.limits().sandbox.allow_network == Some(true);
+    // Test runners report errors on their standard output.
+    let streams = [&result.output.stderr, &result.output.stdout];
+    Err(match streams.into_iter().find_map(|text| surroundings::sandbox_hint(tier, has_network, text)) {
+        Some(hint) if error.class == ErrorClass::TaskError && ctx.device_fault().is_none() => {
+            with_hint(error, &result, hint)
+        }
+        _ => error.with_result(result.to_value()),
+    })
+}
+
+/// Adds a hint to the message, and to the result for clients that show only the output of a failed command.
+fn with_hint(mut error: TaskError, result: &CommandResult, hint: &str) -> TaskError {
+    let mut result = result.to_value();
+    result[HINT_FIELD] = hint.into();
+    error.message = format!("{} ({hint})", error.message);
+    error.with_result(result)
 }

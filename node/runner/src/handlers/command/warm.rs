@@ -150,7 +150,7 @@ impl CommandHandler {
             stays = false;
         }
         let (globs, killed) = (payload.output_globs.clone(), process.memory_kills.count() > 0);
-        let done = conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed, kills).await;
+        let done = conclude(ctx, self.shelter.tier(), payload, Arc::clone(&process.inputs), ended, killed, kills).await;
         if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
             pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
         } else {

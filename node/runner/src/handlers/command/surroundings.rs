@@ -1,0 +1,104 @@
+//! Recognises that a command has failed because of the device's CPU or its sandbox, of which its own errors say nothing.
+
+use rc_node_sandbox::{SandboxTier, Signal};
+
+/// The cause of a command that [`lacks_instruction`].
+pub(super) const OLD_CPU: &str = "the device's CPU lacks an instruction that the program uses; \
+    it needs a newer device, or a build for older CPUs";
+
+/// Words with which shells, `make`, `xargs` and process pools report SIGILL, and with which glibc, NumPy and TensorFlow
+/// refuse a CPU.
+const OLD_CPU_WORDS: [&str; 7] = [
+    "Illegal instruction",
+    "SIGILL",
+    "terminated by signal 4",
+    "CPU ISA level is lower than required",
+    "CPU does not support x86-64-v",
+    "NumPy was built with baseline optimizations",
+    "but these aren't available on your machine",
+];
+/// The lines at the end of the output in which words count. Node.js prints a stack after its message.
+const LAST_LINES: usize = 25;
+
+const OFFLINE_WORDS: [&str; 7] = [
+    "Network is unreachable",
+    "failure in name resolution",
+    "Name or service not known",
+    "Could not resolve host",
+    "ENETUNREACH",
+    "ENOTFOUND",
+    "EAI_AGAIN",
+];
+const OFFLINE: &str = "the sandbox has no network without --allow-network";
+
+const LEVEL_1_WORDS: [&str; 6] = [
+    "Permission denied",
+    "Operation not permitted",
+    "EACCES",
+    "EPERM",
+    "out of pty devices",
+    "Interrupted system call",
+];
+const LEVEL_1: &str = "the sandbox may be the cause: at level 1, TCP and UDP need --allow-network, the device's files \
+    --allowed-path, and Unix sockets, terminals and /tmp need level 2; `rc-node doctor` on the device says how to get that";
+
+const LEVEL_2_WORDS: [&str; 4] = ["Read-only file system", "EROFS", "Operation not permitted", "EPERM"];
+const LEVEL_2: &str = "the sandbox may be the cause: it allows no tracing, mounts or changes to --data, and writing to \
+    the device's files needs --allowed-path and --required-permissions write_files";
+
+/// Whether a command, or a program in it, has ended because the CPU is too old for it.
+pub(super) fn lacks_instruction(code: i32, stderr: &str) -> bool {
+    if code == 0 {
+        // A pipeline ends with the code of its last program; dash reports the others in a line of their own.
+        return stderr.lines().any(|line| line.trim_end_matches(" (core dumped)") == "Illegal instruction");
+    }
+    code == 128 + Signal::ILL.as_raw() || ends_with_any(stderr, &OLD_CPU_WORDS)
+}
+
+/// Says what the sandbox refuses and what allows it, if a failed command has reported such an error.
+pub(super) fn sandbox_hint(tier: SandboxTier, has_network: bool, output: &str) -> Option<&'static str> {
+    match tier {
+        SandboxTier::Limits => None,
+        _ if !has_network && ends_with_any(output, &OFFLINE_WORDS) => Some(OFFLINE),
+        SandboxTier::Filters => ends_with_any(output, &LEVEL_1_WORDS).then_some(LEVEL_1),
+        SandboxTier::Namespaces => ends_with_any(output, &LEVEL_2_WORDS).then_some(LEVEL_2),
+    }
+}
+
+fn ends_with_any(output: &str, words: &[&str]) -> bool {
+    output.lines().rev().take(LAST_LINES).any(|line| words.iter().any(|word| line.contains(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_cpu_is_recognised_behind_other_programs() {
+        for (code, stderr, expected) in [
+            (132, "", true),
+            (0, "Illegal instruction\n", true),
+            (2, "make: *** [Makefile:2: all] Illegal instruction\n", true),
+            (127, "./a: CPU ISA level is lower than required\n", true),
+            (1, "RuntimeError: NumPy was built with baseline optimizations: \n(X86_V2) but your machine\n", true),
+            (0, "test of SIGILL: Illegal instruction, as expected\n", false),
+            (139, "Segmentation fault\n", false),
+        ] {
+            assert_eq!(lacks_instruction(code, stderr), expected, "{stderr}");
+        }
+    }
+
+    #[test]
+    fn the_sandbox_is_named_only_for_errors_that_it_causes() {
+        for (tier, has_network, stderr, expected) in [
+            (SandboxTier::Namespaces, false, "curl: (6) Could not resolve host: a", Some(OFFLINE)),
+            (SandboxTier::Namespaces, true, "curl: (6) Could not resolve host: a", None),
+            (SandboxTier::Namespaces, false, "mkdir: /a: Read-only file system", Some(LEVEL_2)),
+            (SandboxTier::Namespaces, false, "sh: ./a: Permission denied", None),
+            (SandboxTier::Filters, false, "sh: /tmp/a: Permission denied", Some(LEVEL_1)),
+            (SandboxTier::Limits, false, "sh: /tmp/a: Permission denied", None),
+        ] {
+            assert_eq!(sandbox_hint(tier, has_network, stderr), expected, "{stderr}");
+        }
+    }
+}
