@@ -89,7 +89,7 @@ fn its_files_are_read_on_any_device_until_they_are_removed() {
     assert!(freed);
     refuses(&trio.nodes[2], &["ls", id], 3, "were removed");
     let kept = format!(
-        "find {} {}/rc-node-work-* -name '{{ID}}-*' 2>/dev/null; true",
+        "find {} {}/rc-node-work-* /var/cache/rc-node /var/tmp/rc-node-work-* -name '{{ID}}-*' 2>/dev/null; true",
         trio.nodes[1].dir.display(),
         std::env::temp_dir().display()
     );
@@ -177,4 +177,21 @@ pub fn beside_release(old: &std::path::Path) {
     let id = fail(&trio.nodes[1], &["--only-devices", "cellar"], "echo why >log; exit 1", 1);
     assert_eq!(trio.nodes[0].say(&["workdir", "cat", &id, "log"]).out, "why\n");
     crate::terminal::beside_release(&trio);
+}
+
+#[test]
+fn a_node_of_root_works_outside_of_tmp_and_clears_what_a_crash_has_left_there() {
+    rc_rig::needs!(Root);
+    let dir = tempfile::tempdir_in("/tmp").expect("a temporary directory");
+    let temp = tempfile::tempdir_in("/tmp").expect("a temporary directory");
+    let mut node = crate::trio::device(&dir, "nas", &["--allow", "command"]);
+    node.prefix = vec!["env".to_owned(), format!("TMPDIR={}", temp.path().display())];
+    let hash = blake3::hash(node.dir.as_os_str().as_encoded_bytes()).to_hex();
+    let left = format!("rc-node-work-{}/1-0", &hash[..16]);
+    shell(temp.path(), &format!("mkdir -p {left}; echo secret >{left}/token"));
+
+    node.start();
+    let id = fail(&node, &[], "echo why >log; exit 1", 1);
+    assert_eq!(node.say(&["workdir", "cat", &id, "log"]).out, "why\n");
+    assert_eq!(shell(temp.path(), "ls -A"), "");
 }

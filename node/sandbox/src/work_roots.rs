@@ -4,18 +4,16 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The temporary directory that systems keep on a disk.
-const LARGE_TEMP_DIR: &str = "/var/tmp";
+/// The usual place for nodes of root. No system cleans it, and backups leave it out.
+const CACHE_DIR: &str = "/var/cache/rc-node";
 
 /// The directory for the `data` of commands: the work root, unless that is root's and on another file system than the
-/// blobs. `/tmp` is often in memory, where the data could not be linked and would not fit.
+/// blobs, where the data could not be linked.
 pub fn data_base(data_dir: &Path, work_root: &Path) -> PathBuf {
-    let device = |path: &Path| path.metadata().ok().map(|about| about.dev());
     if !rustix::process::geteuid().is_root() || device(data_dir) == device(work_root) {
         return work_root.to_owned();
     }
-    let base = shared_root(Path::new(LARGE_TEMP_DIR), data_dir).and_then(|base| make_own(&base).map(|()| base));
-    base.unwrap_or_else(|_| work_root.to_owned())
+    create_in_first(places_on_disk(data_dir), data_dir).unwrap_or_else(|_| work_root.to_owned())
 }
 
 /// The directory for work directories: below the data directory. For root it is elsewhere, because programs then run as
@@ -24,24 +22,68 @@ pub fn work_root(data_dir: &Path) -> io::Result<PathBuf> {
     if !rustix::process::geteuid().is_root() {
         return Ok(data_dir.join("work"));
     }
-    let root = shared_root(&std::env::temp_dir(), data_dir)?;
-    make_own(&root)?;
-    Ok(root)
+    // On a read-only system, one of the other places has to do.
+    let _ = make_own(Path::new(CACHE_DIR));
+    create_in_first(places(data_dir), data_dir)
 }
 
 /// The directory for work directories, unless root has none yet.
 pub fn existing(data_dir: &Path) -> Option<PathBuf> {
     match rustix::process::geteuid().is_root() {
-        true => shared_root(&std::env::temp_dir(), data_dir).ok().filter(|root| is_own(root).unwrap_or(false)),
+        true => shared_roots(data_dir).next(),
         false => Some(data_dir.join("work")),
     }
 }
 
-/// The directories in which an earlier run may have left the `data` of commands.
-pub fn data_bases(data_dir: &Path) -> Vec<PathBuf> {
-    let shared = [std::env::temp_dir(), LARGE_TEMP_DIR.into()].map(|temp| shared_root(&temp, data_dir));
-    let own = shared.into_iter().flatten().filter(|root| is_own(root).unwrap_or(false));
-    own.chain([data_dir.join("work")]).collect()
+/// The directories in which an earlier run may have left work directories or the `data` of commands.
+pub fn all(data_dir: &Path) -> Vec<PathBuf> {
+    shared_roots(data_dir).chain([data_dir.join("work")]).collect()
+}
+
+/// The places for root's directory, the best first. `/tmp` may be small and is cleaned, so it is the last resort.
+fn places(data_dir: &Path) -> Vec<PathBuf> {
+    let temp = std::env::temp_dir();
+    let chosen = (!temp.starts_with("/tmp")).then(|| temp.clone());
+    chosen.into_iter().chain(places_on_disk(data_dir)).chain([temp]).collect()
+}
+
+/// Prefers the disk of the data directory, because the system of a NAS has little room.
+fn places_on_disk(data_dir: &Path) -> Vec<PathBuf> {
+    let disk = device(data_dir);
+    let real = data_dir.canonicalize().unwrap_or_default();
+    let is_open = |dir: &Path| dir.metadata().is_ok_and(|dir| dir.mode() & 0o001 != 0);
+    let top = real.ancestors().skip(1).take_while(|dir| device(dir) == disk).last();
+    let top = top.filter(|top| !top.starts_with("/tmp") && top.ancestors().all(is_open) && runs_programs(top));
+
+    let mut places =
+        Vec::from_iter([Path::new(CACHE_DIR), Path::new("/var/tmp")].into_iter().chain(top).map(Path::to_owned));
+    places.sort_by_key(|place| device(place) != disk);
+    places
+}
+
+/// Whether a file system is mounted without `noexec`.
+fn runs_programs(dir: &Path) -> bool {
+    /// From `sys/statvfs.h` on Linux; other systems leave this bit clear.
+    const ST_NOEXEC: u64 = 8;
+    rustix::fs::statvfs(dir).is_ok_and(|mount| mount.f_flag.bits() & ST_NOEXEC == 0)
+}
+
+fn device(path: &Path) -> Option<u64> {
+    path.metadata().ok().map(|metadata| metadata.dev())
+}
+
+fn create_in_first(places: Vec<PathBuf>, data_dir: &Path) -> io::Result<PathBuf> {
+    let mut created = Err(io::ErrorKind::NotFound.into());
+    for place in places {
+        created = created.or_else(|_| shared_root(&place, data_dir).and_then(|root| make_own(&root).map(|()| root)));
+    }
+    created
+}
+
+/// The node's directories that exist in any of the [`places`].
+fn shared_roots(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let roots = places(data_dir).into_iter().filter_map(|place| shared_root(&place, data_dir).ok());
+    roots.filter(|root| is_own(root).unwrap_or(false))
 }
 
 /// The node's directory in one that all users share.

@@ -13,10 +13,10 @@ use rc_node_runner::handlers::command::{
 };
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::directory::FileStatus;
-use rc_node_sandbox::{DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable, work_roots};
+use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier, own_executable, removal, work_roots};
 #[cfg(unix)]
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
-use rc_node_workdirs::{KeptDirs, KeptLimits};
+use rc_node_workdirs::{KEPT_DIR, KeptDirs, KeptLimits};
 use rc_scheduler::{Capacity, WhyNot};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -26,14 +26,12 @@ use std::time::Duration;
 
 /// Creates the sandbox and finds out how well it works here, if any programs may run.
 pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>, NodeError> {
-    sweep_data(&config.data_dir);
+    sweep(&config.data_dir);
     if !config.allow.contains("command") && config.scripts.is_empty() {
         return Ok(None);
     }
     let work_root = work_roots::work_root(&config.data_dir).map_err(NodeError::Workers)?;
-    if let Err(error) = sweep_work_root(&work_root) {
-        tracing::warn!(%error, "cannot remove the files of earlier commands");
-    }
+    leave_former_roots(&config.data_dir, &work_root);
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
     let shelter = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
     let shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
@@ -136,11 +134,23 @@ pub(crate) fn handler(
     environments.into_iter().fold(handler.with_data_in(&data_base), CommandHandler::with_environments)
 }
 
-/// Removes the `data` that an earlier run has left, also if no commands run now: its links would keep removed blobs.
-fn sweep_data(data_dir: &Path) {
-    for base in work_roots::data_bases(data_dir) {
-        if let Err(error) = sweep_work_root(&base.join(DATA_DIR)) {
-            tracing::warn!(%error, "cannot remove the data of earlier commands");
+/// Removes what an earlier run has left, also if no commands run now: work directories may hold secrets, and the links of
+/// `data` would keep removed blobs.
+fn sweep(data_dir: &Path) {
+    for root in work_roots::all(data_dir) {
+        if let Err(error) = sweep_work_root(&root) {
+            tracing::warn!(%error, "cannot remove the files of earlier commands");
+        }
+    }
+}
+
+/// Removes the work roots of runs that chose another place. Their kept directories come along within one file system.
+fn leave_former_roots(data_dir: &Path, work_root: &Path) {
+    let real = work_root.canonicalize().ok();
+    for former in work_roots::all(data_dir).iter().filter(|root| root.exists() && root.canonicalize().ok() != real) {
+        let _ = std::fs::rename(former.join(KEPT_DIR), work_root.join(KEPT_DIR));
+        if let Err(error) = removal::remove_path(former) {
+            tracing::warn!(%error, "cannot remove the files of earlier commands");
         }
     }
 }

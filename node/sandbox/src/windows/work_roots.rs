@@ -18,7 +18,7 @@ pub fn data_base(_: &Path, work_root: &Path) -> PathBuf {
     work_root.to_owned()
 }
 
-/// The directories in which an earlier run may have left the `data` of commands.
-pub fn data_bases(data_dir: &Path) -> Vec<PathBuf> {
+/// The directories in which an earlier run may have left work directories or the `data` of commands.
+pub fn all(data_dir: &Path) -> Vec<PathBuf> {
     Vec::from_iter(existing(data_dir))
 }
