@@ -153,8 +153,8 @@ class Install(WithPrograms):
         self.assertFalse(self.program.exists())
 
 
-# Three users run the program while it is replaced: under the system's manager, under their own, and by hand.
-UPGRADE = """
+# Three users run the program while it is replaced or removed: under the system's manager, under their own, and by hand.
+RUNNING = """
 mount -t tmpfs none /run && mkdir -p /run/systemd/system /run/user/2/systemd /run/bin /run/work /run/top
 mount -t overlay -o lowerdir=/usr/bin,upperdir=/run/top,workdir=/run/work none /usr/bin
 mount -t tmpfs none /usr/sbin && cp "$1"/bin/* /run/bin && PATH=/run/bin:$PATH
@@ -165,12 +165,14 @@ for uid in 1 2 3; do
     echo $! >/run/pid-$uid
     until [ "$(readlink /proc/$!/exe)" = /usr/bin/rc-node ]; do sleep 0.01; done
 done
+"""
+UPGRADE = f"""{RUNNING}
 cp /bin/sleep /usr/bin/new && mv /usr/bin/new /usr/bin/rc-node
 echo first; "$0" configure ''
 echo upgrade; "$0" configure 0.1.0
 """
 SYSTEMCTL = """echo "$(id -u) $XDG_RUNTIME_DIR $*"
-case $* in --user*try-restart*) pid=$(cat /run/pid-2) ;; try-restart*) pid=$(cat /run/pid-1) ;; *) exit ;; esac
+case $* in --user*.service) pid=$(cat /run/pid-2) ;; try-restart* | stop*) pid=$(cat /run/pid-1) ;; *) exit ;; esac
 kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.01; done"""
 
 
@@ -192,6 +194,15 @@ class Debian(WithPrograms):
         self.assertIn("2 /run/user/2 --user try-restart rc-node.service\n", upgrade)
         self.assertEqual(upgrade.count("still runs the old version"), 1, upgrade)
         self.assertRegex(upgrade, "user sys still runs(?s:.*)rc-node service restart")
+
+    def test_a_removal_stops_the_nodes_or_names_them(self) -> None:
+        self.fake("systemctl", SYSTEMCTL)
+        script = RUNNING + '"$0" upgrade; echo removal; "$0" remove; cat /run/pid-3'
+        command = ["unshare", "-mpf", "--mount-proc", "sh", "-ec", script, PACKAGING / "debian/prerm", self.dir]
+        said = subprocess.check_output(command, env={"PATH": "/usr/bin:/bin"}, text=True, timeout=120)
+        self.assertTrue(said.startswith("removal\n"), said)
+        self.assertEqual(said.count("still runs"), 1, said)
+        self.assertRegex(said, r"user sys still runs.* kill (\d+)\n\1\n")
 
 
 if __name__ == "__main__":
