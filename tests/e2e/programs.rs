@@ -132,3 +132,18 @@ fn a_job_leaves_a_device_whose_cpu_is_too_old() {
     let said = attic.say(&["exec", "--only-device", "attic", "--", "sh", "-c", line]);
     assert!(said.code == 132 && said.err.contains("CPU lacks an instruction"), "{said:?}");
 }
+
+#[test]
+fn the_output_of_python_appears_while_it_runs() {
+    rc_rig::needs!(Python);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+
+    let task =
+        node.say(&["exec", "-d", "--", "/usr/bin/python3", "-c", "import time; print('epoch 1'); time.sleep(900)"]).out;
+    rc_rig::wait::until("logs has the line", crate::trio::PATIENCE, || {
+        let said = node.say(&["logs", task.trim()]);
+        if said.out == "epoch 1\n" { Ok(()) } else { Err(format!("{said:?}")) }
+    });
+}

@@ -13,7 +13,10 @@ async fn a_program_is_nobody_in_particular_and_inherits_nothing() {
         let text = done["stdout"].as_str().unwrap();
         let mut names: Vec<_> = text.lines().map(|line| line.split_once('=').unwrap().0).collect();
         names.sort_unstable();
-        assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "RC_TASK_EPOCH", "RC_TASK_ID", "TMPDIR"]);
+        assert_eq!(
+            names,
+            ["HOME", "LANG", "MINE", "PATH", "PYTHONUNBUFFERED", "RC_TASK_EPOCH", "RC_TASK_ID", "TMPDIR"]
+        );
         assert!(text.contains("LANG=de_DE.UTF-8\n"), "{text}");
 
         let seen = cell

@@ -228,6 +228,8 @@ impl CommandHandler {
         let home = |below: Option<&str>| below.map_or_else(|| seen.home.clone(), |below| seen.home.join(below));
         env.extend(system::HOME_VARIABLES.map(|(name, below)| (name.into(), home(below).into())));
         env.extend(system::TMP_VARIABLES.map(|name| (name.into(), seen.tmp.clone().into())));
+        // Python holds its output back in a pipe. A warm process, which has one directory, answers there and flushes.
+        env.extend(seen.is_nested().then(|| ("PYTHONUNBUFFERED".into(), "1".into())));
         // As after `cd` in a shell.
         env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.work.join(cwd).into())));
         // Last, so that the payload's variables override those above.

@@ -106,7 +106,7 @@ async fn the_environment_is_clean_and_the_work_directory_private() {
     let text = done["stdout"].as_str().unwrap();
     let mut names: Vec<_> = text.lines().map(|line| line.split_once('=').unwrap().0).collect();
     names.sort_unstable();
-    assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "RC_TASK_EPOCH", "RC_TASK_ID", "TMPDIR"]);
+    assert_eq!(names, ["HOME", "LANG", "MINE", "PATH", "PYTHONUNBUFFERED", "RC_TASK_EPOCH", "RC_TASK_ID", "TMPDIR"]);
     assert!(text.contains("LANG=de_DE.UTF-8\n") && text.contains("RC_TASK_EPOCH=7\n"));
 
     let script = "pwd; echo $HOME; echo $TMPDIR; stat -c %a .; umask; mkdir -p a/b; ln -s / root; ulimit -c; ulimit -n";
