@@ -147,3 +147,20 @@ fn the_output_of_python_appears_while_it_runs() {
         if said.out == "epoch 1\n" { Ok(()) } else { Err(format!("{said:?}")) }
     });
 }
+
+#[test]
+fn a_command_cannot_pretend_to_change_its_device() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let bin = tempfile::tempdir().expect("a temporary directory");
+    let path = bin.path().to_str().expect("UTF-8");
+    let mut node = device(&dir, "attic", &["--allow", "command", "--software", path]);
+    assert!(rc_rig::succeeds(&format!("chmod 755 '{path}' && install '{}' '{path}/rc-node'", node.program.display())));
+    node.start();
+
+    let inside = |line: &str| node.say(&["exec", "--all", "--", "sh", "-c", &format!("'{path}/rc-node' {line}")]);
+    for line in ["config set tags fast", "policy pause", "name barn"] {
+        let said = inside(line);
+        assert!(said.code != 0 && said.err.contains("on the device itself"), "{said:?}");
+    }
+    assert_eq!(inside("config --config own.toml set tags fast").code, 0);
+}

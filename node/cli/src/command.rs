@@ -17,6 +17,7 @@ mod explain;
 mod flow;
 mod forward;
 mod history;
+mod inside_task;
 mod invite;
 mod join;
 mod leave;
@@ -298,6 +299,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
             "put options after the command; `rc-node COMMAND --help` lists them",
         ));
     }
+    verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
     let needs_software = verb.as_mut().map_or(Ok(false), software::expand_flags)?;
     let place = NodePaths::of(&global, launcher).map(|place| place.with_software(needs_software));
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
