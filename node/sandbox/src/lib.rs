@@ -131,9 +131,9 @@ pub use report::SandboxReport;
 pub use rustix::process::Signal;
 pub use shared::{GroupLimits, SandboxConfig, TreeUsage};
 #[cfg(unix)]
-pub use sys::ignores;
-#[cfg(unix)]
 pub use sys::own_usage;
+#[cfg(unix)]
+pub use sys::{detach_from_terminal, ignores};
 #[cfg(unix)]
 pub use user::{TaskUser, may_use_device, task_user};
 #[cfg(windows)]

@@ -34,6 +34,13 @@ pub fn ignores(signal: i32) -> bool {
     read == 0 && unsafe { action.assume_init() }.sa_sigaction == libc::SIG_IGN
 }
 
+/// Makes a program start in a session and process group of its own, where it cannot ask anything on this terminal.
+pub fn detach_from_terminal(command: &mut std::process::Command) {
+    use std::os::unix::process::CommandExt;
+    // SAFETY: the child only makes a system call.
+    unsafe { command.pre_exec(|| check(libc::setsid()).map(drop)) };
+}
+
 /// Resources that this process has used so far.
 pub fn own_usage() -> ResourceUsage {
     // SAFETY: rusage consists of integers, for which zero is valid; the call fills it in.

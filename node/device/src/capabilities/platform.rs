@@ -80,8 +80,9 @@ impl HelperProcess {
         let mut command = Command::new(program);
         command.args(args).stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::null());
         // In its own process group, because a script may start a program that must not outlive it.
+        // With a terminal, `systemd-inhibit` would ask for a password there.
         #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        rc_node_sandbox::detach_from_terminal(&mut command);
         command.spawn().ok().map(Self)
     }
 
@@ -131,6 +132,15 @@ impl Drop for HelperProcess {
 mod tests {
     use super::super::fixture::FixtureDir;
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_helper_leads_a_session_without_a_terminal() {
+        let fixture = FixtureDir::new(&[]);
+        fixture.script("probe", "set -- $(cat /proc/$$/stat); echo $(($6 == $$)) $7");
+        let mut probe = HelperProcess::start(&fixture.roots(), "probe", &[], Stdio::null()).unwrap();
+        assert_eq!(probe.wait(rc_rig::wait::PATIENCE), Poll::Ready(Some("1 0\n".to_owned())));
+    }
 
     #[test]
     fn the_system_is_named_or_unknown() {
