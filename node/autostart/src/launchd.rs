@@ -4,6 +4,10 @@ use super::host::ServiceHost;
 use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, words};
 use std::path::PathBuf;
 
+/// The directories of Homebrew, for both kinds of CPUs, and of MacPorts, after the four that launchd gives: an
+/// ordinary user owns Homebrew, and must not replace the system's programs for a node of root.
+const PATH: &str = "/usr/bin:/bin:/usr/sbin:/sbin:/opt/homebrew/bin:/opt/homebrew/sbin:/usr/local/bin:/opt/local/bin";
+
 pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
     let dir = if system { host.root.join("Library/LaunchDaemons") } else { host.home.join("Library/LaunchAgents") };
     let file = dir.join(format!("{NAME}.plist"));
@@ -60,9 +64,8 @@ fn text(start: &ServiceLaunch, log: &str) -> String {
     if let Some(user) = &start.user {
         keys += &key("UserName", &string(user));
     }
-    if let Some(home) = &start.home {
-        keys += &key("EnvironmentVariables", &format!("<dict><key>HOME</key>{}</dict>", string(home)));
-    }
+    let home = start.home.as_ref().map(|home| format!("<key>HOME</key>{}", string(home))).unwrap_or_default();
+    keys += &key("EnvironmentVariables", &format!("<dict>{home}<key>PATH</key>{}</dict>", string(PATH)));
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
          <!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \"http://www.apple.com/DTDs/PropertyList-1.0.dtd\">\n\

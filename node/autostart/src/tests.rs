@@ -148,6 +148,8 @@ fn launchd_gets_a_property_list() {
   <string>/a &amp; b.log</string>
   <key>StandardErrorPath</key>
   <string>/a &amp; b.log</string>
+  <key>EnvironmentVariables</key>
+  <dict><key>PATH</key><string>/usr/bin:/bin:/usr/sbin:/sbin:/opt/homebrew/bin:/opt/homebrew/sbin:/usr/local/bin:/opt/local/bin</string></dict>
 </dict>
 </plist>
 "#;
@@ -157,7 +159,7 @@ fn launchd_gets_a_property_list() {
     let daemon = launchd::unit(&host(dir.path()), true, &ServiceLaunch { user, home, ..start });
     assert_eq!(daemon.file, dir.path().join("Library/LaunchDaemons/rc-node.plist"));
     assert!(daemon.text.contains("<key>UserName</key>\n  <string>ana</string>"), "{}", daemon.text);
-    assert!(daemon.text.contains("<dict><key>HOME</key><string>/var/root</string></dict>"), "{}", daemon.text);
+    assert!(daemon.text.contains("<dict><key>HOME</key><string>/var/root</string><key>PATH"), "{}", daemon.text);
     assert!(daemon.text.contains("<string>/Library/Logs/rc-node.log</string>"), "{}", daemon.text);
 }
 
