@@ -135,6 +135,10 @@ class WindowsTest(unittest.TestCase):
         said = self.python("import sys; sys.stdout.buffer.write(bytes(range(256)) * 4000)")
         self.assertTrue(said.stdout == bytes(range(256)) * 4000, said.stderr)
 
+    def test_a_command_has_a_low_priority(self) -> None:
+        said = self.python("from ctypes import *; print(hex(windll.kernel32.GetPriorityClass(c_void_p(-1))))")
+        self.assertEqual(said.stdout.strip(), b"0x4000", said)
+
     def test_cmd_and_batch_files(self):
         def printed(*words, flags=()):
             return linux.run("exec", *ON_WINDOWS, *flags, "--", *words).split()

@@ -11,6 +11,15 @@ pub(super) type RlimitResource = libc::c_uint;
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 pub(super) type RlimitResource = libc::c_int;
 
+/// The niceness of commands.
+const NICE: i32 = 10;
+
+/// Gives this process a lower CPU priority than the node has.
+pub(super) fn lower_priority() {
+    // SAFETY: plain integers. It fails if the priority is lower already.
+    unsafe { libc::setpriority(libc::PRIO_PROCESS as _, 0, NICE) };
+}
+
 /// Drops root if `user` is given, sets the limits and ties the process to `parent`, which forked it.
 pub(super) fn confine(
     limits: &ProcessLimits,
@@ -35,8 +44,12 @@ pub(super) fn confine(
         other => other?,
     }
     set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
-    // Without the tag, processes left behind are harder to find, but the program can run.
-    let _ = tag.map(set_tag);
+    // Commands have a tag, and the node's own workers none.
+    if let Some(tag) = tag {
+        lower_priority();
+        // Without the tag, processes left behind are harder to find, but the program can run.
+        let _ = set_tag(tag);
+    }
     // SAFETY: umask cannot fail and touches nothing but this process.
     unsafe { libc::umask(umask as libc::mode_t) };
     Ok(())

@@ -281,3 +281,10 @@ async fn the_usage_of_all_processes_is_counted() {
         timed_out(&cell, burn, |ctx| ctx.usage().cpu_micros.is_some_and(|us| us > 5_000)).await;
     }
 }
+
+#[tokio::test]
+async fn commands_have_a_low_priority_at_every_level() {
+    for cell in all_levels().await {
+        assert!(cell.shell("nice").await.trim().parse::<i32>().unwrap() >= 10, "{}", cell.tier.text());
+    }
+}

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use rustix::fs::{Mode, OFlags};
 
 use super::super::family::ProcessFamily;
-use super::super::limits::{RlimitResource, set};
+use super::super::limits::{RlimitResource, lower_priority, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
 use super::super::{WORK, WindowSize, mounted_at, pty};
@@ -22,9 +22,6 @@ use super::privilege::{die_with_parent, no_new_privileges};
 use super::seccomp::{SeccompProfile, install, install_listener};
 use super::view::{self, SystemView};
 use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
-
-/// Gives programs a lower CPU priority than the node.
-const NICE: i32 = 10;
 
 /// The step that failed, and the error.
 pub(super) type LaunchFailure = (LaunchStep, io::Error);
@@ -266,11 +263,9 @@ fn limit(limits: &LaunchLimits) -> io::Result<()> {
     set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes)?;
     set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
     set(libc::RLIMIT_NPROC as RlimitResource, limits.processes)?;
-    // SAFETY: plain integers. A lower priority is not required, so its error is ignored.
-    unsafe {
-        libc::umask(limits.umask);
-        libc::setpriority(libc::PRIO_PROCESS as _, 0, NICE);
-    }
+    lower_priority();
+    // SAFETY: a plain integer.
+    unsafe { libc::umask(limits.umask) };
     Ok(())
 }
 

@@ -11,20 +11,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::net::TcpSocket;
-use windows_sys::Win32::System::Threading::{CREATE_NO_WINDOW, CREATE_SUSPENDED, DETACHED_PROCESS};
+use windows_sys::Win32::System::Threading::{
+    BELOW_NORMAL_PRIORITY_CLASS, CREATE_NO_WINDOW, CREATE_SUSPENDED, DETACHED_PROCESS,
+};
 
 const NO_ISOLATION: &str =
     "nothing isolates commands on Windows: they can read and change the files of the node's user, and use the network";
 
-/// Starts a program in a job. `console` is the flag that keeps it from the node's console, and so from Ctrl-C there.
-async fn start(spec: ProgramSpec, job: io::Result<JobObject>, console: u32) -> Result<SandboxedProcess, LaunchError> {
+/// Starts a program in a job. One of the `flags` has to keep it from the node's console, and so from Ctrl-C there.
+async fn start(spec: ProgramSpec, job: io::Result<JobObject>, flags: u32) -> Result<SandboxedProcess, LaunchError> {
     let job = job.map_err(|error| LaunchError::Hold(format!("cannot create a job object: {error}")))?;
     // Virus scanners make a start take long. If the caller gives up, the process is dropped, which kills it.
     let started = tokio::task::spawn_blocking(move || {
         let spawn = || {
             let mut command = command(&spec)?;
             command.stdin(if spec.stdin { Stdio::piped() } else { Stdio::null() });
-            command.stdout(Stdio::piped()).stderr(Stdio::piped()).creation_flags(console | CREATE_SUSPENDED);
+            command.stdout(Stdio::piped()).stderr(Stdio::piped()).creation_flags(flags | CREATE_SUSPENDED);
             SandboxedProcess::new(command.spawn()?, job)
         };
         spawn().map_err(|source| LaunchError::Spawn { program: spec.program.to_string_lossy().into_owned(), source })
@@ -141,8 +143,8 @@ impl Sandbox {
                 .try_for_each(|percent| job.limit_cpu(percent))?;
             Ok(job)
         });
-        // Its children share the hidden console. Without any, each would open a window.
-        start(ProgramSpec { cwd, ..program }, job, CREATE_NO_WINDOW).await
+        // Its children inherit the priority and share the hidden console. Without any, each would open a window.
+        start(ProgramSpec { cwd, ..program }, job, CREATE_NO_WINDOW | BELOW_NORMAL_PRIORITY_CLASS).await
     }
 }
 
