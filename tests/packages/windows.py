@@ -139,6 +139,11 @@ class WindowsTest(unittest.TestCase):
         said = self.python("from ctypes import *; print(hex(windll.kernel32.GetPriorityClass(c_void_p(-1))))")
         self.assertEqual(said.stdout.strip(), b"0x4000", said)
 
+    def test_the_launcher_of_python_looks_among_the_runtimes_of_the_user(self) -> None:
+        # The `install_dir` of Python's install manager.
+        said = self.python("import os; print(os.path.expandvars(r'%LocalAppData%\\Python').lower())")
+        self.assertRegex(said.stdout.decode(), r"^c:\\users\\[^\\]+\\appdata\\local\\python\s", said)
+
     def test_cmd_and_batch_files(self):
         def printed(*words, flags=()):
             return linux.run("exec", *ON_WINDOWS, *flags, "--", *words).split()

@@ -14,12 +14,14 @@ const EXTENSIONS: [&str; 4] = ["com", "exe", "bat", "cmd"];
 const HOMONYMS: [&str; 6] = ["convert", "expand", "find", "ping", "sort", "timeout"];
 
 /// The variables of this process without which programs fail. Without `SystemRoot`, for example, they can neither open a
-/// socket nor get random numbers.
+/// socket nor get random numbers. `LOCALAPPDATA` has the programs that are installed for one user, and Python's
+/// launcher would download a runtime if it found none there.
 #[must_use]
 pub fn system_variables() -> Vec<(OsString, OsString)> {
-    const NAMES: &str = "ALLUSERSPROFILE COMPUTERNAME COMSPEC DRIVERDATA NUMBER_OF_PROCESSORS OS PATHEXT PSMODULEPATH \
-        PUBLIC SYSTEMDRIVE SYSTEMROOT USERDOMAIN USERNAME WINDIR";
-    const PREFIXES: [&str; 5] = ["COMMONPROGRAM", "PROCESSOR_", "PROGRAMDATA", "PROGRAMFILES", "PROGRAMW6432"];
+    const NAMES: &str = "ALLUSERSPROFILE COMPUTERNAME COMSPEC DRIVERDATA LOCALAPPDATA NUMBER_OF_PROCESSORS OS PATHEXT \
+        PSMODULEPATH PUBLIC SYSTEMDRIVE SYSTEMROOT USERDOMAIN USERNAME WINDIR";
+    const PREFIXES: [&str; 6] =
+        ["COMMONPROGRAM", "PROCESSOR_", "PROGRAMDATA", "PROGRAMFILES", "PROGRAMW6432", "PYTHON_MANAGER_"];
     let is_needed = |name: &str| {
         NAMES.split(' ').any(|known| known == name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
     };

@@ -12,9 +12,9 @@ use rc_node_sandbox::TaskUser;
 
 pub(super) use std::os::windows::io::AsHandle as PipeEnd;
 
-/// Settings and caches go into hidden directories, as elsewhere, so that they are not taken for results.
-pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 4] =
-    [("HOME", None), ("USERPROFILE", None), ("APPDATA", Some(".config")), ("LOCALAPPDATA", Some(".cache"))];
+/// Settings go into a hidden directory, as elsewhere, so that they are not taken for results.
+pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 3] =
+    [("HOME", None), ("USERPROFILE", None), ("APPDATA", Some(".config"))];
 pub(super) const TMP_VARIABLES: [&str; 3] = ["TMPDIR", "TEMP", "TMP"];
 /// Windows has no such variable for all programs.
 pub(super) const ENCODING: (&str, &str) = ("PYTHONUTF8", "1");
