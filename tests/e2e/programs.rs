@@ -1,12 +1,14 @@
 //! Real programs of the system do in the sandbox what they do outside.
 
 use crate::trio::device;
-use rc_rig::device::finish;
+use rc_rig::device::{CliOutput, Device, finish};
 use rc_rig::{Prerequisite, require};
 use std::process::Command;
 
-/// Each program, and a script whose output must be the same in both places.
-const PROGRAMS: [(&str, &str); 11] = [
+/// A program, and a script whose output must be the same in both places. `.ci/systems` runs those in files, too.
+type ProgramCase = (&'static str, &'static str);
+
+const AT_EVERY_LEVEL: &[ProgramCase] = &[
     (
         "ffmpeg",
         "ffmpeg -v error -f lavfi -i testsrc=d=0.2:s=64x48 -vf drawtext=text=hi -threads 1 a.mp4; ffmpeg -v error -i a.mp4 -f md5 -",
@@ -19,20 +21,35 @@ const PROGRAMS: [(&str, &str); 11] = [
         "tesseract",
         "convert -size 300x60 xc:white -font DejaVu-Serif -pointsize 36 -annotate +10+40 'Hello 42' a.png; tesseract a.png -",
     ),
-    ("java", JAVA),
-    ("node", NODE),
-    ("git", GIT),
+    ("node", include_str!("../programs/node.sh")),
+    ("git", include_str!("../programs/git.sh")),
+    ("python3", include_str!("../programs/multiprocessing.sh")),
+    ("python3", include_str!("../programs/psutil.sh")),
+    ("timeout", include_str!("../programs/timeout.sh")),
+    ("mktemp", include_str!("../programs/mktemp.sh")),
     (
         "make",
         r#"echo 'int puts(const char *); int main() { puts("built"); }' > a.c; echo 'all: a; ./a' > Makefile; make -j2 CC=gcc"#,
     ),
-    ("pytest-3", PYTEST),
-    ("python3", MULTIPROCESSING),
-    ("script", "script -qec 'test -t 0 && stty rows 7 cols 9 && stty size' /dev/null"),
     (
         "sqlite3",
         "sqlite3 a.db 'pragma journal_mode = wal; create table t(n); insert into t values (1), (2); vacuum; select sum(n) from t'",
     ),
+];
+
+/// At level 1, these need `--allow-network`.
+const WITH_A_LOOPBACK: &[ProgramCase] = &[
+    ("java", JAVA),
+    ("pytest-3", PYTEST),
+    ("node", include_str!("../programs/node-server.sh")),
+    ("python3", include_str!("../programs/jupyter.sh")),
+];
+
+const NOT_AT_LEVEL_1: &[ProgramCase] = &[
+    ("python3", UNIX_SOCKETS),
+    ("python3", "python3 -c 'import os, pty; print(os.isatty(pty.openpty()[1]))'"),
+    ("script", "script -qec 'test -t 0 && stty rows 7 cols 9 && stty size' /dev/null"),
+    ("mktemp", "file=$(mktemp -p /tmp); rm $file; echo removed"),
 ];
 
 const JAVA: &str = r#"cat > A.java <<'END'
@@ -47,68 +64,122 @@ public class A {
     }
 }
 END
-java -XX:TieredStopAtLevel=1 A.java"#;
-
-const NODE: &str = r#"node -e '
-const server = require("http").createServer((_, answer) => answer.end("served")).listen(0, "127.0.0.1", async () => {
-    console.log(await (await fetch("http://127.0.0.1:" + server.address().port)).text());
-    console.log(require("child_process").execSync("echo child") + "", require("os").cpus().length);
-    process.exit();
-})'"#;
-
-const GIT: &str = "export GIT_AUTHOR_DATE=2020-01-01T00:00Z GIT_COMMITTER_DATE=2020-01-01T00:00Z
-git init -qb main a; echo text > a/file; git -C a add file; git -C a -c user.name=A -c user.email=a@example.org commit -qm one
-git clone -q file://$PWD/a b; git -C b gc -q; git -C b log --format='%H %s'";
+java -XX:TieredStopAtLevel=1 -Djava.io.tmpdir="${TMPDIR:-/tmp}" A.java"#;
 
 const PYTEST: &str = r#"cat > test_server.py <<'END'
-import http.server, mimetypes, pty, os, threading, urllib.request
+import http.server, mimetypes, threading, urllib.request
 def test_server(tmp_path):
     server = http.server.HTTPServer(("localhost", 0), http.server.SimpleHTTPRequestHandler)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     assert b"test_server.py" in urllib.request.urlopen(f"http://localhost:{server.server_port}/").read()
-    print(mimetypes.guess_type("a.flac"), os.isatty(pty.openpty()[1]))
+    print(mimetypes.guess_type("a.flac"))
 END
-pytest-3 -qs > report; sed 's/ in .*s$//' report"#;
+pytest-3 -qs > report || { cat report; exit 1; }; sed 's/ in .*s$//' report"#;
 
-const MULTIPROCESSING: &str = r#"cat > pool.py <<'END'
+const UNIX_SOCKETS: &str = r#"cat > pool.py <<'END'
 import multiprocessing
-from multiprocessing.shared_memory import SharedMemory
 if __name__ == "__main__":
-    for method in ("fork", "spawn", "forkserver"):
-        with multiprocessing.get_context(method).Pool(2) as pool:
-            print(pool.map(abs, [-1, -2]))
-    with multiprocessing.Manager() as manager:
-        print(manager.dict(a=1))
-    SharedMemory(create=True, size=1).unlink()
+    with multiprocessing.get_context("forkserver").Pool(2) as pool, multiprocessing.Manager() as manager:
+        print(pool.map(abs, [-1, -2]), manager.dict(a=1))
 END
 python3 pool.py"#;
 
-#[test]
-fn programs_give_the_same_output_as_outside() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut node = device(&dir, "attic", &["--allow", "command"]);
+/// Takes a level and a command line. A filter refuses user namespaces below level 2, and Landlock below level 1.
+const AT_LEVEL: &str = r#"
+import ctypes, os, struct, sys
+LOAD, IF_EQUAL, IF_BIT, ANSWER, EPERM, ALLOW = 0x20, 0x15, 0x45, 6, 0x50001, 0x7FFF0000
+clone, unshare = (56, 272) if os.uname().machine == "x86_64" else (220, 97)
+landlock = [(IF_EQUAL, 0, 1, 444), (ANSWER, 0, 0, EPERM)]
+namespaces = [(IF_EQUAL, 1, 0, clone), (IF_EQUAL, 0, 3, unshare), (LOAD, 0, 0, 16), (IF_BIT, 0, 1, 0x10000000), (ANSWER, 0, 0, EPERM)]
+rules = [(LOAD, 0, 0, 0), *[landlock + namespaces, namespaces, []][int(sys.argv[1])], (ANSWER, 0, 0, ALLOW)]
+code, prctl = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules)), ctypes.CDLL(None).prctl
+assert prctl(38, 1, 0, 0, 0) == prctl(22, 2, struct.pack("HP", len(rules), ctypes.addressof(code)), 0, 0) == 0
+os.execv(sys.argv[2], sys.argv[2:])
+"#;
+
+fn node_at(level: u8, dir: &tempfile::TempDir) -> Option<(u8, Device)> {
+    let mut node = device(dir, &format!("level-{level}"), &["--allow", "command,network_access"]);
+    node.prefix = ["/usr/bin/python3", "-c", AT_LEVEL, &level.to_string()].map(String::from).into();
     node.start();
-    // Only level 2 has a loopback.
-    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    node.prefix.clear();
+
+    rc_rig::needs!(SandboxLevel(level, node.sandbox_level()));
+    assert_eq!(node.sandbox_level(), level);
+    Some((level, node))
+}
+
+fn run_outside(script: &str) -> CliOutput {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-ec", script]).current_dir(&home).env_clear().env("HOME", home.path());
+    shell.envs([("PATH", "/usr/bin:/bin"), ("LANG", "C.UTF-8")]);
+
+    let outside = finish(shell, b"");
+    assert!(outside.code == 0 && !outside.out.is_empty(), "{script}: {outside:?}");
+    outside
+}
+
+/// Repeats a run during which another test has had a process killed for its memory: a node cannot tell whose that was.
+fn run_inside(node: &Device, flags: &[&str], script: &str) -> CliOutput {
+    let args = [&["exec", "--env=PATH=/usr/bin:/bin"], flags, &["--", "sh", "-ec", script]].concat();
+    let kills = || {
+        let counters = std::fs::read_to_string("/proc/vmstat").unwrap_or_default();
+        counters.lines().find(|line| line.starts_with("oom_kill ")).map(str::to_owned)
+    };
+    rc_rig::wait::until("a run is undisturbed", crate::trio::PATIENCE, || {
+        let before = kills();
+        let said = node.say(&args);
+        if kills() == before { Ok(said) } else { Err(format!("{said:?}")) }
+    })
+    .0
+}
+
+/// Runs each case at each level. If there is a `remedy`, a flag or a step, a case fails at level 1 and names it.
+fn compare(cases: &[ProgramCase], remedy: Option<&str>) {
+    let has_modules = rc_rig::succeeds("cd /usr/lib/python3/dist-packages && ls -d ipykernel psutil");
+    rc_rig::needs!(Python, Found("python3-ipykernel and python3-psutil", has_modules));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let nodes: Vec<_> = (0..=2).filter_map(|level| node_at(level, &dir)).collect();
+
     let mut wrong = Vec::new();
-    for (program, script) in PROGRAMS {
-        if !require(Prerequisite::Program(&format!("/usr/bin/{program}"))) {
-            continue;
-        }
-        let home = tempfile::tempdir().expect("a temporary directory");
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-ec", script]).current_dir(&home).env_clear().env("HOME", home.path());
-        shell.envs([("PATH", "/usr/bin:/bin"), ("LANG", "C.UTF-8")]);
-        let outside = finish(shell, b"");
-        assert!(outside.code == 0 && !outside.out.is_empty(), "{program}: {outside:?}");
-        let inside = node.say(&["exec", "--env", "PATH=/usr/bin:/bin", "--", "sh", "-ec", script]);
-        // Programs that miss their settings often only complain.
-        let complaints = inside.err.lines().filter(|line| !line.starts_with("rc-node: not fetched")).count();
-        if (inside.code, &inside.out, complaints) != (0, &outside.out, outside.err.lines().count()) {
-            wrong.push(format!("{program}: {inside:?}\noutside: {outside:?}"));
+    for (program, script) in cases.iter().filter(|case| require(Prerequisite::Program(&format!("/usr/bin/{}", case.0))))
+    {
+        let outside = run_outside(script);
+        for (level, node) in &nodes {
+            let mut inside = run_inside(node, &[], script);
+            if let (1, Some(remedy)) = (level, remedy) {
+                if inside.code == 0 || !inside.err.contains("the sandbox") || !inside.err.contains(remedy) {
+                    wrong.push(format!("{program} does not name {remedy}: {inside:?}"));
+                }
+                if !remedy.starts_with("--") {
+                    continue;
+                }
+                inside = run_inside(node, &[remedy], script);
+            }
+
+            // Programs that miss their settings often only complain.
+            let complaints = inside.err.lines().filter(|line| !line.starts_with("rc-node: not fetched")).count();
+            if (inside.code, &inside.out, complaints) != (0, &outside.out, outside.err.lines().count()) {
+                wrong.push(format!("{program} at level {level}: {inside:?}\noutside: {outside:?}"));
+            }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn programs_give_the_same_output_as_outside() {
+    compare(AT_EVERY_LEVEL, None);
+}
+
+#[test]
+fn servers_do_so_too_but_need_the_network_at_level_1() {
+    compare(WITH_A_LOOPBACK, Some("--allow-network"));
+}
+
+#[test]
+fn what_level_1_refuses_names_level_2() {
+    compare(NOT_AT_LEVEL_1, Some("level 2"));
 }
 
 #[test]
