@@ -153,6 +153,11 @@ pub const ALL: &[Scene] = &[
         about: "short commands wait for slow transfers",
         draw: jobs::short_commands_on_a_slow_link,
     },
+    Scene {
+        name: "a-recall-and-a-card",
+        about: "recalled commands end beside a slow disk",
+        draw: jobs::recall_before_a_busy_card,
+    },
     Scene { name: "a-map-and-a-card", about: "a map runs beside a slow disk", draw: jobs::map_beside_a_busy_card },
     Scene { name: "a-busy-card", about: "the only other device has a slow disk", draw: jobs::busy_card },
     Scene {

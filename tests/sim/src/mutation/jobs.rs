@@ -41,7 +41,7 @@ mutations! {
         "coordinator/next_action.rs": "|| (self.env.data_reader().job)" => "|| !MUTANT && (self.env.data_reader().job)";
     }
 
-    "a task that was handed back waits for a second disk" breaks "25" in Scene("late-files") => {
+    "a task that was handed back waits for a second disk" breaks "25" in Scene("a-recall-and-a-card") => {
         "coordinator/next_action.rs": "!is_handed_back(lease)" => "(MUTANT || !is_handed_back(lease))";
     }
 

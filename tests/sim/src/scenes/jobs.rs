@@ -117,6 +117,21 @@ pub(super) fn short_commands_on_a_slow_link(seed: u64) -> Scenario {
     scenario
 }
 
+/// Two commands come back from behind a slow link. By their end, the only other disk is busy.
+pub(super) fn recall_before_a_busy_card(seed: u64) -> Scenario {
+    let mut scenario = with_files(seed, 2, PHOTO, 60 * SECOND);
+    scenario.scripts.retain(|number, _| *number < 4);
+    for script in scenario.scripts.values_mut() {
+        script.length = 4 * SECOND;
+        script.spec.extra = OF_MAP.into();
+    }
+
+    scenario.class = FaultClass::SlowDisk;
+    put(&mut scenario, BEGIN + 6 * SECOND, InjectedFault::Disk(1, 9 * SECOND));
+    scenario.told_by = Some(BEGIN + 10 * SECOND);
+    scenario
+}
+
 /// The first device runs nothing. Without overlap, the other one would take 12 times 2.6 s.
 pub(super) fn fetch_ahead(seed: u64) -> Scenario {
     let mut scenario = with_files(seed, 2, PHOTO, 800 * MS);
