@@ -11,7 +11,7 @@ as_user() {
 }
 
 # says TEXT COMMAND…: whatever its exit code.
-says() { "${@:2}" 2>&1 | tee /dev/console | grep -F -- "$1" >/dev/null; }
+says() { { "${@:2}" 2>&1 || true; } | tee /dev/console | grep -F -- "$1" >/dev/null; }
 
 await_level() {
     until as_user rc-node status -o json >/run/status 2>/dev/null; do sleep 3; done
@@ -67,7 +67,8 @@ systemctl stop rc-node@user
 sysctl kernel.unprivileged_userns_clone=0
 # Ubuntu's setting, which limits whose memory the spawner can read.
 sysctl kernel.yama.ptrace_scope=1
-systemctl start systemd-user-sessions user@1000
+systemctl start dbus systemd-logind systemd-user-sessions
+systemctl start user@1000
 as_user systemctl --user start rc-node
 await_level "$lower_level"
 says unprivileged_userns_clone=1 as_user rc-node doctor
