@@ -31,16 +31,20 @@ const OFFLINE_WORDS: [&str; 7] = [
 ];
 const OFFLINE: &str = "the sandbox has no network without --allow-network";
 
-const LEVEL_1_WORDS: [&str; 6] = [
+const LEVEL_1_WORDS: [&str; 8] = [
     "Permission denied",
     "Operation not permitted",
     "EACCES",
     "EPERM",
     "out of pty devices",
+    // From `ps`, which cannot list `/proc`.
+    "mount -t proc",
+    "fatal library error",
     "Interrupted system call",
 ];
 const LEVEL_1: &str = "the sandbox may be the cause: at level 1, TCP and UDP need --allow-network, the device's files \
-    --allowed-path, and Unix sockets, terminals and /tmp need level 2; `rc-node doctor` on the device says how to get that";
+    --allowed-path, and Unix sockets, terminals, `ps` and /tmp need level 2; \
+    `rc-node doctor` on the device says how to get that";
 
 const LEVEL_2_WORDS: [&str; 4] = ["Read-only file system", "EROFS", "Operation not permitted", "EPERM"];
 const LEVEL_2: &str = "the sandbox may be the cause: it allows no tracing, mounts or changes to --data, and writing to \
