@@ -49,6 +49,7 @@ const NOT_AT_LEVEL_1: &[ProgramCase] = &[
     ("python3", UNIX_SOCKETS),
     ("python3", "python3 -c 'import os, pty; print(os.isatty(pty.openpty()[1]))'"),
     ("script", "script -qec 'test -t 0 && stty rows 7 cols 9 && stty size' /dev/null"),
+    ("ps", "ps -e >list; echo listed"),
     ("mktemp", "file=$(mktemp -p /tmp); rm $file; echo removed"),
 ];
 
@@ -119,19 +120,8 @@ fn run_outside(script: &str) -> CliOutput {
     outside
 }
 
-/// Repeats a run during which another test has had a process killed for its memory: a node cannot tell whose that was.
 fn run_inside(node: &Device, flags: &[&str], script: &str) -> CliOutput {
-    let args = [&["exec", "--env=PATH=/usr/bin:/bin"], flags, &["--", "sh", "-ec", script]].concat();
-    let kills = || {
-        let counters = std::fs::read_to_string("/proc/vmstat").unwrap_or_default();
-        counters.lines().find(|line| line.starts_with("oom_kill ")).map(str::to_owned)
-    };
-    rc_rig::wait::until("a run is undisturbed", crate::trio::PATIENCE, || {
-        let before = kills();
-        let said = node.say(&args);
-        if kills() == before { Ok(said) } else { Err(format!("{said:?}")) }
-    })
-    .0
+    node.say(&[&["exec", "--env=PATH=/usr/bin:/bin"], flags, &["--", "sh", "-ec", script]].concat())
 }
 
 /// Runs each case at each level. If there is a `remedy`, a flag or a step, a case fails at level 1 and names it.

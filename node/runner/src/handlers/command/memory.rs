@@ -1,9 +1,11 @@
 //! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
-//! has killed for that reason, but not which.
+//! has killed for that reason in a control group, but not which.
 
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_scheduler::AttemptOutcome;
+use std::fs;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -40,9 +42,27 @@ impl SystemKills {
     }
 
     fn read() -> Self {
-        let counters = std::fs::read_to_string("/proc/vmstat").unwrap_or_default();
-        Self(counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()))
+        Self::read_below(Path::new("/"))
     }
+
+    /// Prefers the count of the node's control group, so that the kill of another program fails no command.
+    fn read_below(root: &Path) -> Self {
+        let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+        let in_group = |marker: &str, mount: &str, file: &str| {
+            let (_, own) = groups.lines().find_map(|line| line.split_once(marker))?;
+            // A node that makes groups for its tasks has moved into one beside them.
+            let mut groups = Path::new(own).ancestors().skip(own.ends_with("-self").into());
+            groups.find_map(|group| kills_in(&root.join(mount).join(group).join(file)))
+        };
+
+        let own = in_group(":memory:/", "sys/fs/cgroup/memory", "memory.oom_control")
+            .or_else(|| in_group("0::/", "sys/fs/cgroup", "memory.events"));
+        Self(own.or_else(|| kills_in(&root.join("proc/vmstat"))))
+    }
+}
+
+fn kills_in(counters: &Path) -> Option<u64> {
+    fs::read_to_string(counters).ok()?.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 /// Notices when the memory of a command falls at the moment of a kill. Bash says nothing about a killed program in the
@@ -123,6 +143,25 @@ fn ends_with_failed_allocation(stderr: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kills_are_counted_in_the_smallest_group_that_has_the_node() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, text, expected) in [
+            ("proc/self/cgroup", "4:memory:/old\n0::/user/node\n", None),
+            ("proc/vmstat", "oom_kill 9\n", Some(9)),
+            ("sys/fs/cgroup/user/memory.events", "oom 7\noom_kill 5\n", Some(5)),
+            ("sys/fs/cgroup/user/node/memory.events", "oom_kill 2\n", Some(2)),
+            ("sys/fs/cgroup/memory/old/memory.oom_control", "oom_kill_disable 0\noom_kill 1\n", Some(1)),
+            ("sys/fs/cgroup/user/node/rc-node-1-self/memory.events", "oom_kill 0\n", Some(1)),
+            ("proc/self/cgroup", "0::/user/node/rc-node-1-self\n", Some(2)),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+            assert_eq!(SystemKills::read_below(root.path()), SystemKills(expected), "{file}");
+        }
+    }
 
     #[test]
     fn a_kill_counts_if_the_system_has_killed_or_does_not_say() {
