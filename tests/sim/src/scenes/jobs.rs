@@ -113,7 +113,7 @@ pub(super) fn short_commands_on_a_slow_link(seed: u64) -> Scenario {
     for other in 1..3 {
         put(&mut scenario, BEGIN + SECOND, InjectedFault::Latency(0, other, 800 * MS));
     }
-    (scenario.class, scenario.told_by) = (FaultClass::Latency, Some(BEGIN + 5_400 * MS));
+    (scenario.class, scenario.told_by) = (FaultClass::Latency, Some(BEGIN + 4_800 * MS));
     scenario
 }
 
