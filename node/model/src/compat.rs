@@ -63,7 +63,7 @@ pub fn knows_no_software(problem: &ApiProblem) -> bool {
     (has_no_route && problem.detail.contains(SOFTWARE.path())) || refuses_software(&problem.detail)
 }
 
-/// What a command has lacked on a device up to 0.2.0, which says so only in its message.
+/// The software that a command has lacked on a device up to 0.2.0, which says so only in its message.
 pub fn missing_software(message: &str) -> Option<MissingSoftware> {
     let named = |start: &str| Some(message.strip_prefix(start)?.split_once('`')?.0.to_owned());
     let module = named("Python cannot find the module `").map(MissingSoftware::Module);
