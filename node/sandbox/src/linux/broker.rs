@@ -124,10 +124,10 @@ impl CallBroker {
             return self.open_of_process(thread, below, access);
         }
 
-        let is_hidden = path.starts_with("/etc/")
-            && access == OFlags::RDONLY
-            && !self.is_granted(path.as_ref())
-            && !self.is_granted(&std::fs::canonicalize(path).ok()?);
+        // Debian links settings such as `/usr/lib/ssl/openssl.cnf` into `/etc`.
+        let is_setting = (path.starts_with("/etc/") && !self.is_granted(path.as_ref()))
+            || (path.starts_with("/usr/") && std::fs::read_link(path).is_ok_and(|target| target.starts_with("/etc")));
+        let is_hidden = is_setting && access == OFlags::RDONLY && !self.is_granted(&std::fs::canonicalize(path).ok()?);
         is_hidden.then(|| {
             if EMPTY_SETTINGS.contains(&path) {
                 open("/dev/null", SAFE_FLAGS, Mode::empty())
