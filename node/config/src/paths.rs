@@ -68,18 +68,26 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
     /// Longest path of a unix socket that all supported systems accept, including its closing zero.
     const SOCKET_PATH_BYTES_MAX: usize = 100;
+    const ROOT_DIR: &str = "/var/run/rc-node-sockets";
     let whole = std::path::absolute(data_dir)?;
     let direct = whole.join(SOCKET_FILE);
     if direct.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
         return Ok(direct);
     }
     // Different ways to write the same directory must give the same socket.
-    let canonical = std::fs::canonicalize(&whole).unwrap_or(whole);
+    let name = format!("{}.sock", hash(&std::fs::canonicalize(&whole).unwrap_or(whole)));
     let uid = rustix::process::geteuid().as_raw();
     let base = match dir(env, "XDG_RUNTIME_DIR") {
         Some(runtime) if runtime.as_os_str().len() <= SOCKET_PATH_BYTES_MAX - 40 => runtime.join("rc-node"),
         // Apps have no `/tmp`.
         _ if rc_node_base::android::is_android() => std::env::temp_dir().join(format!("rc-node-{uid}")),
+        // `/tmp` is cleaned. A node of an earlier version may still listen there.
+        _ if uid == 0
+            && !Path::new("/tmp/rc-node-0").join(&name).exists()
+            && make_private_dir(ROOT_DIR.as_ref()).is_ok() =>
+        {
+            ROOT_DIR.into()
+        }
         _ => PathBuf::from(format!("/tmp/rc-node-{uid}")),
     };
     make_private_dir(&base)?;
@@ -91,7 +99,7 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     if meta.mode() & 0o077 != 0 {
         std::fs::set_permissions(&base, std::fs::Permissions::from_mode(0o700))?;
     }
-    Ok(base.join(format!("{}.sock", hash(&canonical))))
+    Ok(base.join(name))
 }
 
 /// Notes in the data directory where its socket is, if that is elsewhere, for programs that cannot compute the place.
