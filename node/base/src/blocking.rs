@@ -12,6 +12,18 @@ pub fn compute<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes > QUICK_BYTES_MAX && has_threads() { tokio::task::block_in_place(work) } else { work() }
 }
 
+/// The time in which the next command gets going after one has ended. Commands have a low priority, so that copying or
+/// freeing large files meanwhile would leave the slot idle three times as long.
+pub const COMMAND_START_TIME: std::time::Duration = std::time::Duration::from_millis(80);
+
+/// Does heavy work in the background, after [`COMMAND_START_TIME`].
+pub fn after_starts(work: impl FnOnce() + Send + 'static) {
+    crate::boxed::spawn(async move {
+        tokio::time::sleep(COMMAND_START_TIME).await;
+        tokio::task::spawn_blocking(work);
+    });
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -161,6 +161,10 @@ pub const FOLLOWING_LABEL: &str = "map-following";
 /// The variable with the bytes of memory that a task has reserved.
 #[doc(hidden)]
 pub const MEMORY_VARIABLE: &str = "RC_MEMORY";
+
+/// Tells the runner that a `map` on this device waits for the results, and syncs them itself. Commands do not see it.
+#[doc(hidden)]
+pub const LOCAL_MAP_VARIABLE: &str = "RC_LOCAL_MAP";
 /// The label of a task that starts when those in its `after` have ended in any way, with the number of its lane.
 #[doc(hidden)]
 pub const LANE_LABEL: &str = "rc-lane";

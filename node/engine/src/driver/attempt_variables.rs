@@ -1,9 +1,13 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
+use rc_node_model::conventions::{
+    GPU_VARIABLE, LOCAL_MAP_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE,
+    keeps_files,
+};
 use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
+use rc_node_model::task_data::job_place;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
@@ -37,10 +41,16 @@ pub(super) fn variables(
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
+        (LOCAL_MAP_VARIABLE, is_local_map(start, view).then(String::new)),
         // Staging has checked its digest.
         (APPROVAL_VARIABLE, TaskApproval::of(&start.spec).and_then(|approval| serde_json::to_string(&approval).ok())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+fn is_local_map(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let acceptor = || Some(view.record(start.task)?.resolve().submitted?.by);
+    !keeps_files(&start.spec) && job_place(&start.spec).is_some() && acceptor() == Some(view.me())
 }
 
 /// Names the tasks with which an attempt may share a warm process: those of the same submitter.

@@ -67,6 +67,7 @@ pub use hardware::HardwareGrants;
 use home::TaskDirs;
 use launch_error::{group_failed, not_started};
 use output::StdinFeed;
+use rc_node_model::conventions::LOCAL_MAP_VARIABLE;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
@@ -220,8 +221,12 @@ impl CommandHandler {
     fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, seen: &TaskDirs, grouped: bool) -> ProgramSpec {
         let limits = ctx.limits();
         let mut argv = payload.argv.iter().map(OsString::from);
-        let mut env: Vec<(OsString, OsString)> =
-            ctx.env().iter().filter(|(k, _)| k != SCOPE_VARIABLE).map(|(k, v)| (k.into(), v.into())).collect();
+        let mut env: Vec<(OsString, OsString)> = ctx
+            .env()
+            .iter()
+            .filter(|(k, _)| k != SCOPE_VARIABLE && k != LOCAL_MAP_VARIABLE)
+            .map(|(k, v)| (k.into(), v.into()))
+            .collect();
         env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
         env.push((system::ENCODING.0.into(), system::ENCODING.1.into()));

@@ -6,8 +6,8 @@ use super::refs::TaskBlobs;
 use super::service::BlobService;
 use super::store::{BlobStore, PinGuard};
 use super::wire::{self, BlobWireRequest};
-use rc_node_base::boxed;
 use rc_node_base::units::show_size;
+use rc_node_base::{blocking, boxed};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -65,17 +65,17 @@ impl BlobService {
         self.inner().store.expect_task(hash)
     }
 
-    /// Moves a copy of a blob to `to`, if one was made ahead, and has the next one made.
+    /// Moves a copy of a blob to `to`, if one was made ahead, and has the next one made soon.
     #[doc(hidden)]
     #[must_use]
     pub fn take_spare(&self, hash: &BlobHash, to: &std::path::Path) -> bool {
         let store = Arc::clone(&self.inner().store);
-        if !store.is_unsynced(hash) {
+        if !store.is_unsynced_input(hash) {
             return false;
         }
         let moved = std::fs::rename(store.spare_path(hash), to);
         if moved.as_ref().err().is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound) {
-            tokio::task::spawn_blocking(move || store.make_spare());
+            blocking::after_starts(move || store.make_spare());
         }
         moved.is_ok()
     }
@@ -85,7 +85,7 @@ impl BlobService {
     #[must_use]
     pub fn release(&self, hash: &BlobHash) -> bool {
         let (is_here, holder) = self.inner().store.release(hash);
-        if self.inner().store.is_unsynced(hash) {
+        if self.inner().store.is_unsynced_input(hash) {
             let (store, hash) = (Arc::clone(&self.inner().store), *hash);
             tokio::task::spawn_blocking(move || store.drop_unsynced(&hash));
         }

@@ -11,7 +11,7 @@ use super::refs::TaskBlobs;
 use super::removal::PendingRemovals;
 use super::route::FetchRoute;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
-use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage};
+use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage, TransientUse};
 use super::traffic::BlobTraffic;
 use super::wire::ChainKey;
 use super::{copies, reader::BlobReader, serve};
@@ -205,7 +205,7 @@ impl BlobService {
         }
         let store = self.0.store.clone();
         let mut writer = self.blocking(move || store.create(bytes)).await?;
-        writer.is_transient = is_transient;
+        writer.transient = is_transient.then_some(TransientUse::Input);
 
         let (mut part, mut next) = (Vec::new(), Vec::new());
         read_part(&mut source, &mut part).await?;
@@ -221,6 +221,24 @@ impl BlobService {
             std::mem::swap(&mut part, &mut next);
         }
         self.blocking(move || writer.finish()).await
+    }
+
+    /// Stores a finished result without copying it, and changes its mode and date. `None` if it has to be copied.
+    /// `is_meant` checks a second name of the file, which no command can reach.
+    #[doc(hidden)]
+    pub async fn put_link(
+        &self,
+        source: PathBuf,
+        is_meant: impl FnOnce(&Path) -> bool + Send + 'static,
+        is_transient: bool,
+    ) -> Result<Option<BlobRef>, BlobError> {
+        let store = self.0.store.clone();
+        self.blocking(move || {
+            let Some(mut writer) = store.create(None)?.link(&source, is_meant)? else { return Ok(None) };
+            writer.transient = is_transient.then_some(TransientUse::Result);
+            writer.finish().map(Some)
+        })
+        .await
     }
 
     /// Longest payload or result in bytes; those are held in memory as a whole.

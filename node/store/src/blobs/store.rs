@@ -20,6 +20,7 @@ mod writer;
 
 pub(super) use opened::OpenBlob;
 pub(super) use partial::PartialBlob;
+pub(super) use unsynced::TransientUse;
 pub(super) use writer::BlobWriter;
 
 use super::error::BlobError;
@@ -79,7 +80,7 @@ enum BlobOrigin {
     /// A client or a task wrote it, so no other device may have it.
     Original,
     /// The same, but its file is not synced.
-    Unsynced,
+    Unsynced(TransientUse),
     /// It was fetched from a device that has it.
     Copy,
 }
@@ -256,12 +257,12 @@ impl BlobStore {
     ) -> io::Result<()> {
         let (blob, members) = (tree.blob(), read_members(from)?);
         let _files = self.files.read().unwrap_or_else(PoisonError::into_inner);
-        put_in_place(self, tree, from, origin != BlobOrigin::Unsynced)?;
+        put_in_place(self, tree, from, !matches!(origin, BlobOrigin::Unsynced(_)))?;
         let mut index = self.index();
         let is_new = !index.blobs.contains_key(&blob.hash);
-        if origin == BlobOrigin::Unsynced {
-            locked(&self.unsynced)
-                .insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, unread_since: Some(reserved.began) });
+        if let BlobOrigin::Unsynced(used_as) = origin {
+            let unread_since = (used_as == TransientUse::Input).then_some(reserved.began);
+            locked(&self.unsynced).insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, unread_since });
         }
         if is_new {
             index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);

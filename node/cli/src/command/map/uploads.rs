@@ -1,9 +1,11 @@
 //! Stores the files of the commands under way as blobs, and releases each blob when no command needs it any more.
 
 use super::journal::ShortHash;
+use super::window::JOBS_MIN;
 use crate::client::{ApiClient, TransferError};
 use crate::session::NodePaths;
 use crate::stored::{NodeBlobs, store, store_transient};
+use rc_node_base::blocking::COMMAND_START_TIME;
 use rc_node_model::routes::RELEASE_BLOB;
 use rc_node_tree::BlobSink;
 use std::cell::RefCell;
@@ -14,6 +16,8 @@ use tokio::sync::Mutex;
 
 /// From this length on, storing a file takes longer than the requests around it.
 const LARGE_BYTES: u64 = 1 << 20;
+/// From this length on, it takes longer than the start of a command.
+const HEAVY_BYTES: u64 = 16 << 20;
 
 /// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
 /// slowly to tell two writers apart.
@@ -55,6 +59,10 @@ impl UploadTracker {
         file: &File,
         about: &Metadata,
     ) -> Result<String, TransferError> {
+        // This file follows the end of a command, and many others are ready to run.
+        if about.len() >= HEAVY_BYTES && self.users.borrow().len() > JOBS_MIN {
+            tokio::time::sleep(COMMAND_START_TIME).await;
+        }
         let _turn = if about.len() >= LARGE_BYTES { Some(self.turn.lock().await) } else { None };
         Ok(self.hold(&store_transient(place, path, file, about).await?.blob))
     }

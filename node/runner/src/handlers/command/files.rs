@@ -105,7 +105,7 @@ impl BorrowedInputs {
     /// Closes the large files in the background. Call it after the work directory is removed.
     pub(super) fn close(self) {
         if !self.large_files.is_empty() {
-            tokio::task::spawn_blocking(move || drop(self));
+            rc_node_base::blocking::after_starts(move || drop(self));
         }
     }
 }

@@ -9,12 +9,14 @@ use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use serde_json::json;
 
 use super::files::WorkDirSnapshot;
+use super::hardware::variable;
 use super::search::search;
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{CommandResult, ResultArchive};
+use rc_node_model::conventions::LOCAL_MAP_VARIABLE;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::inline_files::INLINE_BYTES_MAX;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -22,6 +24,8 @@ use rc_node_sandbox::directory::FileStatus;
 
 /// Size of the buffer between reading files and storing the archive.
 const PIPE_BYTES: usize = 256 * 1024;
+/// A shorter file is copied in less time than its syncs take.
+const LINKED_BYTES_MIN: u64 = 256 * 1024;
 
 /// If a result that may have files inside has more small ones than this, and they do not fit, they go into the archive.
 const UNPACKED_MAX: usize = 8;
@@ -60,6 +64,9 @@ pub(super) async fn store_outputs(
         whole_result.files.details = Some(search.details);
         return Ok(());
     }
+    let is_all = search.details.left.is_empty() && search.skipped.is_empty() && search.limit.is_none();
+    let is_last_use =
+        is_all && search.details.visible_outside().next().is_none() && whole_result.output.return_code == Some(0);
     let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
     if is_inline && single.len() > UNPACKED_MAX {
         // The submitter fetches all of them at once, and each blob would cost syncs and a round trip.
@@ -82,6 +89,8 @@ pub(super) async fn store_outputs(
         packed.splice(..0, rest);
     }
     let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
+    // A directory that is kept or used again needs its files as they are, and another user could still change them.
+    let may_link = cfg!(unix) && is_last_use && !inputs.is_reused && inputs.user.is_none();
     let (result, mut files) = (&mut whole_result.files, Vec::new());
     for path in single {
         let (file, about) = root.open(&inputs, &path).map_err(|error| unread(&error))?;
@@ -95,6 +104,8 @@ pub(super) async fn store_outputs(
             let mut content = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
             file.take(bytes).read_to_end(&mut content).map_err(|error| unread(&error))?;
             BlobRef { hash: result.inline.add(&content), bytes: content.len() as u64 }
+        } else if may_link && let Some(blob) = link_output(ctx, inputs.dirs.work.join(&path), about).await {
+            ctx.leave_blob(blob)?
         } else {
             ctx.put_blob(tokio::fs::File::from_std(file)).await?
         };
@@ -140,6 +151,17 @@ pub(super) async fn store_outputs(
     result.skipped = search.skipped;
     result.limit = search.limit;
     Ok(())
+}
+
+/// Makes a large file a blob without copying it; `None` if that fails.
+async fn link_output(ctx: &TaskContext, path: PathBuf, about: FileStatus) -> Option<BlobRef> {
+    if about.names != 1 || about.bytes < LINKED_BYTES_MIN {
+        return None;
+    }
+
+    let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == about.inode);
+    let is_transient = variable(ctx, LOCAL_MAP_VARIABLE).is_some();
+    ctx.blobs()?.service()?.put_link(path, is_meant, is_transient).await.ok()?
 }
 
 fn unread(error: &io::Error) -> TaskError {

@@ -169,6 +169,7 @@ impl BlobStore {
             index.queue = VecDeque::new();
             evicted
         });
+        self.sync_results();
         self.save();
         expired + evicted.blobs
     }

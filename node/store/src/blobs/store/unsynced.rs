@@ -1,6 +1,5 @@
-//! Blobs that are not synced, because their client has the original and waits for the one task that reads them. Most
-//! are removed before the system writes them out. A marker on the disk makes the next start check such a blob, and any
-//! second user syncs it.
+//! Blobs that are not synced, because a power cut also ends the one client that needs them. A marker on the disk makes
+//! the next start check such a blob, and any second user syncs it.
 
 use super::{BlobError, BlobStore, LIST_ENDING, sync_dir};
 use crate::blobs::service::locked;
@@ -13,13 +12,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 const MARKERS_DIR: &str = "unsynced";
-/// Limits the time that a start spends on checking.
+/// For each use. Limits the time that a start spends on checking.
 const UNSYNCED_BYTES_MAX: u64 = 1 << 30;
+
+/// The reason why a blob is not synced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::blobs) enum TransientUse {
+    /// The client has the original. The blob goes with its release, mostly before the system writes it out.
+    #[default]
+    Input,
+    /// The client syncs a copy of its own. The next collection syncs the blob.
+    Result,
+}
 
 /// A blob that is not synced.
 #[derive(Debug, Default)]
 pub(super) struct UnsyncedBlob {
     pub(super) bytes: u64,
+    pub(super) used_as: TransientUse,
     /// The time of its upload, until it is read or copied.
     pub(super) unread_since: Option<super::index::StoreTime>,
 }
@@ -30,8 +40,9 @@ impl BlobStore {
     }
 
     /// Notes a blob before it is placed without a sync; `false` if it has to be synced. Blocks.
-    pub(super) fn mark_unsynced(&self, blob: BlobRef) -> io::Result<bool> {
-        if locked(&self.unsynced).values().map(|it| it.bytes).sum::<u64>() + blob.bytes > UNSYNCED_BYTES_MAX {
+    pub(super) fn mark_unsynced(&self, blob: BlobRef, used_as: TransientUse) -> io::Result<bool> {
+        let bytes: u64 = locked(&self.unsynced).values().filter(|it| it.used_as == used_as).map(|it| it.bytes).sum();
+        if bytes + blob.bytes > UNSYNCED_BYTES_MAX {
             return Ok(false);
         }
         fs::create_dir_all(self.dir.join(MARKERS_DIR))?;
@@ -49,6 +60,19 @@ impl BlobStore {
 
     pub(in crate::blobs) fn is_unsynced(&self, hash: &BlobHash) -> bool {
         locked(&self.unsynced).contains_key(hash)
+    }
+
+    pub(in crate::blobs) fn is_unsynced_input(&self, hash: &BlobHash) -> bool {
+        locked(&self.unsynced).get(hash).is_some_and(|it| it.used_as == TransientUse::Input)
+    }
+
+    /// Syncs all results. Blocks.
+    pub(super) fn sync_results(&self) {
+        let all: Vec<_> = locked(&self.unsynced).keys().copied().collect();
+        for hash in all.iter().filter(|hash| !self.is_unsynced_input(hash)) {
+            // After a failure it stays marked.
+            drop(self.make_durable(hash));
+        }
     }
 
     /// Syncs a blob unless it is synced. Blocks only then.
@@ -85,7 +109,7 @@ mod tests {
 
     fn put(store: &Arc<BlobStore>, byte: u8, is_transient: bool) -> BlobHash {
         let mut writer = store.create(None).unwrap();
-        writer.is_transient = is_transient;
+        writer.transient = is_transient.then_some(TransientUse::Input);
         writer.write(&vec![byte; 3 * GROUP_BYTES]).unwrap();
         writer.finish().unwrap().hash
     }
@@ -104,6 +128,27 @@ mod tests {
         let store = open();
         assert_eq!(hashes.map(|hash| store.has(&hash)), [true, false, false, false]);
         assert_eq!(fs::read_dir(dir.path().join(MARKERS_DIR)).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_linked_result_outlasts_its_file_and_is_synced_later() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BlobStore::open(&dir.path().join("store"), StoreLimits::default(), Vec::new()).unwrap();
+        let (file, input) = (dir.path().join("result"), put(&store, 1, true));
+        for bytes in [0, 1, GROUP_BYTES, 2 * GROUP_BYTES + 1] {
+            fs::write(&file, vec![7; bytes]).unwrap();
+            assert!(store.create(None).unwrap().link(&file, |_| false).unwrap().is_none());
+            let mut writer = store.create(None).unwrap().link(&file, |_| true).unwrap().unwrap();
+            writer.transient = Some(TransientUse::Result);
+            let hash = writer.finish().unwrap().hash;
+            fs::remove_file(&file).unwrap();
+
+            assert_eq!(hash.0, *blake3::hash(&vec![7; bytes]).as_bytes());
+            assert_eq!(fs::read(store.path(&hash)).unwrap(), vec![7; bytes]);
+            assert!(store.is_unsynced(&hash) && !store.is_unsynced_input(&hash));
+            store.collect();
+            assert!(!store.is_unsynced(&hash) && store.is_unsynced(&input));
+        }
     }
 
     #[test]

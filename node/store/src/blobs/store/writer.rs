@@ -1,13 +1,14 @@
 //! Writes a blob whose hash is only known at the end. An unfinished blob leaves nothing behind.
 
-use super::{BlobError, BlobOrigin, BlobStore, RECENT, SpaceReservation, weight};
+use super::{BlobError, BlobOrigin, BlobStore, RECENT, SpaceReservation, TransientUse, weight};
 use crate::blobs::tree::{GROUP_BYTES, HashTreeBuilder};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
-use std::io::Write;
-use std::path::PathBuf;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
 
 /// A blob that is being written.
 #[derive(Debug)]
@@ -20,8 +21,8 @@ pub(in crate::blobs) struct BlobWriter {
     reserved: SpaceReservation,
     room: u64,
     placed: bool,
-    /// Its client has the original, so it need not survive a power cut.
-    pub(in crate::blobs) is_transient: bool,
+    /// Why it need not survive a power cut.
+    pub(in crate::blobs) transient: Option<TransientUse>,
 }
 
 impl BlobWriter {
@@ -41,8 +42,36 @@ impl BlobWriter {
             reserved,
             room,
             placed: false,
-            is_transient: false,
+            transient: None,
         })
+    }
+
+    /// Takes a file that nobody changes any more as the content, by a hard link. `None` if that is not possible, or if
+    /// `is_meant` rejects what the link leads to. Blocks.
+    pub(in crate::blobs) fn link(
+        mut self,
+        source: &Path,
+        is_meant: impl FnOnce(&Path) -> bool,
+    ) -> Result<Option<Self>, BlobError> {
+        let mode = self.file.metadata()?.permissions();
+        fs::remove_file(&self.path)?;
+        if fs::hard_link(source, &self.path).is_err() || !is_meant(&self.path) {
+            return Ok(None);
+        }
+
+        fs::set_permissions(&self.path, mode)?;
+        self.file = File::options().read(true).write(true).open(&self.path)?;
+        // A start takes the date for the blob's last use.
+        self.file.set_modified(SystemTime::now())?;
+        let bytes = self.file.metadata()?.len();
+        self.reserved.raise(weight(bytes), bytes)?;
+
+        self.group.reserve_exact(GROUP_BYTES);
+        while (&self.file).take(GROUP_BYTES as u64).read_to_end(&mut self.group)? > 0 {
+            self.builder.push(&self.group);
+            self.group.clear();
+        }
+        Ok(Some(self))
     }
 
     /// Adds bytes. Blocks.
@@ -101,8 +130,10 @@ impl BlobWriter {
         if is_here {
             self.store.make_durable(&blob.hash)?;
         } else {
-            let origin = if self.is_transient && self.store.mark_unsynced(blob)? {
-                BlobOrigin::Unsynced
+            let origin = if let Some(used_as) = self.transient
+                && self.store.mark_unsynced(blob, used_as)?
+            {
+                BlobOrigin::Unsynced(used_as)
             } else {
                 self.file.sync_all()?;
                 BlobOrigin::Original
