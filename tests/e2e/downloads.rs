@@ -22,6 +22,8 @@ struct ServerState {
     is_held: AtomicBool,
     /// The paths below `/flaky` work once this is set.
     is_mended: AtomicBool,
+    /// Changes all ETags, which the paths below `/flaky` lack.
+    is_changed: AtomicBool,
 }
 
 /// A web server. Paths with `large` in them have [`LARGE_BYTES`], and all others [`PROGRAM`].
@@ -61,15 +63,39 @@ fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
     let head: Vec<_> =
         BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let path = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
-    state.requests.lock().expect("no panic").push(path.to_owned());
+    let header =
+        |name: &str| head.iter().filter_map(|line| line.split_once(": ")).find(|it| it.0.eq_ignore_ascii_case(name));
+    let header = |name: &str| header(name).map(|(_, value)| value);
+    let tag = format!("\"{}\"", state.is_changed.load(Ordering::Relaxed));
+    let is_known = header("if-none-match") == Some(&tag);
+    state.requests.lock().expect("no panic").push(if is_known { format!("check {path}") } else { path.to_owned() });
+    if is_known && path != "/moved" {
+        return write!(stream, "HTTP/1.1 304 Not Modified\r\n\r\n");
+    }
+
     let is_mended = state.is_mended.load(Ordering::Relaxed);
-    let body =
-        if path.contains("large") { path.bytes().cycle().take(LARGE_BYTES).collect() } else { Vec::from(PROGRAM) };
+    let body = match path {
+        "/daily" | "/flaky/daily" => tag.clone().into_bytes(),
+        _ if path.contains("/echo") => format!("{path} {}", header("authorization").map_or(0, str::len)).into_bytes(),
+        _ if path.contains("large") => path.bytes().cycle().take(LARGE_BYTES).collect(),
+        _ => Vec::from(PROGRAM),
+    };
+    if path == "/broken/large" {
+        let start = header("range").and_then(|range| range[6..range.len() - 1].parse().ok()).unwrap_or(0);
+        let status = if start == 0 { 200 } else { 206 };
+        write!(stream, "HTTP/1.1 {status} OK\r\nETag: {tag}\r\nContent-Length: {}\r\n", LARGE_BYTES - start)?;
+        write!(stream, "Content-Range: bytes {start}-{}/{LARGE_BYTES}\r\n\r\n", LARGE_BYTES - 1)?;
+        return stream.write_all(&body[start..][..LARGE_BYTES / 10]);
+    }
+
     let status = match path {
         "/moved" => "302 Found\r\nLocation: /large",
         "/flaky/404" if !is_mended => "404 Not Found",
         "/flaky/503" if !is_mended => "503 Service Unavailable",
-        _ => "200 OK",
+        "/umlaut" => "302 Found\r\nLocation: /echo/größe",
+        "/busy" if !state.is_mended.swap(true, Ordering::Relaxed) => "429 Too Many Requests\r\nRetry-After: 1",
+        _ if path.starts_with("/flaky") => "200 OK",
+        _ => &format!("200 OK\r\nETag: {tag}"),
     };
     write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len())?;
     let (first, rest) = body.split_at(body.len() / 2);
@@ -216,7 +242,8 @@ fn only_a_device_whose_owner_allows_it_downloads() {
     assert_eq!(exec(&trio.nodes[0], &server.url("/a"), "./a").out, "ran\n");
     assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
     refusal(&trio, "/b");
-    assert_eq!(exec(&trio.nodes[1], &server.url("/a"), "./a").out, "ran\n");
+    let said = exec(&trio.nodes[1], &server.url("/a"), "./a");
+    assert!(said.out == "ran\n" && said.err.contains("using an earlier download"), "{said:?}");
     assert_eq!(server.count("/a"), 1);
 }
 
@@ -231,6 +258,61 @@ fn exec_without_a_node_downloads_without_a_permission_and_only_once() {
         let said = finish(exec, b"");
         assert_eq!((said.out.as_str(), server.count("/a")), ("ran\n", 1), "{said:?}");
     }
+}
+
+#[test]
+fn a_command_reads_what_curl_gets() {
+    rc_rig::needs!(Program("curl"));
+    let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access", "--http-allow", &server.address]);
+    node.start();
+    assert_eq!(exec(&node, &server.url("/busy"), "./busy").out, "ran\n");
+
+    let paths = ["/daily", "/flaky/daily", "/echo?at=12:30", "/echo?q=a:b", "/echo?q='%7e'+x", "/echo#top", "/umlaut"];
+    let login = format!("http://me:p%40ss@{}/echo", server.address);
+    for is_changed in [false, true] {
+        server.state.is_changed.store(is_changed, Ordering::Relaxed);
+        for url in paths.map(|path| server.url(path)).iter().chain([&login]) {
+            let curl = std::process::Command::new("curl").args(["-sL", url]).output().expect("curl runs");
+            // Escapes may have either case.
+            let expected = String::from_utf8_lossy(&curl.stdout).to_lowercase();
+            assert_eq!(exec(&node, url, "cat *").out.to_lowercase(), expected, "{url}");
+        }
+    }
+
+    let same = format!("yes /broken/large | tr -d '\\n' | head -c {LARGE_BYTES} | cmp - large");
+    assert_eq!((exec(&node, &server.url("/broken/large"), &same).code, server.count("/broken/large")), (0, 10));
+
+    assert_eq!(finish(node.command(&["secret", "set", "TOKEN"]), b"hunter2\n").code, 0);
+    assert_eq!(
+        exec(&node, &server.url("/echo#secret=TOKEN"), "cat *").out,
+        format!("/echo {}", "Bearer hunter2".len())
+    );
+
+    ["a", "b", "c"].iter().for_each(|name| std::fs::write(dir.path().join(name), "").expect("a file"));
+    let mut map = node.command(&["map", "-j1", "--data", &server.url("/daily"), "cat daily {}", "a", "b", "c"]);
+    map.current_dir(dir.path());
+    assert_eq!((finish(map, b"").out, server.count("check /daily")), ("\"true\"".repeat(3), 1));
+}
+
+#[test]
+fn a_download_takes_the_proxy_of_the_owner_only_to_allowed_addresses() {
+    let (proxy, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    let fetch = |url: &str| {
+        let mut exec =
+            device(&dir, "attic", &[]).command(&["exec", "--max-retries=0", "--data", url, "--", "cat", "echo"]);
+        exec.envs([
+            ("RC_NODE_NO_MDNS", "true"),
+            ("RC_NODE_LISTEN", "127.0.0.1:0"),
+            ("RC_NODE_HTTP_ALLOW", "127.0.0.2"),
+        ]);
+        exec.envs(["HTTP_PROXY", "HTTPS_PROXY"].map(|name| (name, proxy.url("")))).env("NO_PROXY", "");
+        finish(exec, b"")
+    };
+    assert_eq!(fetch("http://127.0.0.2:9/echo").out, "http://127.0.0.2:9/echo 0");
+    assert!(fetch("https://127.0.0.2:9/echo").err.contains("with TLS"));
+    assert_eq!(proxy.count("127.0.0.2:9"), 1);
+    assert!(fetch("http://127.0.0.3:9/echo").err.contains("--http-allow"));
 }
 
 /// Submits tasks with one URL to a cluster whose second device has an earlier release.

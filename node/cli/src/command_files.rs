@@ -64,10 +64,11 @@ impl CommandFlags {
     /// The spec without its standard input. `input` reads a value of `--in` or `--data`, and gets the flag's name.
     pub(crate) fn spec(
         &self,
+        command: &str,
         input: impl Fn(&OsStr, &str) -> Result<NamedInput, FilesError>,
     ) -> Result<CommandSpec, CliError> {
         let data = |text: &OsStr| match text.to_str().filter(|word| DataEntry::is_url(word)) {
-            Some(url) => DataSpec::of_url(url),
+            Some(url) => DataSpec::of_url(url, command),
             None => input(text, "--data").map(DataSpec::Local),
         };
         let env: Vec<_> = self.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
@@ -119,7 +120,7 @@ pub(crate) fn unsent_notice(path: &Path) -> String {
 impl CommandFiles {
     /// Checks the files that the flags name; nothing is sent yet.
     pub(crate) fn open(flags: &CommandFlags, naming: InputNaming) -> Result<Self, CliError> {
-        let mut spec = flags.spec(|text, flag| Ok(NamedInput::new(text, input_name(text, flag)?)))?;
+        let mut spec = flags.spec(&naming.command, |text, flag| Ok(NamedInput::new(text, input_name(text, flag)?)))?;
         let mut stager =
             InputStager::new(SendOptions { is_confirmed: flags.yes, is_keyed: naming.is_keyed, keeps_links: false });
         spec.stdin = flags.stdin.as_ref().map(|path| stager.read_stdin(path.as_ref())).transpose()?;

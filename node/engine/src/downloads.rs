@@ -4,23 +4,24 @@
 //! A device that needs a URL asks all connected devices for their [`DownloadState`]. It takes the blob of one that has
 //! it, or follows one that is downloading it. Otherwise it downloads, so the data arrives where it is needed. Two devices
 //! never both decide that: each claims the URL before it asks, and the one with the higher id withdraws (the one-bit
-//! mutual exclusion of Burns and Lamport). A device that may not download asks the others to, one by one.
+//! mutual exclusion of Burns and Lamport). A device that may not download asks the others to, one by one. A copy from
+//! before the task counts only after the server has confirmed it, which is a download without a body.
 
 mod index;
 mod wire;
 
 pub use wire::fuzz_decode;
-pub(crate) use wire::{DownloadError, DownloadProgress};
+pub(crate) use wire::{DownloadError, DownloadProgress, UrlContent, WantedUrl};
 
 use futures_util::future::join_all;
 use index::DownloadIndex;
-use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::{boxed, clock};
 use rc_node_device::policy::PolicyHandle;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_runner::download::UrlOpener;
 use rc_node_store::blobs::{BlobError, BlobService};
-use rc_scheduler::{BlobRef, DeviceId};
+use rc_scheduler::DeviceId;
 use std::collections::HashMap;
 use std::io;
 use std::path::PathBuf;
@@ -37,7 +38,7 @@ const ASK_PAUSE: Duration = Duration::from_millis(100);
 const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
 /// The blob of a URL, on this device or on a connected one.
-type Located = Result<BlobRef, DownloadError>;
+type Located = Result<UrlContent, DownloadError>;
 
 /// The owner's permission to download.
 #[derive(Clone)]
@@ -85,16 +86,30 @@ impl DownloadService {
     }
 
     /// The content of a URL, if it is on this disk.
-    fn here(&self, url: &str) -> Option<BlobRef> {
-        let hash = locked(&self.0.index).get(url)?;
-        self.0.blobs.here(&hash)
+    fn here(&self, url: &str) -> Option<UrlContent> {
+        let content = locked(&self.0.index).get(url)?;
+        Some(UrlContent { blob: self.0.blobs.here(&content.blob.hash)?, ..content })
+    }
+
+    /// The latest content that this device or one of the `others` has.
+    fn newest(&self, url: &str, others: &[(DeviceId, DownloadState)]) -> Option<UrlContent> {
+        let theirs = others.iter().filter_map(|(_, state)| match state {
+            DownloadState::Ended(located) => located.clone().ok(),
+            _ => None,
+        });
+        theirs.chain(self.here(url)).max_by_key(|content| (content.checked_ms, content.validator.is_some()))
+    }
+
+    /// The latest content on any connected device, however old it is.
+    pub(crate) async fn last_copy(&self, wanted: &WantedUrl) -> Option<UrlContent> {
+        self.newest(&wanted.url, &self.look(&WantedUrl { since_ms: 0, ..wanted.clone() }).await)
     }
 
     /// Notes that the content of a URL is on this disk, so that other devices can get it here.
-    pub(crate) async fn remember(&self, url: &str, blob: BlobRef) {
-        if locked(&self.0.index).get(url) != Some(blob.hash) {
+    pub(crate) async fn remember(&self, url: &str, content: UrlContent) {
+        if locked(&self.0.index).get(url).as_ref() != Some(&content) {
             let (inner, url) = (Arc::clone(&self.0), url.to_owned());
-            let note = move || locked(&inner.index).insert(&url, blob.hash, &|hash| inner.blobs.is_whole(hash));
+            let note = move || locked(&inner.index).insert(&url, &content, &|hash| inner.blobs.is_whole(hash));
             // An error means that the node stops.
             drop(tokio::task::spawn_blocking(note).await);
         }
@@ -104,14 +119,15 @@ impl DownloadService {
     /// for it any more. Notes the devices that answered that they cannot download.
     pub(crate) async fn locate(
         &self,
-        url: &str,
+        wanted: &WantedUrl,
         report: &(dyn Fn(DownloadProgress) + Sync),
         unable: &mut Vec<DeviceId>,
     ) -> Located {
-        if let Some(blob) = self.here(url) {
-            return Ok(blob);
+        let url = &wanted.url;
+        if let Some(content) = self.here(url).filter(|content| wanted.accepts(content)) {
+            return Ok(content);
         }
-        let mut state = self.search(url);
+        let mut state = self.search(wanted);
         let own = loop {
             match next_state(&mut state).await {
                 DownloadState::Ended(located) => break located,
@@ -119,7 +135,11 @@ impl DownloadService {
             }
         };
         let mut error = match own {
-            Err(error) if error.class == ErrorClass::PermissionDenied => error,
+            Err(error) if error == DownloadError::not_permitted() && wanted.token.is_some() => {
+                let message = "a device needs the secret and --allow command,network_access for that".to_owned();
+                return Err(DownloadError::new(ErrorClass::UnsupportedOperation, message));
+            }
+            Err(error) if error.class == ErrorClass::PermissionDenied && wanted.token.is_none() => error,
             own => return own,
         };
         // All devices try the others in the same order, which differs from URL to URL.
@@ -128,7 +148,7 @@ impl DownloadService {
             *blake3::Hasher::new().update(url.as_bytes()).update(&peer.0).finalize().as_bytes()
         });
         for peer in peers {
-            match self.follow(peer, url, DownloadAction::Start, report).await {
+            match self.follow(peer, wanted, DownloadAction::Start, report).await {
                 Some(Err(other)) if other.is_of_device() => {
                     unable.push(peer);
                     // A device that has tried knows more than one that may not.
@@ -142,28 +162,28 @@ impl DownloadService {
     }
 
     /// Joins this device's search for a URL, or starts it.
-    fn search(&self, url: &str) -> watch::Receiver<DownloadState> {
+    fn search(&self, wanted: &WantedUrl) -> watch::Receiver<DownloadState> {
         let mut searches = locked(&self.0.searches);
-        if let Some(state) = searches.get(url) {
+        if let Some(state) = searches.get(&wanted.url) {
             return state.subscribe();
         }
         let (state, waiter) = watch::channel(DownloadState::Idle);
-        searches.insert(url.to_owned(), state.clone());
-        let (downloads, url) = (self.clone(), url.to_owned());
+        searches.insert(wanted.url.clone(), state.clone());
+        let (downloads, wanted) = (self.clone(), wanted.clone());
         boxed::spawn(async move {
             let unwanted = async {
                 loop {
                     state.closed().await;
                     let mut searches = locked(&downloads.0.searches);
                     if state.is_closed() {
-                        break drop(searches.remove(&url));
+                        break drop(searches.remove(&wanted.url));
                     }
                 }
             };
             tokio::select! {
                 () = unwanted => {}
-                located = downloads.find_or_download(&url, &state) => {
-                    locked(&downloads.0.searches).remove(&url);
+                located = downloads.find_or_download(&wanted, &state) => {
+                    locked(&downloads.0.searches).remove(&wanted.url);
                     state.send_replace(DownloadState::Ended(located));
                 }
             }
@@ -171,7 +191,7 @@ impl DownloadService {
         waiter
     }
 
-    async fn find_or_download(&self, url: &str, state: &watch::Sender<DownloadState>) -> Located {
+    async fn find_or_download(&self, wanted: &WantedUrl, state: &watch::Sender<DownloadState>) -> Located {
         // Waiters look at the state periodically, so a change need not wake them.
         let set = |new| {
             state.send_if_modified(|old| {
@@ -182,28 +202,28 @@ impl DownloadService {
         let mut claims = self.0.permit.is_some();
         loop {
             set(if claims { DownloadState::Claiming } else { DownloadState::Idle });
-            if let Some(blob) = self.here(url) {
-                return Ok(blob);
+            let others = self.look(wanted).await;
+            let newest = self.newest(&wanted.url, &others);
+            if let Some(content) = newest.clone().filter(|content| wanted.accepts(content)) {
+                return Ok(content);
             }
-            let others = self.look(url).await;
-            let with = |wanted: fn(&DownloadState) -> bool| others.iter().find(|(_, state)| wanted(state));
-            if let Some((_, DownloadState::Ended(located))) = with(|state| matches!(state, DownloadState::Ended(Ok(_))))
-            {
-                return located.clone();
-            }
+
+            let with = |is_meant: fn(&DownloadState) -> bool| others.iter().find(|(_, state)| is_meant(state));
             let running = with(|state| matches!(state, DownloadState::Running(_)));
             match (running, with(|state| matches!(state, DownloadState::Claiming)), &self.0.permit) {
                 (Some((peer, _)), ..) => {
                     set(DownloadState::Idle);
                     let report = |progress| set(DownloadState::Following(progress));
-                    match self.follow(*peer, url, DownloadAction::Follow, &report).await {
+                    match self.follow(*peer, wanted, DownloadAction::Follow, &report).await {
                         Some(located) if !located.as_ref().is_err_and(DownloadError::is_of_device) => return located,
                         _ => claims = false,
                     }
                 }
                 (None, Some((lowest, _)), permit) => claims = permit.is_some() && self.0.me < *lowest,
                 (None, None, Some(permit)) if claims => {
-                    return self.download(permit, url, &|progress| set(DownloadState::Running(progress))).await;
+                    return self
+                        .download(permit, wanted, newest, &|progress| set(DownloadState::Running(progress)))
+                        .await;
                 }
                 (None, None, Some(_)) => claims = true,
                 (None, None, None) => return Err(DownloadError::not_permitted()),
@@ -216,12 +236,21 @@ impl DownloadService {
     async fn download(
         &self,
         permit: &DownloadPermit,
-        url: &str,
+        wanted: &WantedUrl,
+        known: Option<UrlContent>,
         report: &(dyn Fn(DownloadProgress) + Sync),
     ) -> Located {
         let mut progress = DownloadProgress::default();
         report(progress);
-        let body = permit.opener.open(url).await.map_err(|error| DownloadError::of(&error))?;
+        let validator = known.as_ref().and_then(|known| known.validator.as_deref());
+        let opened = permit.opener.open(&wanted.url, wanted.token.as_deref(), validator).await;
+        let Some(body) = opened.map_err(|error| DownloadError::of(&error))? else {
+            let known = known.expect("only a validator can be confirmed");
+            let content = UrlContent { checked_ms: clock::now().wall_ms, ..known };
+            self.remember(&wanted.url, content.clone()).await;
+            return Ok(content);
+        };
+
         progress.bytes = body.bytes;
         let content = InspectReader::new(body.content, |part| {
             progress.bytes_done += part.len() as u64;
@@ -229,18 +258,20 @@ impl DownloadService {
         });
         let blob = self.0.blobs.put(content, body.bytes, self.0.blobs.bytes_max()).await.map_err(|error| {
             let cause = if let BlobError::Io(error) = &error { error.get_ref() } else { None };
-            let own = || DownloadError { class: ErrorClass::ResourceExhausted, message: error.to_string() };
-            cause.and_then(|cause| cause.downcast_ref::<TaskError>()).map_or_else(own, DownloadError::of)
+            let own = || DownloadError::new(ErrorClass::ResourceExhausted, error.to_string());
+            let error = cause.and_then(|cause| cause.downcast_ref::<TaskError>()).map_or_else(own, DownloadError::of);
+            DownloadError { has_begun: true, ..error }
         })?;
         tracing::info!(blob = %blob.hash, bytes = blob.bytes, "downloaded the data of a task");
-        self.remember(url, blob).await;
-        Ok(blob)
+        let content = UrlContent { blob, checked_ms: clock::now().wall_ms, validator: body.validator };
+        self.remember(&wanted.url, content.clone()).await;
+        Ok(content)
     }
 
     /// The states of the connected devices that answer, in the order of their ids. Older versions do not answer.
-    async fn look(&self, url: &str) -> Vec<(DeviceId, DownloadState)> {
+    async fn look(&self, wanted: &WantedUrl) -> Vec<(DeviceId, DownloadState)> {
         let ask = |peer| async move {
-            let mut stream = StateStream::ask(&*self.0.network, peer, url, DownloadAction::Look).await.ok()?;
+            let mut stream = StateStream::ask(&*self.0.network, peer, wanted, DownloadAction::Look).await.ok()?;
             Some((peer, stream.next().await.ok()?))
         };
         let mut peers = self.0.network.linked();
@@ -252,11 +283,11 @@ impl DownloadService {
     async fn follow(
         &self,
         peer: DeviceId,
-        url: &str,
+        wanted: &WantedUrl,
         action: DownloadAction,
         report: &(dyn Fn(DownloadProgress) + Sync),
     ) -> Option<Located> {
-        let mut stream = StateStream::ask(&*self.0.network, peer, url, action).await.ok()?;
+        let mut stream = StateStream::ask(&*self.0.network, peer, wanted, action).await.ok()?;
         loop {
             match stream.next().await.ok()? {
                 DownloadState::Ended(located) => return Some(located),
@@ -274,20 +305,21 @@ impl DownloadService {
     }
 
     async fn answer(&self, stream: Box<dyn PeerStream>, may_submit: bool) -> io::Result<()> {
-        let (mut stream, url, action) = StateStream::accept(stream).await?;
+        let (mut stream, wanted, action) = StateStream::accept(stream).await?;
         // Read before the list of downloads, which gets its entry before the search ends.
-        let search = locked(&self.0.searches).get(&url).map(watch::Sender::subscribe);
-        if let Some(blob) = self.here(&url) {
-            return stream.send(&DownloadState::Ended(Ok(blob))).await;
+        let search = locked(&self.0.searches).get(&wanted.url).map(watch::Sender::subscribe);
+        let state = search.as_ref().map_or(DownloadState::Idle, |search| search.borrow().clone());
+        // The device that asks can have an old copy confirmed.
+        let is_idle_look = matches!((action, &state), (DownloadAction::Look, DownloadState::Idle));
+        if let Some(content) = self.here(&wanted.url).filter(|content| is_idle_look || wanted.accepts(content)) {
+            return stream.send(&DownloadState::Ended(Ok(content))).await;
         }
+
         let mut search = match (action, search) {
-            (DownloadAction::Look, search) => {
-                let state = search.map_or(DownloadState::Idle, |search| search.borrow().clone());
-                return stream.send(&state).await;
-            }
+            (DownloadAction::Look, _) => return stream.send(&state).await,
             (DownloadAction::Follow, Some(search)) => search,
             (DownloadAction::Follow, None) => return Ok(()),
-            (DownloadAction::Start, _) if may_submit && self.works_for_others().await => self.search(&url),
+            (DownloadAction::Start, _) if may_submit && self.works_for_others().await => self.search(&wanted),
             (DownloadAction::Start, _) => {
                 return stream.send(&DownloadState::Ended(Err(DownloadError::not_permitted()))).await;
             }
@@ -314,7 +346,7 @@ async fn next_state(search: &mut watch::Receiver<DownloadState>) -> DownloadStat
     let state = search.borrow().clone();
     if is_lost && !matches!(state, DownloadState::Ended(_)) {
         let message = "the node is stopping".to_owned();
-        return DownloadState::Ended(Err(DownloadError { class: ErrorClass::Preempted, message }));
+        return DownloadState::Ended(Err(DownloadError::new(ErrorClass::Preempted, message)));
     }
     state
 }

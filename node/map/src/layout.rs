@@ -189,11 +189,11 @@ impl JobLayout {
             });
         let (mut urls, mut seen) = (filled(&flags.urls), BTreeSet::new());
         urls.retain(|url| seen.insert(url.clone()));
-        let urls = urls.iter().map(|url| DataEntry::of_url(&url.to_string_lossy())).collect();
         let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, indexes, listed, misleading, outs) = Default::default();
         let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));
+        let urls = urls.iter().map(|url| DataEntry::of_url_for(&url.to_string_lossy(), &command)).collect();
         let variable = |text: &OsString| {
             text.to_string_lossy().split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
         };

@@ -15,6 +15,9 @@ pub const SECRETS_CAPABILITY: &str = "secrets";
 /// The capability of a device that makes and restores checkpoints.
 pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
 
+/// The capability of a device that installs projects and builds for GPUs, and downloads with a login.
+pub const PROJECTS_CAPABILITY: &str = "projects";
+
 /// Fields of a command's payload, each with the capability that it requires.
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
@@ -28,6 +31,7 @@ pub fn all() -> impl Iterator<Item = &'static str> {
     FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([
         Capacity::DATA_CAPABILITY,
         Capacity::LANES_CAPABILITY,
+        PROJECTS_CAPABILITY,
         SERVICES_CAPABILITY,
     ])
 }
@@ -56,6 +60,12 @@ pub fn is_capability(permission: &str) -> bool {
 pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     let needs_data = crate::conventions::needs_data_capability(task_type, payload);
     let mut required = Vec::from_iter(needs_data.then_some(Capacity::DATA_CAPABILITY));
+    if needs_data && mentions(payload, b"\"url\"") {
+        let data = CommandPayload::decode(payload).data.read().unwrap_or_default();
+        let mut urls = data.iter().filter_map(|entry| entry.url.as_deref());
+        required.extend(urls.any(crate::data_entry::has_later_parts).then_some(PROJECTS_CAPABILITY));
+    }
+
     // An escape may spell a field's name in another way.
     let may_have = || FIELD_CAPABILITIES.iter().any(|(field, _)| mentions(payload, field.as_bytes()));
     if task_type == CommandPayload::TASK_TYPE && (may_have() || mentions(payload, b"\\u00")) {

@@ -130,16 +130,21 @@ impl<'a> CommandPayload<'a> {
         json.and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
     }
 
-    /// Adds the details to `env`, unless that is not an object: it may be a placeholder.
+    /// Adds the details to `env`.
     pub fn set_details(&mut self, details: &InputDetails) {
+        // A `Value` sorts the fields.
+        self.add_variable(DETAILS_VARIABLE, serde_json::json!(details).to_string());
+    }
+
+    /// Sets a variable, unless `env` is not an object: it may be a placeholder.
+    pub fn add_variable(&mut self, name: &str, value: String) {
         let env = match &self.env {
             LazyField::Unset => Some(CommandEnvironment::new()),
             LazyField::Json(_) => self.env.read_as::<Option<_>>().map(Option::unwrap_or_default),
             LazyField::Value(env) => Some(env.clone()),
         };
         if let Some(mut env) = env {
-            // A `Value` sorts the fields.
-            env.insert(DETAILS_VARIABLE.to_owned(), LazyField::Value(serde_json::json!(details).to_string()));
+            env.insert(name.to_owned(), LazyField::Value(value));
             self.env.set(env);
         }
     }

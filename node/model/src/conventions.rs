@@ -165,6 +165,14 @@ pub const MEMORY_VARIABLE: &str = "RC_MEMORY";
 /// Tells the runner that a `map` on this device waits for the results, and syncs them itself. Commands do not see it.
 #[doc(hidden)]
 pub const LOCAL_MAP_VARIABLE: &str = "RC_LOCAL_MAP";
+
+/// The label with the start of a task's job, in milliseconds since 1970. Its tasks share one check of each URL.
+#[doc(hidden)]
+pub const BEGAN_LABEL: &str = "job_began";
+
+/// The variable of a payload with lines that the runner writes to the command's standard error.
+#[doc(hidden)]
+pub const NOTICE_VARIABLE: &str = "RCNODE_NOTICE";
 /// The label of a task that starts when those in its `after` have ended in any way, with the number of its lane.
 #[doc(hidden)]
 pub const LANE_LABEL: &str = "rc-lane";

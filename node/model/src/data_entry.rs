@@ -1,6 +1,7 @@
 //! An entry of a command's `data` as it is written: read-only input that stays on the device. Does not check it.
 
 use percent_encoding::percent_decode_str;
+use rc_node_base::shell::paths::mentions;
 use serde::{Deserialize, Serialize};
 
 /// A file or a directory that is a blob, or a file at a URL. The fields stay in alphabetical order: their bytes are
@@ -37,23 +38,79 @@ impl DataEntry {
 
     /// Reads `URL` or `URL:NAME`. Without a name, the path is the last part of the URL's path, which may be empty.
     pub fn of_url(word: &str) -> Self {
-        let host_at = word.find("://").map_or(0, |at| at + 3);
-        let path_at = word[host_at..].find(['/', '?', '#']).map_or(word.len(), |at| host_at + at);
-        let is_name = |name: &str| !name.is_empty() && !name.starts_with('/') && !name.contains(['?', '&', '=', '#']);
-        let (url, path) = match word.rsplit_once(':').filter(|(url, name)| url.len() > path_at && is_name(name)) {
-            Some((url, name)) => (url, name.to_owned()),
-            None => {
-                let last = word[path_at..].split(['?', '#']).next().and_then(|path| path.rsplit('/').next());
-                (word, percent_decode_str(last.unwrap_or_default()).decode_utf8_lossy().replace('/', "%2F"))
+        Self::of_url_for(word, "")
+    }
+
+    /// The same with the text of the command, which tells whether a colon belongs to the URL.
+    #[doc(hidden)]
+    pub fn of_url_for(word: &str, command: &str) -> Self {
+        let path_at = path_start(word);
+        let last = word[path_at..].split(['?', '#']).next().and_then(|path| path.rsplit('/').next());
+        let last = percent_decode_str(last.unwrap_or_default()).decode_utf8_lossy().replace('/', "%2F");
+
+        let is_named = |name: &str| !name.is_empty() && mentions(command, name).next().is_some();
+        let is_name = |(url, name): &(&str, &str)| {
+            if url.len() <= path_at || name.is_empty() || name.starts_with('/') || name.contains(['?', '&', '=', '#']) {
+                return false;
+            }
+            // As in `12:30`, and in `?q=lang:rust`.
+            let is_time = url.ends_with(|c: char| c.is_ascii_digit()) && name.starts_with(|c: char| c.is_ascii_digit());
+            let is_value = url.contains('?') && !name.contains(['.', '/']) && !command.is_empty();
+            match (is_named(name), is_named(&last)) {
+                _ if url.contains('#') => true,
+                (true, is_last_named) => !(is_last_named && (is_time || last.contains(':'))),
+                (false, is_last_named) => !is_last_named && !is_time && !is_value,
             }
         };
-        Self { path, url: Some(url.to_owned()), ..Self::default() }
+        let (url, path) = word.rsplit_once(':').filter(is_name).unwrap_or((word, &last));
+        Self { path: path.to_owned(), url: Some(url.to_owned()), ..Self::default() }
     }
+}
+
+/// The place after the host of a URL.
+pub(crate) fn path_start(url: &str) -> usize {
+    let host_at = url.find("://").map_or(0, |at| at + 3);
+    url[host_at..].find(['/', '?', '#']).map_or(url.len(), |at| host_at + at)
+}
+
+/// The value of `sha256` or `secret` in the fragment of a URL.
+pub fn url_setting<'a>(url: &'a str, name: &str) -> Option<&'a str> {
+    url.split_once('#')?.1.split(['&', ':']).find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// A URL for messages.
+pub fn without_login(url: &str) -> String {
+    match url.split_once("://").zip(url[..path_start(url)].rfind('@')) {
+        Some(((scheme, _), at)) => format!("{scheme}://{}", &url[at + 1..]),
+        None => url.to_owned(),
+    }
+}
+
+/// Whether version 0.2.0 would refuse a URL.
+pub(crate) fn has_later_parts(url: &str) -> bool {
+    let fragment = url.split_once('#').map(|(_, fragment)| fragment);
+    without_login(url) != url || fragment.is_some_and(|it| !it.starts_with("sha256=") || it.contains('&'))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_colon_stays_in_the_url_unless_it_can_be_meant_to_begin_a_name() {
+        for (rest, command, url, name) in [
+            ("a.csv?from=2026-01-01T12:30:00Z", "", "a.csv?from=2026-01-01T12:30:00Z", "a.csv"),
+            ("a.csv?at=12:30", "head -n 30 a.csv", "a.csv?at=12:30", "a.csv"),
+            ("tq?tqx=out:csv", "python3 a.py", "tq?tqx=out:csv", "tq"),
+            ("File:a.jpg", "file File:a.jpg", "File:a.jpg", "File:a.jpg"),
+            ("get?id=7:m", "wc m", "get?id=7", "m"),
+            ("get?id=7:1.bin", "wc 1.bin", "get?id=7", "1.bin"),
+            ("get?id=7:m.bin", "python3 a.py", "get?id=7", "m.bin"),
+        ] {
+            let entry = DataEntry::of_url_for(&format!("http://example.org/{rest}"), command);
+            assert_eq!((entry.url.unwrap(), &*entry.path), (format!("http://example.org/{url}"), name));
+        }
+    }
 
     #[test]
     fn a_url_is_told_from_its_name() {

@@ -10,6 +10,8 @@ use tokio::io::AsyncRead;
 pub struct DownloadBody {
     /// The length that the server has announced.
     pub bytes: Option<u64>,
+    /// The `ETag` or the date by which the server tells this content from others.
+    pub validator: Option<String>,
     /// Ends without an error only if the content is whole and matches its pin. Its errors hold a [`TaskError`].
     pub content: Pin<Box<dyn AsyncRead + Send>>,
 }
@@ -17,9 +19,14 @@ pub struct DownloadBody {
 /// Requests URLs.
 #[async_trait]
 pub trait UrlOpener: Send + Sync {
-    /// Requests `URL` or `URL#sha256=HASH`.
+    /// Requests the `url` of an entry, with the value of its secret. `None` if its validator is still the `known` one.
     ///
     /// # Errors
     /// The address is not allowed or cannot be reached, or the server does not answer with the content.
-    async fn open(&self, url: &str) -> Result<DownloadBody, TaskError>;
+    async fn open(
+        &self,
+        url: &str,
+        token: Option<&[u8]>,
+        known: Option<&str>,
+    ) -> Result<Option<DownloadBody>, TaskError>;
 }

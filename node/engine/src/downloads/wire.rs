@@ -28,8 +28,40 @@ pub(super) enum DownloadAction {
 
 #[derive(Serialize, Deserialize)]
 struct DownloadRequest {
-    url: String,
+    #[serde(flatten)]
+    wanted: WantedUrl,
     action: DownloadAction,
+}
+
+/// A URL whose content somebody needs.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct WantedUrl {
+    pub(crate) url: String,
+    /// The server must have confirmed the content since this time, in milliseconds since 1970; 0 if any copy does.
+    #[serde(default)]
+    pub(crate) since_ms: u64,
+    /// The value of its secret, which stays on this device.
+    #[serde(skip)]
+    pub(crate) token: Option<Vec<u8>>,
+}
+
+/// The content that a URL has had. Version 0.2.0 knows only the blob.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UrlContent {
+    #[serde(flatten)]
+    pub(crate) blob: BlobRef,
+    /// When the server last sent or confirmed it.
+    #[serde(default)]
+    pub(super) checked_ms: u64,
+    pub(super) validator: Option<String>,
+}
+
+impl WantedUrl {
+    pub(super) fn accepts(&self, content: &UrlContent) -> bool {
+        // A check by a clock that is far ahead would count for too long.
+        let latest_ms = rc_node_base::clock::now().wall_ms + 60_000;
+        self.since_ms == 0 || (self.since_ms..latest_ms).contains(&content.checked_ms)
+    }
 }
 
 /// The part of a download that has arrived.
@@ -52,7 +84,7 @@ pub(super) enum DownloadState {
     Running(DownloadProgress),
     /// It waits for the download of another device.
     Following(DownloadProgress),
-    Ended(Result<BlobRef, DownloadError>),
+    Ended(Result<UrlContent, DownloadError>),
 }
 
 impl DownloadState {
@@ -69,22 +101,40 @@ impl DownloadState {
 pub(crate) struct DownloadError {
     pub(crate) class: ErrorClass,
     pub(crate) message: String,
+    /// The server has begun to send, so an earlier copy is likely to be outdated.
+    #[serde(default)]
+    pub(crate) has_begun: bool,
 }
 
 impl DownloadError {
+    pub(crate) const fn new(class: ErrorClass, message: String) -> Self {
+        Self { class, message, has_begun: false }
+    }
+
     pub(super) fn of(error: &TaskError) -> Self {
-        Self { class: error.class, message: error.message.clone() }
+        Self::new(error.class, error.message.clone())
     }
 
     pub(super) fn not_permitted() -> Self {
         let message = "no device that is online and works now may download for this task; \
                        start one with --allow command,network_access or --allow http_request";
-        Self { class: ErrorClass::PermissionDenied, message: message.to_owned() }
+        Self::new(ErrorClass::PermissionDenied, message.to_owned())
+    }
+
+    /// Whether nobody could ask the server.
+    pub(crate) const fn is_unanswered(&self) -> bool {
+        !self.has_begun && matches!(self.class, ErrorClass::NetworkError | ErrorClass::PermissionDenied)
     }
 
     /// Whether the device is the cause, so that another one may succeed.
     pub(crate) const fn is_of_device(&self) -> bool {
-        matches!(self.class, ErrorClass::PermissionDenied | ErrorClass::ResourceExhausted | ErrorClass::Preempted)
+        matches!(
+            self.class,
+            ErrorClass::PermissionDenied
+                | ErrorClass::ResourceExhausted
+                | ErrorClass::Preempted
+                | ErrorClass::UnsupportedOperation
+        )
     }
 }
 
@@ -95,11 +145,11 @@ impl StateStream {
     pub(super) async fn ask(
         network: &dyn PeerNetwork,
         peer: DeviceId,
-        url: &str,
+        wanted: &WantedUrl,
         action: DownloadAction,
     ) -> io::Result<Self> {
         let mut request = Vec::new();
-        FRAME.append(&mut request, &serde_json::to_vec(&DownloadRequest { url: url.to_owned(), action })?)?;
+        FRAME.append(&mut request, &serde_json::to_vec(&DownloadRequest { wanted: wanted.clone(), action })?)?;
         within(FRAME_TIME_MAX, async {
             let mut stream = network.open(peer).await?;
             StreamKind::Downloads.begin(&mut stream, &request).await?;
@@ -108,9 +158,9 @@ impl StateStream {
         .await
     }
 
-    pub(super) async fn accept(mut stream: Box<dyn PeerStream>) -> io::Result<(Self, String, DownloadAction)> {
-        let DownloadRequest { url, action } = within(FRAME_TIME_MAX, FRAME.read_json(&mut stream)).await?;
-        Ok((Self(stream), url, action))
+    pub(super) async fn accept(mut stream: Box<dyn PeerStream>) -> io::Result<(Self, WantedUrl, DownloadAction)> {
+        let DownloadRequest { wanted, action } = within(FRAME_TIME_MAX, FRAME.read_json(&mut stream)).await?;
+        Ok((Self(stream), wanted, action))
     }
 
     pub(super) async fn next(&mut self) -> io::Result<DownloadState> {
@@ -126,6 +176,6 @@ impl StateStream {
 /// Entry point for the fuzz targets: reads a request and a state.
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     let request: DownloadRequest = FRAME.read_json(stream).await?;
-    drop(rc_node_model::data_entry::DataEntry::of_url(&request.url));
+    drop(rc_node_model::data_entry::DataEntry::of_url(&request.wanted.url));
     FRAME.read_json::<DownloadState, _>(stream).await.map(drop)
 }

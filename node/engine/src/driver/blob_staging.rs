@@ -128,7 +128,7 @@ impl BlobStaging {
     }
 
     /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
-    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool) {
+    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, since_ms: u64) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell, kept) = (self.blobs.clone(), self.tell.clone(), self.kept.clone());
         let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
@@ -151,11 +151,17 @@ impl BlobStaging {
                 };
                 drop(tell.send(StagingEvent::Transfer { task, epoch, text }));
             };
-            let urls = UrlTransfers { blobs: &blobs, downloads: &downloads, current: &current, progress: &progress };
+            let urls = UrlTransfers {
+                blobs: &blobs,
+                downloads: &downloads,
+                vault: &secrets.vault,
+                since_ms,
+                current: &current,
+                progress: &progress,
+            };
             let all = async {
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
-                let payload =
-                    urls.resolved(&start.spec.task_type, payload(&blobs, &secrets, &start, &current).await?).await?;
+                let payload = urls.resolved(&start.spec, payload(&blobs, &secrets, &start, &current).await?).await?;
                 if has_checkpoints(&start.spec) {
                     checkpoints.prepare(task, epoch.0, is_first, &current).await.map_err(PayloadError::Blob)?;
                 }

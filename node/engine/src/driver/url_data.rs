@@ -3,13 +3,22 @@
 use super::attempts;
 use super::blob_staging::{failed, waiting_for};
 use super::placeholders::PayloadError;
-use crate::downloads::{DownloadError, DownloadProgress, DownloadService};
+use crate::downloads::{DownloadError, DownloadProgress, DownloadService, WantedUrl};
+use crate::secrets::ApprovalError;
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::{BEGAN_LABEL, NOTICE_VARIABLE};
+use rc_node_model::data_entry::{url_setting, without_login};
 use rc_node_model::handler::TaskPermission;
+use rc_node_model::secrets::TaskApproval;
 use rc_node_model::task_error::ErrorClass;
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_secrets::SecretVault;
 use rc_node_store::blobs::{BlobError, BlobService, FetchError, PinGuard};
-use rc_scheduler::{AttemptOutcome, BlobHash, BlobRef, Capacity, DeviceFault, DeviceId, DeviceRecord, SchedulerView};
+use rc_scheduler::{
+    AttemptOutcome, BlobHash, Capacity, DeviceFault, DeviceId, DeviceRecord, SchedulerView, StartAttempt, TaskSpec,
+};
+use std::fmt::Write;
 use tokio::sync::watch;
 
 /// Times that a URL is located, if the devices that had it are gone each time before it has arrived here.
@@ -19,59 +28,99 @@ const ROUNDS_MAX: usize = 3;
 pub(super) struct UrlTransfers<'a> {
     pub(super) blobs: &'a BlobService,
     pub(super) downloads: &'a DownloadService,
+    pub(super) vault: &'a SecretVault,
+    /// See [`job_began_ms`].
+    pub(super) since_ms: u64,
     /// The blob that is being fetched from another device.
     pub(super) current: &'a watch::Sender<Option<BlobHash>>,
     /// The download that the attempt waits for.
     pub(super) progress: &'a watch::Sender<Option<DownloadProgress>>,
 }
 
+/// The time since which a server must have confirmed the content of an attempt's URLs.
+pub(super) fn job_began_ms(start: &StartAttempt, view: SchedulerView<'_>) -> u64 {
+    let labels = TaskMetadata::mentioning(&start.spec, BEGAN_LABEL.as_bytes()).labels.read().unwrap_or_default();
+    let submitted = || Some(view.record(start.task)?.resolve().submitted?.wall_ms);
+    labels.get(BEGAN_LABEL).and_then(|time| time.parse().ok()).or_else(submitted).unwrap_or(u64::MAX)
+}
+
 impl UrlTransfers<'_> {
     /// Returns the payload with a blob for each URL. The handler refuses an invalid payload.
-    pub(super) async fn resolved(&self, task_type: &str, json: Vec<u8>) -> Result<Vec<u8>, PayloadError> {
+    pub(super) async fn resolved(&self, spec: &TaskSpec, json: Vec<u8>) -> Result<Vec<u8>, PayloadError> {
         // No record names these blobs, and one download must not push out another.
         let mut pins = Vec::new();
-        if task_type != CommandPayload::TASK_TYPE || !mentions(&json, b"\"url\"") {
+        if spec.task_type != CommandPayload::TASK_TYPE || !mentions(&json, b"\"url\"") {
             return Ok(json);
         }
         let mut payload = CommandPayload::decode(&json);
         let mut entries = payload.data.clone().read().unwrap_or_default();
+        let mut notices = String::new();
         for entry in entries.iter_mut().filter(|entry| entry.blob.is_none()) {
             let Some(url) = entry.url.take() else { continue };
-            entry.blob = Some(self.fetch(&url, &mut pins).await?.hash.to_string());
+            entry.blob = Some(self.fetch(&self.wanted(spec, url)?, &mut pins, &mut notices).await?.to_string());
             entry.executable.get_or_insert(true);
         }
         if pins.is_empty() {
             return Ok(json);
         }
         payload.data.set(entries);
+        if !notices.is_empty() {
+            payload.add_variable(NOTICE_VARIABLE, notices);
+        }
         Ok(payload.encode().get().into())
     }
 
-    async fn fetch(&self, url: &str, pins: &mut Vec<PinGuard>) -> Result<BlobRef, PayloadError> {
+    fn wanted(&self, spec: &TaskSpec, url: String) -> Result<WantedUrl, PayloadError> {
+        let release = |name: &str| {
+            let approval = TaskApproval::of(spec).unwrap_or_default();
+            let value =
+                approval.proofs.get(name).and_then(|proof| self.vault.release(name, &approval.digest, proof).ok());
+            value.ok_or(PayloadError::Approval(ApprovalError::Refused("the task may not use the secret of its URL")))
+        };
+        let token = url_setting(&url, "secret").map(release).transpose()?;
+        Ok(WantedUrl { since_ms: if url_setting(&url, "sha256").is_some() { 0 } else { self.since_ms }, url, token })
+    }
+
+    async fn fetch(
+        &self,
+        wanted: &WantedUrl,
+        pins: &mut Vec<PinGuard>,
+        notices: &mut String,
+    ) -> Result<BlobHash, PayloadError> {
         let report = |progress| _ = self.progress.send_replace(Some(progress));
-        let failed = |DownloadError { class, message }, unable| {
-            PayloadError::Download(
-                DownloadError { class, message: format!("cannot download {url}: {message}") },
-                unable,
-            )
+        let url = without_login(&wanted.url);
+        let failed = |DownloadError { class, message, .. }, unable| {
+            PayloadError::Download(DownloadError::new(class, format!("cannot download {url}: {message}")), unable)
         };
         for _ in 0..ROUNDS_MAX {
             let mut unable = Vec::new();
-            let blob = self.downloads.locate(url, &report, &mut unable).await.map_err(|error| failed(error, unable))?;
+            let content = match self.downloads.locate(wanted, &report, &mut unable).await {
+                Ok(content) => content,
+                Err(error)
+                    if error.is_unanswered()
+                        && let Some(copy) = self.downloads.last_copy(wanted).await =>
+                {
+                    let _ = writeln!(notices, "rc-node: using an earlier download of {url}: {}", error.message);
+                    copy
+                }
+                Err(error) => return Err(failed(error, unable)),
+            };
+
+            let blob = content.blob;
             self.progress.send_replace(None);
             self.current.send_replace(Some(blob.hash));
             pins.push(self.blobs.pin([blob.hash]));
             match self.blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await {
                 Ok(_) => {
-                    self.downloads.remember(url, blob).await;
-                    return Ok(blob);
+                    self.downloads.remember(&wanted.url, content).await;
+                    return Ok(blob.hash);
                 }
                 Err(FetchError { error: BlobError::Missing { .. }, .. }) => {}
                 Err(error) => return Err(PayloadError::Blob(error)),
             }
         }
         let message = "the devices that have it did not send it".to_owned();
-        Err(failed(DownloadError { class: ErrorClass::NetworkError, message }, Vec::new()))
+        Err(failed(DownloadError::new(ErrorClass::NetworkError, message), Vec::new()))
     }
 }
 

@@ -84,35 +84,62 @@ impl HttpPayload {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct DataUrl {
-    /// The address, without its fragment.
+    /// The address, without its login and its fragment.
     pub url: Url,
+    /// Its path and query as they were typed, if they need no escapes. A signature may depend on their spelling.
+    pub typed: Option<String>,
+    /// `USER:PASSWORD` from before the host.
+    pub login: Option<Vec<u8>>,
     /// The SHA-256 that the content must have, in lower-case hexadecimal digits.
     pub sha256: Option<String>,
 }
 
 impl DataUrl {
-    /// Reads `URL` or `URL#sha256=HASH`.
+    /// Reads a URL whose fragment may have `sha256=HASH` and `secret=NAME`, joined by `&`.
     ///
     /// # Errors
-    /// The URL cannot be requested, or has another fragment: a mistyped pin must not go unnoticed.
+    /// The URL cannot be requested, or its fragment has another setting: a mistyped pin must not go unnoticed.
     pub fn read(text: &str) -> Result<Self, TaskError> {
-        let mut url = target(text)?;
-        let is_hash = |hash: &&str| hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let pin = |fragment: &str| fragment.strip_prefix("sha256=").filter(is_hash).map(str::to_ascii_lowercase);
-        let wrong =
-            || TaskError::invalid("the only fragment that `url` may have is #sha256= with 64 hexadecimal digits");
-        let sha256 = url.fragment().map(|fragment| pin(fragment).ok_or_else(wrong)).transpose()?;
+        let mut url = parsed(text)?;
+        let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+        let login = (login != ":").then(|| percent_encoding::percent_decode_str(&login).collect());
+        // These fail only without a host, which the check names.
+        let _ = (url.set_username(""), url.set_password(None));
+        check_url(&url).map_err(TaskError::invalid)?;
+
+        let is_hash = |hash: &str| hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let mut sha256 = None;
+        for part in url.fragment().into_iter().flat_map(|fragment| fragment.split('&')) {
+            match part.split_once('=') {
+                Some(("sha256", hash)) if is_hash(hash) => sha256 = Some(hash.to_ascii_lowercase()),
+                Some(("secret", _)) => {}
+                // An anchor for the browser.
+                _ if part.len() < 32
+                    && !["sha", "md5", "secret"].iter().any(|word| part.to_lowercase().starts_with(word)) => {}
+                _ => {
+                    return Err(TaskError::invalid("after #, write sha256= with 64 hexadecimal digits, or secret=NAME"));
+                }
+            }
+        }
         url.set_fragment(None);
-        Ok(Self { url, sha256 })
+
+        let typed = text[crate::data_entry::path_start(text)..].split('#').next().unwrap_or_default();
+        let is_plain = typed.starts_with('/') && typed.is_ascii() && !typed.contains("/.");
+        let typed = (is_plain && typed.parse::<http::Uri>().is_ok()).then(|| typed.to_owned());
+        Ok(Self { url, typed, login, sha256 })
     }
+}
+
+fn parsed(text: &str) -> Result<Url, TaskError> {
+    if text.len() > URL_BYTES_MAX {
+        return Err(TaskError::invalid(format!("`url` is longer than {URL_BYTES_MAX} bytes")));
+    }
+    Url::parse(text).map_err(|e| TaskError::invalid(format!("`url` is not a valid URL: {e}")))
 }
 
 /// Parses a URL and checks everything that does not need the network.
 fn target(text: &str) -> Result<Url, TaskError> {
-    if text.len() > URL_BYTES_MAX {
-        return Err(TaskError::invalid(format!("`url` is longer than {URL_BYTES_MAX} bytes")));
-    }
-    let url = Url::parse(text).map_err(|e| TaskError::invalid(format!("`url` is not a valid URL: {e}")))?;
+    let url = parsed(text)?;
     check_url(&url).map_err(TaskError::invalid)?;
     Ok(url)
 }

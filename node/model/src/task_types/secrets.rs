@@ -15,6 +15,12 @@ pub(super) fn secrets_of<V>(
 ) -> Result<Vec<SecretUse>, TaskError> {
     let invalid = |why: &str| TaskError::invalid(format!("`secrets` (--secret): {why}"));
     let all = SecretUse::parse_all(&fields.strings("secrets")?.unwrap_or_default()).map_err(|why| invalid(&why))?;
+    let urls = fields.value("data").and_then(|data| data.as_array()).into_iter().flatten();
+    let mut tokens = urls.filter_map(|entry| crate::data_entry::url_setting(entry["url"].as_str()?, "secret"));
+    if !tokens.all(|name| all.iter().any(|secret| secret.name == name)) {
+        return Err(invalid("it must list the secret that a URL of `data` names"));
+    }
+
     let is_set = |variable: &str| env.iter().any(|(name, _)| *name == variable);
     let saved =
         fields.value("checkpoint").and_then(|dir| dir.as_str()).map(|dir| Path::new(dir.trim_start_matches("./")));

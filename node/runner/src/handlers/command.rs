@@ -67,8 +67,8 @@ pub use hardware::HardwareGrants;
 use home::TaskDirs;
 use launch_error::{group_failed, not_started};
 use output::StdinFeed;
-use rc_node_model::conventions::LOCAL_MAP_VARIABLE;
-use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
+use rc_node_model::conventions::{LOCAL_MAP_VARIABLE, NOTICE_VARIABLE};
+use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
@@ -330,6 +330,9 @@ impl TaskHandler for CommandHandler {
         let mut payload = CheckedCommand::read(&json)?;
         #[cfg(windows)]
         let mut payload = absent::read_command(&ctx, &json)?;
+        for (_, notice) in payload.env.extract_if(.., |(name, _)| name == NOTICE_VARIABLE) {
+            ctx.output(OutputStream::Stderr, notice.as_bytes());
+        }
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
         let has_files = !payload.output_globs.is_empty()

@@ -24,7 +24,7 @@ use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::conventions::{FOLLOWING_LABEL, MAP_LABEL};
+use rc_node_model::conventions::{BEGAN_LABEL, FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
 use std::cell::{Cell, RefCell};
@@ -60,6 +60,8 @@ pub(super) struct FileCommand {
     pub(super) identity: Vec<Vec<u8>>,
     /// The label `map` of its tasks: the beginning of the command, and a hash of its identity.
     pub(super) label: String,
+    /// The start of this run, in milliseconds since 1970.
+    began_ms: u64,
     /// Notices about the command as a whole.
     pub(super) differences: Vec<PendingNotice>,
 }
@@ -253,6 +255,7 @@ impl FileCommand {
             watches,
             identity,
             label,
+            began_ms: rc_node_base::clock::system_ms(),
             differences,
         };
         command.check().map(|()| command)
@@ -357,6 +360,9 @@ impl FileCommand {
         task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
         task.labels.extend(crate::watched::label().filter(|_| !self.watches));
         task.labels.extend((files.following > 0).then(|| (FOLLOWING_LABEL.to_owned(), files.following.to_string())));
+        if !self.watches && !self.file_flags.urls.is_empty() {
+            task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
+        }
         let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.

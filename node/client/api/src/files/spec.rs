@@ -79,9 +79,9 @@ pub fn check_outs(outs: &[String], may_save_above: bool) -> Result<(), FilesErro
 }
 
 impl DataSpec {
-    /// Reads `URL` or `URL:NAME`.
-    pub fn of_url(word: &str) -> Result<Self, FilesError> {
-        let entry = DataEntry::of_url(word);
+    /// Reads `URL` or `URL:NAME` for a command with this text.
+    pub fn of_url(word: &str, command: &str) -> Result<Self, FilesError> {
+        let entry = DataEntry::of_url_for(word, command);
         if entry.path.is_empty() {
             let what = format!("--data {word}: the URL does not end in a file's name");
             return Err(FilesError::usage(what, "give it a name for the command: --data URL:NAME"));

@@ -6,10 +6,11 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{
-    ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap,
-    HeaderName, HeaderValue, LOCATION, SET_COOKIE, USER_AGENT,
+    ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue,
+    LOCATION, PROXY_AUTHORIZATION, SET_COOKIE, USER_AGENT,
 };
 use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
 use rc_node_base::boxed::{self, DuplexIo};
 use serde_json::{Map, Value, json};
@@ -22,9 +23,11 @@ use super::dial::HttpDialler;
 use crate::handlers::DeviceFault;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_types::http::{HttpPayload, check_url};
+use rc_node_model::task_types::http::{DataUrl, HttpPayload, check_url};
 
 const REDIRECTS_MAX: u32 = 5;
+/// As many as curl follows.
+const DOWNLOAD_REDIRECTS_MAX: u32 = 50;
 
 /// Limits on the headers of a response: bytes, and number.
 const HEADER_BYTES_MAX: usize = 64 * 1024;
@@ -33,6 +36,8 @@ const HEADERS_MAX: usize = 200;
 /// One request of a chain of redirects.
 struct RedirectHop {
     url: Url,
+    /// Its path and query as they were typed, if they are to be sent in that spelling.
+    typed: Option<String>,
     method: Method,
     headers: HeaderMap,
     body: Bytes,
@@ -60,14 +65,23 @@ pub(super) async fn exchange(
     if let Some(Ok(trace)) = ctx.traceparent().map(HeaderValue::from_str) {
         headers.entry("traceparent").or_insert(trace);
     }
-    let (url, mut answer) = follow(Some(ctx), dialler, RedirectHop { url, method, headers, body }).await?;
+    let (url, mut answer) = follow(Some(ctx), dialler, RedirectHop { url, typed: None, method, headers, body }).await?;
     finish(ctx, &url, &mut answer).await
 }
 
-/// Requests the content of a URL as it is stored, and returns the response after all redirects.
-pub(super) async fn get(dialler: &HttpDialler, url: Url) -> Result<StreamingResponse, TaskError> {
-    let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
-    let hop = RedirectHop { url, method: Method::GET, headers, body: Bytes::new() };
+/// Returns the response after all redirects.
+pub(super) async fn get(
+    dialler: &HttpDialler,
+    data: &DataUrl,
+    headers: HeaderMap,
+) -> Result<StreamingResponse, TaskError> {
+    let hop = RedirectHop {
+        url: data.url.clone(),
+        typed: data.typed.clone(),
+        method: Method::GET,
+        headers,
+        body: Bytes::new(),
+    };
     Ok(follow(None, dialler, hop).await?.1)
 }
 
@@ -77,7 +91,8 @@ async fn follow(
     dialler: &HttpDialler,
     mut hop: RedirectHop,
 ) -> Result<(Url, StreamingResponse), TaskError> {
-    for number in 0..=REDIRECTS_MAX {
+    let redirects_max = if ctx.is_some() { REDIRECTS_MAX } else { DOWNLOAD_REDIRECTS_MAX };
+    for number in 0..=redirects_max {
         let connection = dialler.dial(&hop.url).await.inspect_err(|error| {
             // Owners allow different addresses. After a redirect, a server has already received the request.
             if let Some(ctx) = ctx.filter(|_| number == 0)
@@ -86,14 +101,14 @@ async fn follow(
                 ctx.set_device_fault(Some(DeviceFault::Unable));
             }
         })?;
-        let answer = hop.send_on(Box::new(connection)).await?;
+        let answer = hop.send_on(connection, dialler.proxy_for(&hop.url)).await?;
         match hop.redirect(&answer.response)? {
             Some(next) => hop = next,
             None => return Ok((hop.url, answer)),
         }
     }
     Err(TaskError::task(format!(
-        "more than {REDIRECTS_MAX} redirects, the last one to {}",
+        "more than {redirects_max} redirects, the last one to {}",
         hop.url.host_str().unwrap_or_default()
     )))
 }
@@ -107,7 +122,7 @@ pub(super) async fn ask(
     body: Bytes,
     bytes_max: usize,
 ) -> Result<Response<Bytes>, TaskError> {
-    let hop = RedirectHop { url: url.clone(), method, headers, body };
+    let hop = RedirectHop { url: url.clone(), typed: None, method, headers, body };
     let mut answer = hop.send(dialler).await?;
     let mut read = BytesMut::new();
     while read.len() < bytes_max
@@ -154,16 +169,20 @@ fn network(error: impl std::fmt::Display) -> TaskError {
 
 impl RedirectHop {
     async fn send(&self, dialler: &HttpDialler) -> Result<StreamingResponse, TaskError> {
-        self.send_on(Box::new(dialler.dial(&self.url).await?)).await
+        self.send_on(dialler.dial(&self.url).await?, dialler.proxy_for(&self.url)).await
     }
 
-    async fn send_on(&self, connection: Box<dyn DuplexIo>) -> Result<StreamingResponse, TaskError> {
+    async fn send_on(
+        &self,
+        connection: Box<dyn DuplexIo>,
+        proxy: Option<Intercept>,
+    ) -> Result<StreamingResponse, TaskError> {
         let mut builder = http1::Builder::new();
         builder.max_buf_size(HEADER_BYTES_MAX).max_headers(HEADERS_MAX);
         let (mut sender, driver) = builder.handshake(TokioIo::new(connection)).await.map_err(network)?;
         // Connection errors also reach the request that is waiting.
         let driver = boxed::spawn(async move { drop(driver.await) });
-        let request = self.request();
+        let request = self.request(proxy.filter(|_| self.url.scheme() == "http"));
         let sent = match request {
             Ok(request) => sender.send_request(request).await.map_err(|e| self.send_error(&e)),
             Err(error) => Err(error),
@@ -189,9 +208,12 @@ impl RedirectHop {
         network(format!("{} did not answer: {error}", self.url.host_str().unwrap_or_default()))
     }
 
-    fn request(&self) -> Result<Request<Full<Bytes>>, TaskError> {
+    /// A `proxy` gets the whole URL.
+    fn request(&self, proxy: Option<Intercept>) -> Result<Request<Full<Bytes>>, TaskError> {
         let invalid = |e: &dyn std::fmt::Display| TaskError::invalid(format!("`url` is not valid: {e}"));
-        let path: Uri = self.url[Position::BeforePath..Position::AfterQuery].parse().map_err(|e| invalid(&e))?;
+        let origin = if proxy.is_some() { &self.url[..Position::BeforePath] } else { "" };
+        let path = self.typed.as_deref().unwrap_or(&self.url[Position::BeforePath..Position::AfterQuery]);
+        let path: Uri = format!("{origin}{path}").parse().map_err(|e| invalid(&e))?;
         let host =
             HeaderValue::from_str(&self.url[Position::BeforeHost..Position::AfterPort]).map_err(|e| invalid(&e))?;
         let mut request = Request::new(Full::new(self.body.clone()));
@@ -199,6 +221,7 @@ impl RedirectHop {
         *request.uri_mut() = path;
         let headers = request.headers_mut();
         headers.extend(self.headers.clone());
+        headers.extend(proxy.and_then(|proxy| Some((PROXY_AUTHORIZATION, proxy.basic_auth()?.clone()))));
         headers.insert(HOST, host);
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
         headers.entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
@@ -218,14 +241,19 @@ impl RedirectHop {
         };
         let Some(location) = answer.headers().get(LOCATION) else { return Ok(None) };
         let bad = |why: String| TaskError::task(format!("cannot follow the redirect: {why}"));
-        let location = location.to_str().map_err(|e| bad(e.to_string()))?;
+        let location = str::from_utf8(location.as_bytes()).map_err(|e| bad(e.to_string()))?;
         let url = self.url.join(location).map_err(|e| bad(e.to_string()))?;
         check_url(&url).map_err(bad)?;
         if self.url.scheme() == "https" && url.scheme() == "http" {
             return Err(bad("it leads from https to http".to_owned()));
         }
-        let mut next =
-            Self { url, method: self.method.clone(), headers: self.headers.clone(), body: self.body.clone() };
+        let mut next = Self {
+            url,
+            typed: None,
+            method: self.method.clone(),
+            headers: self.headers.clone(),
+            body: self.body.clone(),
+        };
         if to_get {
             next.method = Method::GET;
             next.body = Bytes::new();
@@ -246,7 +274,7 @@ pub fn fuzz_response(bytes: &[u8]) {
     thread_local!(static RUNTIME: Option<tokio::runtime::Runtime> =
         tokio::runtime::Builder::new_current_thread().enable_time().build().ok());
     let Ok(url) = Url::parse("http://example.org/") else { return };
-    let hop = RedirectHop { url, method: Method::GET, headers: HeaderMap::new(), body: Bytes::new() };
+    let hop = RedirectHop { url, typed: None, method: Method::GET, headers: HeaderMap::new(), body: Bytes::new() };
     RUNTIME.with(|runtime| {
         runtime.as_ref().map(|runtime| {
             runtime.block_on(async {
@@ -255,7 +283,7 @@ pub fn fuzz_response(bytes: &[u8]) {
                 let _ = theirs.write_all(&bytes[..bytes.len().min(1 << 20)]).await;
                 let _ = theirs.shutdown().await;
                 let (_, rest) = tokio::io::split(theirs);
-                let Ok(mut answer) = hop.send_on(Box::new(ours)).await else { return };
+                let Ok(mut answer) = hop.send_on(Box::new(ours), None).await else { return };
                 drop(hop.redirect(&answer.response));
                 drop(finish(&TaskContext::detached("t"), &hop.url, &mut answer).await);
                 drop(rest);

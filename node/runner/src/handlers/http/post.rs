@@ -25,7 +25,7 @@ impl HttpPoster {
         check_url(&url)?;
         let everything = ["0.0.0.0/0", "[::]/0"].map(str::parse::<AllowedTarget>);
         let everything = everything.into_iter().collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-        Ok(Self { url, dialler: HttpDialler::new(everything, Arc::new(|_| false)) })
+        Ok(Self { url, dialler: HttpDialler::new(everything, Arc::new(|_| false)).with_proxies() })
     }
 
     /// Trusts only these certificate authorities.
