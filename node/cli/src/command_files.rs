@@ -78,6 +78,7 @@ impl CommandFlags {
             data: self.data.iter().map(|text| data(text)).collect::<Result<_, _>>()?,
             outs: patterns(&self.outs),
             env: texts("--env", &env)?,
+            caches: self.caches.clone(),
             secrets: self.secrets.clone(),
             checkpoint: self
                 .checkpoint

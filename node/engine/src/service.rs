@@ -13,6 +13,7 @@ mod each_device;
 mod earlier_releases;
 pub(crate) mod examine;
 mod flows;
+mod guest_caches;
 mod hardware;
 mod health;
 mod inline_room;

@@ -18,9 +18,13 @@ pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
 /// The capability of a device that installs projects and builds for GPUs, and downloads with a login.
 pub const PROJECTS_CAPABILITY: &str = "projects";
 
+/// The capability of a device that keeps the directories of `--cache`.
+pub const CACHE_CAPABILITY: &str = "cache";
+
 /// Fields of a command's payload, each with the capability that it requires.
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
+    ("cache", CACHE_CAPABILITY),
     ("checkpoint", CHECKPOINT_CAPABILITY),
     ("secrets", SECRETS_CAPABILITY),
     ("terminal", "terminal"),
@@ -36,9 +40,9 @@ pub fn all() -> impl Iterator<Item = &'static str> {
     ])
 }
 
-/// The capabilities that this device lists. Windows can neither give a command a terminal nor ask it to save its state.
+/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints or terminals.
 pub fn own() -> impl Iterator<Item = &'static str> {
-    all().filter(|capability| cfg!(unix) || ![CHECKPOINT_CAPABILITY, "terminal"].contains(capability))
+    all().filter(|capability| cfg!(unix) || ![CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, "terminal"].contains(capability))
 }
 
 /// Whether the payload of a command is a line or a script for a POSIX shell.

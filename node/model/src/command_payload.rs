@@ -20,6 +20,9 @@ pub struct CommandPayload<'a> {
     /// The program and its arguments.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub argv: LazyField<'a, Vec<String>>,
+    /// The directories that the device keeps for later commands, each as `NAME:DIR`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub cache: LazyField<'a, Vec<String>>,
     /// The directory with the command's state, which is there again when the task starts anew.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub checkpoint: LazyField<'a, String>,

@@ -1,6 +1,7 @@
 //! Describes the built-in task types without their handlers, which other devices and builds of this program may lack. A
 //! request is checked before any device is chosen.
 
+pub mod cache;
 pub mod checkpoint;
 pub mod command;
 pub mod data;

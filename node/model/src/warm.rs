@@ -2,6 +2,7 @@
 
 use crate::command_payload::CommandPayload;
 use crate::task_types::built_in;
+use crate::task_types::cache::CacheUse;
 use crate::{payload_fields::PayloadFields, task_error::TaskError, task_types::command::CommandStdin};
 use rc_node_base::text::mentions;
 use rc_node_base::units::{parse_duration, show_duration};
@@ -53,9 +54,13 @@ pub(crate) fn asked_for(
     if is_one_line { Ok(Some(time)) } else { Err(TaskError::invalid(NOT_ONE_LINE)) }
 }
 
-/// The number under which devices list a task's warm process, for placement. `None` if the task cannot have one. Tasks
-/// with the same number may still be unable to share a process, which the device decides.
+/// The number under which devices list a task's warm process or first cache, for placement. `None` if it has neither.
+/// Tasks with the same number may still be unable to share a process, which the device decides.
 pub fn affinity_key(spec: &TaskSpec, payload: &[u8]) -> Option<u32> {
+    if spec.required_permissions.contains(crate::capabilities::CACHE_CAPABILITY) {
+        return Some(CacheUse::parse(CommandPayload::decode(payload).cache.read()?.first()?).ok()?.affinity_key());
+    }
+
     let fields: BTreeMap<&str, &RawValue> = if spec.task_type == CommandPayload::TASK_TYPE {
         mentions(payload, WARM_VARIABLE.as_bytes()).then_some(())?;
         let fields: BTreeMap<&str, &RawValue> = serde_json::from_slice(payload).ok()?;

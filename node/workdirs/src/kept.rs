@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// The name of the directory with the kept ones, beside the work directories.
 pub const KEPT_DIR: &str = "kept";
+/// The same for the caches.
+pub const CACHES_DIR: &str = "caches";
 /// Kept directories take at most one part in this many of the disk's usable space, so that tasks find the rest.
 const DISK_SHARE: u64 = 4;
 
@@ -76,6 +78,8 @@ struct KeptDirsInner {
     /// A removal arrives as a request and as a fact. The second one waits for the first, so its answer holds.
     removing: Mutex<()>,
     removed_bytes: AtomicU64,
+    #[cfg(unix)]
+    caches: crate::CacheDirs,
 }
 
 /// The kept directories, one for each task at most; a cheap clone. The default keeps none. Functions that change them
@@ -98,6 +102,8 @@ impl KeptDirs {
             root,
             limits,
             entries: Mutex::new(entries.into()),
+            #[cfg(unix)]
+            caches: crate::CacheDirs::open(work_root.join(CACHES_DIR)),
             ..KeptDirsInner::default()
         }));
         dirs.make_room(0);
@@ -107,6 +113,12 @@ impl KeptDirs {
     /// No code that can panic runs under the lock.
     fn entries(&self) -> MutexGuard<'_, VecDeque<KeptEntry>> {
         self.0.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The directories of `--cache`.
+    #[cfg(unix)]
+    pub fn caches(&self) -> &crate::CacheDirs {
+        &self.0.caches
     }
 
     /// Whether a task has a directory here.
@@ -167,6 +179,9 @@ impl KeptDirs {
     /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Does not touch the
     /// disk if there are none.
     pub fn make_room(&self, needed: u64) {
+        #[cfg(unix)]
+        self.0.caches.make_room(needed);
+
         let KeptLimits { count_max, time_max, .. } = self.0.limits;
         loop {
             let mut entries = self.entries();
@@ -189,7 +204,10 @@ impl KeptDirs {
 
     /// The same on another thread, for new data of so many bytes.
     pub async fn give_way(&self, bytes: u64) {
-        if !self.entries().is_empty() {
+        let is_empty = self.entries().is_empty();
+        #[cfg(unix)]
+        let is_empty = is_empty && self.0.caches.is_empty();
+        if !is_empty {
             let (dirs, needed) = (self.clone(), bytes.saturating_add(BLOB_SPARE_BYTES));
             // An error means that the runtime is shutting down.
             let _ = tokio::task::spawn_blocking(move || dirs.make_room(needed)).await;
@@ -209,7 +227,10 @@ impl KeptDirs {
 
     /// Removes all directories, and returns the bytes that they took.
     pub fn remove_all(&self) -> u64 {
-        self.remove_if(|_| true)
+        let bytes = self.remove_if(|_| true);
+        #[cfg(unix)]
+        let bytes = bytes + self.0.caches.make_room(u64::MAX);
+        bytes
     }
 
     fn remove_if(&self, is_meant: impl Fn(&TaskId) -> bool) -> u64 {
@@ -227,11 +248,11 @@ impl KeptDirs {
     }
 }
 
-fn free_bytes(path: &Path) -> u64 {
+pub(crate) fn free_bytes(path: &Path) -> u64 {
     file_system_space(path).map_or(u64::MAX, |(_, free)| free)
 }
 
-fn clear(path: &Path) {
+pub(crate) fn clear(path: &Path) {
     let removed = rc_node_sandbox::removal::remove_path(path);
     if let Some(error) = removed.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
         tracing::warn!(%error, path = %path.display(), "cannot remove a kept work directory");

@@ -77,6 +77,13 @@ fn open_dir(parent: BorrowedFd<'_>, name: &OsStr) -> io::Result<OwnedFd> {
     Ok(dir)
 }
 
+/// Opens the directory in which a path below `top` ends, and returns its last name.
+pub(crate) fn open_parent<'a>(top: &Path, path: &'a Path) -> io::Result<(OwnedFd, &'a OsStr)> {
+    let mut names = path.iter();
+    let last = names.next_back().unwrap_or_default();
+    Ok((names.try_fold(open_dir(CWD, top.as_os_str())?, |dir, name| open_dir(dir.as_fd(), name))?, last))
+}
+
 type EntryVisitor<'a> = dyn FnMut(&WalkEntry<'_>) -> io::Result<()> + 'a;
 
 /// Visits the entry at the path `only` and all below it, in the order of their names.

@@ -33,7 +33,7 @@ pub(crate) struct CommandFlags {
     /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out .git, and what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
-    /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content; may be repeated
+    /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content, and URL#secret=NAME sends a token; may be repeated
     #[arg(long, value_name = "FILE|DIR|URL[:NAME]", help_heading = "Files of a command")]
     pub(crate) data: Vec<OsString>,
     /// Fetch the files that the command leaves and whose paths match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
@@ -51,6 +51,9 @@ pub(crate) struct CommandFlags {
     /// Give the command this secret of `rc-node secret` as a variable, or as a private file in its directory; may be repeated
     #[arg(long = "secret", value_name = "NAME[:FILE]", help_heading = "Files of a command")]
     pub(crate) secrets: Vec<String>,
+    /// Have the device keep this directory for later commands that give the same NAME, one at a time, e.g. build:target; it may be empty at any start; may be repeated
+    #[arg(long = "cache", value_name = "NAME:DIR", help_heading = "Files of a command")]
+    pub(crate) caches: Vec<String>,
     /// Keep copies of this directory, in which the command saves its state; it is there again when the task starts anew, also on another device
     #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
     pub(crate) checkpoint: Option<String>,
@@ -84,6 +87,7 @@ impl CommandFlags {
             || !self.env.is_empty()
             || !self.with.is_empty()
             || !self.secrets.is_empty()
+            || !self.caches.is_empty()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The variables that tell an attempt about its device and its share of it.
 
+use rc_node_model::capabilities::CACHE_CAPABILITY;
 use rc_node_model::conventions::{
     GPU_VARIABLE, LOCAL_MAP_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE,
     keeps_files,
@@ -8,10 +9,11 @@ use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_data::job_place;
+use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
-use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
+use rc_scheduler::{Capacity, DeviceId, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
 pub(super) fn variables(
@@ -41,6 +43,7 @@ pub(super) fn variables(
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
+        (CACHE_SCOPE_VARIABLE, cache_scope(start, view)),
         (LOCAL_MAP_VARIABLE, is_local_map(start, view).then(String::new)),
         // Staging has checked its digest.
         (APPROVAL_VARIABLE, TaskApproval::of(&start.spec).and_then(|approval| serde_json::to_string(&approval).ok())),
@@ -48,16 +51,25 @@ pub(super) fn variables(
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
+fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
+    Some(view.record(start.task)?.resolve().submitted?.by)
+}
+
+/// The members share their caches, and each guest has its own.
+fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
+    let device = start.spec.required_permissions.contains(CACHE_CAPABILITY).then(|| acceptor(start, view))??;
+    Some(if view.members().has_left(device) { device.to_string() } else { String::new() })
+}
+
 fn is_local_map(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    let acceptor = || Some(view.record(start.task)?.resolve().submitted?.by);
-    !keeps_files(&start.spec) && job_place(&start.spec).is_some() && acceptor() == Some(view.me())
+    !keeps_files(&start.spec) && job_place(&start.spec).is_some() && acceptor(start, view) == Some(view.me())
 }
 
 /// Names the tasks with which an attempt may share a warm process: those of the same submitter.
 fn warm_scope(key: u32, start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     Some(match &start.spec.submitter {
         Some(submitter) => format!("{key}:{submitter:?}"),
-        None => format!("{key}:{}", view.record(start.task)?.resolve().submitted?.by),
+        None => format!("{key}:{}", acceptor(start, view)?),
     })
 }
 

@@ -92,6 +92,11 @@ impl LocalDevice {
         let (terminals, replicas) = (TerminalHub::default(), ReplicaHub::default());
         let warm = WarmState::default();
         let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
+        #[cfg(unix)]
+        kept.caches().list_with({
+            let pool = Arc::clone(&pool);
+            move |key| Box::new(pool.list(key))
+        });
         let scripts =
             shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware, &pool));
         let environments = command::environments(config, shelter.clone()).await;

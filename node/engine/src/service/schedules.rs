@@ -204,7 +204,7 @@ impl<N: NodeApi> ClusterService<N> {
         }
         // Notifications know the schedule of a task by its key.
         let key = format!("schedule/{}/{}", spec.id, new_id());
-        let run = submit(self, &schedule.name, &work, Some(&key)).await?.run(None);
+        let run = submit(self, (&schedule.name, schedule.stored_as), &work, Some(&key)).await?.run(None);
         log.store(self, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
         Ok(SeenRun::of(self, spec, run).await.view)
     }

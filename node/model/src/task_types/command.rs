@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::cache::{CacheUse, caches_of};
 use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
 use super::secrets::secrets_of;
@@ -23,7 +24,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-const FIELDS: [&str; 19] = [
+const FIELDS: [&str; 20] = [
     "command",
     "shell",
     "argv",
@@ -43,6 +44,7 @@ const FIELDS: [&str; 19] = [
     "terminal",
     "checkpoint",
     "checkpoint_every",
+    "cache",
 ];
 
 pub(super) const CHECK: PayloadCheck =
@@ -105,6 +107,8 @@ pub struct CheckedCommand {
     pub warm: Option<Duration>,
     /// The directory with its state.
     pub checkpoint: Option<CheckpointOptions>,
+    /// The directories that the device keeps for later commands.
+    pub caches: Vec<CacheUse>,
     /// The secrets that it gets.
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
@@ -199,7 +203,8 @@ impl CheckedCommand {
         }
         env.iter().try_for_each(|(name, value)| check_variable(name, value))?;
         let stdin = input(&fields, &inline)?;
-        Ok(Self {
+        let command = Self {
+            caches: Vec::new(),
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, &env, stdin.is_some())?,
             checkpoint: checkpoint(&fields, &data)?,
@@ -221,7 +226,8 @@ impl CheckedCommand {
             software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
-        })
+        };
+        Ok(Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command })
     }
 }
 

@@ -17,6 +17,8 @@
 #[path = "command/windows/absent.rs"]
 mod absent;
 #[cfg(unix)]
+mod caches;
+#[cfg(unix)]
 mod checkpoint;
 mod conclusion;
 mod data;
@@ -71,6 +73,7 @@ use rc_node_model::conventions::{LOCAL_MAP_VARIABLE, NOTICE_VARIABLE};
 use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
+use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
@@ -88,12 +91,14 @@ use watch::UsageLimits;
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
 #[cfg(windows)]
-use {absent as checkpoint, absent as terminal, absent as warm};
+use {absent as caches, absent as checkpoint, absent as terminal, absent as warm};
 #[cfg(unix)]
 use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
+/// The variables of an attempt that are for this handler, and not for its program.
+const UNSEEN_VARIABLES: [&str; 3] = [SCOPE_VARIABLE, LOCAL_MAP_VARIABLE, CACHE_SCOPE_VARIABLE];
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -224,7 +229,7 @@ impl CommandHandler {
         let mut env: Vec<(OsString, OsString)> = ctx
             .env()
             .iter()
-            .filter(|(k, _)| k != SCOPE_VARIABLE && k != LOCAL_MAP_VARIABLE)
+            .filter(|(k, _)| !UNSEEN_VARIABLES.contains(&k.as_str()))
             .map(|(k, v)| (k.into(), v.into()))
             .collect();
         env.extend(rc_node_sandbox::system_variables());
@@ -350,11 +355,13 @@ impl TaskHandler for CommandHandler {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
+        let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
         let dir = WorkDir::create(&self.work_root, user, TaskDirs::nested).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
         let placements = data.placements(&self.shelter);
-        let mut inputs = files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await;
+        let mut inputs =
+            caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -364,6 +371,7 @@ impl TaskHandler for CommandHandler {
             Err(error) => Err(error),
         };
 
+        caches.keep(&dir.dirs).await;
         borrowed.give_back().await;
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
         borrowed.close();

@@ -3,7 +3,7 @@
 use super::inline_window::InlineWindow;
 use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
-use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
+use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT, without_data};
 use super::redo::LocalRedo;
 use super::submitter::TaskSubmitter;
 use super::sync::UnsyncedResults;
@@ -27,6 +27,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{BEGAN_LABEL, FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
+use rc_node_model::task_types::cache::CacheUse;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -222,13 +223,17 @@ impl FileCommand {
             let what = "--data cannot have the current directory, to which the command writes";
             return Err(CliError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
-        file_flags.common_trees =
-            file_flags.common_trees.drain(..).map(|tree| tree.without(&file_flags.common_data)).collect();
+        let caches = files.caches.iter().filter_map(|entry| Some(here.join(CacheUse::parse(entry).ok()?.dir)));
+        let left_out: Vec<_> = file_flags.common_data.iter().map(|data| data.place.clone()).chain(caches).collect();
+        for tree in &mut file_flags.common_trees {
+            tree.selection = without_data(&tree.place, left_out.iter());
+        }
         let rest = CommandFlags {
             ins,
             stdin: files.stdin,
             env: files.env,
             with: files.with,
+            caches: files.caches,
             secrets: files.secrets,
             checkpoint: files.checkpoint,
             checkpoint_every: files.checkpoint_every,
@@ -320,6 +325,17 @@ impl FileCommand {
         self.may_repeat() && self.task_flags.requirements.only_devices.is_empty()
     }
 
+    /// Makes the directories of a payload relative to `here`, in which the command starts.
+    fn place_directories(&self, payload: &mut CommandPayload<'_>, here: &str) {
+        if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
+            payload.checkpoint.set(format!("{here}/{dir}"));
+        }
+        if let Some(caches) = payload.cache.clone().read() {
+            let placed = |CacheUse { name, dir, .. }| format!("{name}:{here}/{}", dir.display());
+            payload.cache.set(caches.into_iter().map(|entry| CacheUse::parse(&entry).map_or(entry, placed)).collect());
+        }
+    }
+
     /// The request for one command.
     pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<Vec<u8>, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
@@ -340,11 +356,7 @@ impl FileCommand {
             payload.set_env(self.input.spec.env.clone().into_iter().chain(layout.env.clone()).collect());
         }
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
-        if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
-            // Below the directory in which the command starts.
-            let here = String::from_utf8_lossy(&layout.there(&self.here)).into_owned();
-            payload.checkpoint.set(format!("{here}/{dir}"));
-        }
+        self.place_directories(&mut payload, &String::from_utf8_lossy(&layout.there(&self.here)));
         payload.cwd.set(cwd);
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);

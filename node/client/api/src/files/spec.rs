@@ -10,6 +10,7 @@ use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
 use rc_node_base::shell::paths::MovedInput;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::task_types::cache::CacheUse;
 use rc_node_tree::TreeSelection;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,8 @@ pub struct CommandSpec {
     pub stdin: Option<StdinSpec>,
     /// The environment variables.
     pub env: BTreeMap<String, String>,
+    /// The entries of `--cache`.
+    pub caches: Vec<String>,
     /// The entries of `--secret`.
     pub secrets: Vec<String>,
     /// The directory with the command's state, and the seconds between two copies.
@@ -177,9 +180,9 @@ impl CommandSpec {
             let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
-        for secret in &mut self.secrets {
-            *secret =
-                secret.split_once(':').map_or_else(|| secret.clone(), |(name, file)| format!("{name}:{}", below(file)));
+        for entry in self.secrets.iter_mut().chain(&mut self.caches) {
+            *entry =
+                entry.split_once(':').map_or_else(|| entry.clone(), |(name, path)| format!("{name}:{}", below(path)));
         }
         self.checkpoint = self.checkpoint.map(|(dir, every)| (below(&dir), every));
         self.cwd = Some(below(self.cwd.as_deref().unwrap_or_default()));
@@ -204,6 +207,7 @@ impl CommandSpec {
             && self.cwd.is_none()
             && self.env.is_empty()
             && self.secrets.is_empty()
+            && self.caches.is_empty()
             && self.checkpoint.is_none()
             && self.with.is_empty()
     }
@@ -215,7 +219,8 @@ impl CommandSpec {
 
     pub(super) fn key_of(&self, input: &NamedInput) -> InputKey {
         let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
-        (input.source.clone(), without_data(&input.name, common))
+        let caches = self.caches.iter().filter_map(|entry| Some(CacheUse::parse(entry).ok()?.dir));
+        (input.source.clone(), without_data(&input.name, common.map(PathBuf::from).chain(caches)))
     }
 
     /// All that has to be stored.
@@ -289,7 +294,9 @@ impl CommandSpec {
         }
 
         // A field that is no list stays, so that the check names it.
-        for (field, more) in [(&mut payload.with, &self.with), (&mut payload.secrets, &self.secrets)] {
+        for (field, more) in
+            [(&mut payload.with, &self.with), (&mut payload.secrets, &self.secrets), (&mut payload.cache, &self.caches)]
+        {
             if !more.is_empty()
                 && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
             {

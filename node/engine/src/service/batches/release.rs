@@ -145,6 +145,10 @@ pub(super) async fn submit_part<N: NodeApi>(
         .ok_or_else(damaged)?;
     let packed = service.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
     let mut tasks = compute(usize::MAX, || unpack(&packed)).ok_or_else(damaged)?;
+    if service.is_of_guest(Some(system_task)).await? {
+        crate::service::guest_caches::refuse_caches(&tasks)?;
+    }
+
     let known = statuses(service, part).await;
     tasks
         .retain(|task| task.spec.batch.is_none_or(|place| known.get(place.index as usize).is_none_or(Option::is_none)));

@@ -199,7 +199,7 @@ impl ScheduleRunner {
             ScheduleStep::Submit | ScheduleStep::Replace => {
                 make_way(service, &mut runs, spec.overlap()).await?;
                 let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
-                match submit(service, &schedule.name, &work()?, Some(&key)).await {
+                match submit(service, (&schedule.name, schedule.stored_as), &work()?, Some(&key)).await {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {

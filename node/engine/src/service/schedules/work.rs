@@ -4,6 +4,7 @@ use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use crate::service::batches::accept_batch;
 use crate::service::convert::convert;
+use crate::service::guest_caches::refuse_caches;
 use crate::service::submit::SubmitOptions;
 use rc_node_base::clock;
 use rc_node_model::api::{
@@ -17,7 +18,7 @@ use rc_node_model::flow::FlowFileError;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::secrets::ScheduleApprovals;
-use rc_scheduler::{BlobRef, Capacity};
+use rc_scheduler::{BlobRef, Capacity, TaskId};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,6 +116,10 @@ pub(super) async fn check<N: NodeApi>(
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
     let tasks = convert(service, tasks, &at).await?;
+    if service.is_of_guest(None).await? {
+        refuse_caches(&tasks)?;
+    }
+
     // Between two runs only the schedule keeps them, also those that its tasks do not name.
     let read = tasks.iter().flat_map(|task| blobs_read(&task.spec.task_type, &task.payload));
     let named = tasks.iter().flat_map(|task| task.spec.all_blobs()).map(|blob| blob.hash);
@@ -181,10 +186,16 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
 /// Submits a run. With the same key, it is the same run on every device.
 pub(super) async fn submit<N: NodeApi>(
     service: &ClusterService<N>,
-    name: &str,
+    (name, stored_as): (&str, TaskId),
     work: &ScheduledWork,
     key: Option<&str>,
 ) -> Result<SubmittedRun, ApiProblem> {
+    if service.is_of_guest(Some(stored_as)).await? {
+        let mut tasks = stored_requests(name, work)?.tasks;
+        tasks.iter_mut().for_each(|task| task.each_device = None);
+        refuse_caches(&convert(service, tasks, &|error, _| error).await?)?;
+    }
+
     let RunRequests { mut tasks, head } = stored_requests(name, work)?;
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };

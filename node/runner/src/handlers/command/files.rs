@@ -37,7 +37,7 @@ pub(super) struct CopiedInput {
     pub(super) blob: Option<BlobRef>,
     /// Whether it came inside the payload.
     pub(super) is_inline: bool,
-    mark: FileStatus,
+    pub(super) mark: FileStatus,
     /// The mode that it came with, if that is known.
     mode: Option<u32>,
     /// While the file is open, no new one gets its inode.
@@ -78,6 +78,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) data_mounts: Vec<(PathBuf, PathBuf)>,
     /// The files with secrets, which are neither.
     pub(super) secret_files: BTreeSet<PathBuf>,
+    /// The caches, whose files are outputs only for a pattern that begins with their path.
+    pub(super) cache_dirs: Vec<PathBuf>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
@@ -230,6 +232,7 @@ impl WorkDirSnapshot {
             data_usage: DataUsage::default(),
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
+            cache_dirs: Vec::new(),
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),
             bytes: 0,

@@ -90,7 +90,8 @@ pub(super) async fn store_outputs(
     }
     let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
     // A directory that is kept or used again needs its files as they are, and another user could still change them.
-    let may_link = cfg!(unix) && is_last_use && !inputs.is_reused && inputs.user.is_none();
+    let may_link =
+        cfg!(unix) && is_last_use && !inputs.is_reused && inputs.cache_dirs.is_empty() && inputs.user.is_none();
     let (result, mut files) = (&mut whole_result.files, Vec::new());
     for path in single {
         let (file, about) = root.open(&inputs, &path).map_err(|error| unread(&error))?;

@@ -160,7 +160,7 @@ fn link_target(dirs: &TaskDirs, path: &Path) -> io::Result<BytePath> {
 }
 
 /// Opens the directory of a file below `root` without following links; `None` if that is `root`.
-fn open_parent(root: &OpenDirectory, path: &Path) -> io::Result<Option<OpenDirectory>> {
+pub(super) fn open_parent(root: &OpenDirectory, path: &Path) -> io::Result<Option<OpenDirectory>> {
     let mut dir: Option<OpenDirectory> = None;
     for part in path.parent().into_iter().flat_map(Path::components) {
         dir = Some(dir.as_ref().unwrap_or(root).directory(part.as_os_str())?);
@@ -222,7 +222,8 @@ impl OutputSearch<'_> {
             let Ok(about) = dir.status(name) else { continue };
             let path = at.join(name);
             self.unmet.remove(path.as_path());
-            if self.inputs.is_data(&path, &about) {
+            let is_asked = || self.globs.iter().any(|glob| Path::new(glob).starts_with(&path));
+            if self.inputs.is_data(&path, &about) || (self.inputs.cache_dirs.contains(&path) && !is_asked()) {
                 continue;
             }
             if about.kind != FileKind::Directory {
@@ -328,6 +329,9 @@ impl OutputSearch<'_> {
     }
 
     fn leave(&mut self, path: &Path) {
+        if self.inputs.cache_dirs.iter().any(|dir| path.starts_with(dir)) {
+            return;
+        }
         let details = &mut self.found.details;
         details.left_count += 1;
         // Programs leave caches and settings in their home directory, and Python beside each module.

@@ -12,7 +12,7 @@ use rc_node_model::command_result::{KEPT_FIELD, ResultFiles};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::TaskUser;
-use rc_node_workdirs::{KEPT_DIR, KeptDirs, KeptReason};
+use rc_node_workdirs::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptReason};
 use rc_scheduler::TaskId;
 use serde::Deserialize;
 use serde_json::Value;
@@ -124,7 +124,9 @@ pub fn sweep_work_root(root: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
-    let is_left = |e: &std::fs::DirEntry| e.file_type().is_ok_and(|t| t.is_dir()) && e.file_name() != KEPT_DIR;
+    let is_left = |e: &std::fs::DirEntry| {
+        e.file_type().is_ok_and(|t| t.is_dir()) && e.file_name() != KEPT_DIR && e.file_name() != CACHES_DIR
+    };
     entries.flatten().filter(is_left).for_each(|e| clear(&e.path()));
     Ok(())
 }

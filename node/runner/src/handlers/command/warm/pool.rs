@@ -37,7 +37,7 @@ struct IdleProcess {
 }
 
 /// Keeps an affinity key in the device's record.
-pub(super) struct ListedKey {
+pub struct ListedKey {
     key: u32,
     keys: watch::Sender<BTreeMap<u32, usize>>,
 }
@@ -63,7 +63,8 @@ impl WarmPool {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn list(&self, key: u32) -> ListedKey {
+    /// Lists a key in the device's record until the returned value is dropped.
+    pub fn list(&self, key: u32) -> ListedKey {
         self.state.keys.send_if_modified(|keys| {
             let count = keys.entry(key).or_default();
             *count += 1;

@@ -40,6 +40,25 @@ pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCom
     Err(TaskError::new(ErrorClass::ResourceExhausted, why))
 }
 
+/// The caches that no command has.
+pub(super) struct CommandCaches;
+
+impl CommandCaches {
+    pub(super) async fn take(
+        _: &TaskContext,
+        _: &rc_node_workdirs::KeptDirs,
+        _: &CheckedCommand,
+    ) -> Result<Self, TaskError> {
+        Ok(Self)
+    }
+
+    pub(super) async fn place<T>(&mut self, inputs: T) -> T {
+        inputs
+    }
+
+    pub(super) async fn keep(self, _: &super::TaskDirs) {}
+}
+
 /// The pool that stays empty.
 #[derive(Debug)]
 pub struct WarmPool;
