@@ -98,6 +98,19 @@ choose_program() {
     fail "$why"
 }
 
+# Adds micromamba, which downloads the software of tasks, unless the device has one or it does not run here.
+install_micromamba() {
+    line=$(grep "^[0-9a-f]* [ *]micromamba-${kind%-musl}\\.tar\\.gz\$" "$tmp/SHA256SUMS") || return 0
+    if has micromamba || [ -e "$prefix/bin/micromamba" ] || ! getconf GNU_LIBC_VERSION >/dev/null 2>&1; then return; fi
+    unpack "${line##*[ *]}" "${line%% *}"
+    { cp "$tree/bin/micromamba" "$new.m" && chmod 755 "$new.m"; } || fail "cannot write to $prefix/bin"
+    "$new.m" --version </dev/null >/dev/null 2>&1 || return 0
+    cp -R "$tree/share" "$prefix" || echo "the licences of micromamba are not installed" >&2
+    sync "$new.m" 2>/dev/null || true
+    mv -f "$new.m" "$prefix/bin/micromamba"
+    echo "installed $prefix/bin/micromamba"
+}
+
 main() {
     case ${1:-} in -h | --help) usage && return ;; esac
     address=${1:-${RC_PACKAGES:-$default_address}}
@@ -111,12 +124,13 @@ main() {
     program=$prefix/bin/rc-node new=$prefix/bin/.rc-node.$$
     { mkdir -p "$prefix/bin" && [ -w "$prefix/bin" ]; } || fail "cannot write to $prefix/bin; RC_PREFIX names another place"
     tmp=$(mktemp -d)
-    trap 'rm -rf "$tmp" "$new"' EXIT
+    trap 'rm -rf "$tmp" "$new" "$new.m"' EXIT
     trap 'exit 1' HUP INT TERM
 
     fetch SHA256SUMS
     choose_program
     cp -R "$tree/share" "$prefix" || echo "the manual pages and completions are not installed" >&2
+    install_micromamba
     next='next: rc-node join WORDS, or rc-node alone for a new cluster'
     [ ! -e "$program" ] || next='a node that runs here keeps the old version until it restarts: rc-node service restart'
     # The new program must be on the disk before it replaces one that works, and a running one cannot be overwritten.

@@ -52,10 +52,11 @@ class Install(WithPrograms):
     def publish(self, version, kinds=KINDS, broken=()):
         sums = ""
         for kind in kinds:
-            name = f"rc-node-{version}-{kind}"
+            tool = "micromamba" if kind.startswith("micromamba") else "rc-node"
+            name = f"rc-node-{version}-{kind}" if tool == "rc-node" else kind
             program = "#!/bin/sh\n" + ("exit 132" if kind in broken else f"echo {version} {kind}")
             with tarfile.open(self.packages / f"{name}.tar.gz", "w:gz") as archive:
-                for path, text in [("bin/rc-node", program), ("share/man/man1/rc-node.1", "")]:
+                for path, text in [(f"bin/{tool}", program), (f"share/man/man1/{tool}.1", "")]:
                     entry = tarfile.TarInfo(f"{name}/{path}")
                     entry.size = len(text)
                     archive.addfile(entry, io.BytesIO(text.encode()))
@@ -84,6 +85,14 @@ class Install(WithPrograms):
 
     def installed(self, program=None):
         return subprocess.check_output([program or self.program], text=True).strip()
+
+    def test_micromamba_comes_along_where_it_runs_and_replaces_none(self):
+        micromamba = self.program.with_name("micromamba")
+        for version, glibc, expected in [("1", None, False), ("2", "2.28", "2"), ("3", "2.31", "2")]:
+            self.publish(version, [*KINDS, "micromamba-x86_64"])
+            self.device("x86_64", glibc=glibc)
+            self.install(self.url)
+            self.assertEqual(micromamba.exists() and self.installed(micromamba)[0], expected)
 
     def test_each_device_gets_its_archive(self):
         for kind, *device in [
