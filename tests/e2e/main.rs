@@ -53,6 +53,7 @@ mod owner;
 mod packages;
 mod placement;
 mod programs;
+mod projects;
 mod queue;
 mod removal;
 mod rename;

@@ -12,6 +12,22 @@ MINOR = int(os.path.realpath(PYTHON).rsplit(".", 1)[1])
 PREFIX = "/opt/" + "placeholder_" * 20
 LINUX = ["linux-64", "linux-aarch64"]
 NATIVE = "linux-64" if os.uname().machine == "x86_64" else "linux-aarch64"
+#: A build backend for a module `NAME.py`, which is in `src` if it is editable.
+BACKEND = r"""
+import os, re, zipfile
+def build_wheel(out, *_, is_editable=False, **__):
+    name, version = re.search('name = "(.*?)", version = "(.*?)"', open("pyproject.toml").read()).groups()
+    info, file = f"{name}-{version}.dist-info", f"{name}-{version}-py3-none-any.whl"
+    with zipfile.ZipFile(f"{out}/{file}", "w") as wheel:
+        if is_editable: wheel.writestr(f"{name}.pth", os.path.abspath("src"))
+        else: wheel.writestr(f"{name}.py", open(f"{name}.py").read())
+        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
+        wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+        wheel.writestr(f"{info}/entry_points.txt", f"[console_scripts]\n{name} = {name}:main\n")
+        wheel.writestr(f"{info}/RECORD", "".join(f"{path},,\n" for path in [*wheel.namelist(), f"{info}/RECORD"]))
+    return file
+def build_editable(out, *_, **__): return build_wheel(out, is_editable=True)
+"""
 files, records, wheels = {}, {}, {}
 
 
@@ -81,14 +97,14 @@ def publish(name, file, data, core_metadata=None):
     if core_metadata:
         files[f"/files/{file}.metadata"] = core_metadata
         entry["core-metadata"] = {"sha256": hashlib.sha256(core_metadata).hexdigest()}
-    wheels.setdefault(name, []).append(entry)
+    wheels.setdefault(name.replace("_", "-"), []).append(entry)
 
 
-def wheel(name, version, requires=(), tag="py3-none-any", script=False):
+def wheel(name, version, requires=(), tag="py3-none-any", script=False, code=""):
     info = f"{name}-{version}.dist-info"
     text = metadata(name, version, ["Provides-Extra: more"] + [f"Requires-Dist: {line}" for line in requires])
     members = {
-        f"{name}.py": f"VERSION = '{version}'\nSOURCE = 'wheel'\ndef main(): print('{name}', VERSION)\n",
+        f"{name}.py": f"VERSION = '{version}'\nSOURCE = 'wheel'\ndef main(): print('{name}', VERSION)\n{code}",
         f"{info}/METADATA": text,
         f"{info}/WHEEL": f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: {tag}\n",
     }
@@ -96,6 +112,16 @@ def wheel(name, version, requires=(), tag="py3-none-any", script=False):
         members[f"{info}/entry_points.txt"] = f"[console_scripts]\n{name} = {name}:main\n"
     members[f"{info}/RECORD"] = "".join(f"{path},,\n" for path in [*members, f"{info}/RECORD"])
     publish(name, f"{name}-{version}-{tag}.whl", zipped(members), text.encode())
+
+
+def source_package(name, version, members):
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w:gz") as archive:
+        for path, text in members.items():
+            entry = tarfile.TarInfo(f"{name}-{version}/{path}")
+            entry.size = len(text)
+            archive.addfile(entry, io.BytesIO(text.encode()))
+    publish(name, f"{name}-{version}.tar.gz", out.getvalue())
 
 
 def tool(name):
@@ -121,6 +147,9 @@ def build_channel():
     conda("micromamba", "2.9.0", program("micromamba", "exit 1"), subdirs=set(LINUX) - {NATIVE})
     conda("uv", "0.12.0", program("uv", f'exec {tool("uv")} "$@"'))
     site = f"lib/python3.{MINOR}/site-packages"
+    conda("pytorch", "2.0", {f"{site}/torch.py": "VERSION = 'cpu'"}, ["python"], build="cpu_0")
+    conda("trainer", "1.0", program("trainer", "echo cpu"))
+    conda("trainer", "1.1", program("trainer", "echo cuda"), ["__cuda"])
     for minor in [MINOR, MINOR + 1]:
         links = {"bin/python": f"->{PYTHON}", "bin/python3": "->python", f"bin/python3.{minor}": "->python"}
         conda("python", f"3.{minor}.0", links | {"pyvenv.cfg": "home = /usr/bin\ninclude-system-site-packages = false\n"})
@@ -156,12 +185,18 @@ def build_index():
         wheel("binary", "1.0", tag=f"cp3{MINOR}-cp3{MINOR}-manylinux_2_17_{arch}")
         wheel("binary", "1.0", tag=f"cp3{MINOR}-cp3{MINOR}-musllinux_1_2_{arch}")
         wheel("lagging", "2.0", tag=f"cp3{MINOR}-cp3{MINOR}-manylinux_2_17_{arch}")
-    source = io.BytesIO()
-    with tarfile.open(fileobj=source, mode="w:gz") as archive:
-        entry, code = tarfile.TarInfo("sourceonly-1.0/setup.py"), f"open('{DIRECTORY}/escaped', 'w')".encode()
-        entry.size = len(code)
-        archive.addfile(entry, io.BytesIO(code))
-    publish("sourceonly", "sourceonly-1.0.tar.gz", source.getvalue())
+    source_package("sourceonly", "1.0", {"setup.py": f"open('{DIRECTORY}/escaped', 'w')"})
+    wheel("backend", "1.0", code=BACKEND)
+    project = 'project = { name = "unbuilt", version = "2.0", dynamic = ["dependencies"] }\n'
+    project += 'build-system = { requires = ["backend"], build-backend = "backend" }'
+    source_package("unbuilt", "2.0", {"pyproject.toml": project, "unbuilt.py": "VERSION = '2.0'"})
+    project = 'build-system = { requires = [], build-backend = "own", backend-path = ["."] }'
+    source_package("ownbackend", "1.0", {"pyproject.toml": project, "own.py": f"open('{DIRECTORY}/escaped', 'w')"})
+    wheel("unbuilt", "1.0")
+    wheel("stuck", "0.1")
+    wheel("stuck", "5.0", ["sourceonly"])
+    wheel("torch", "2.0", ["nvidia-cublas"])
+    wheel("nvidia_cublas", "1.0")
     wheel("needssource", "1.0", ["sourceonly"])
 
 

@@ -16,6 +16,7 @@ pub mod network;
 pub mod outgoing;
 pub mod pairs;
 pub mod parse_error;
+pub mod pip_files;
 #[cfg(unix)]
 pub mod processes;
 pub mod shell;

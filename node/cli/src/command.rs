@@ -300,8 +300,9 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         ));
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
+    let place = NodePaths::of(&global, launcher).inspect(|place| crate::software::use_data_dir(&place.data_dir));
     let needs_software = verb.as_mut().map_or(Ok(false), software::expand_flags)?;
-    let place = NodePaths::of(&global, launcher).map(|place| place.with_software(needs_software));
+    let place = place.map(|place| place.with_software(needs_software));
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let (Ok(place), false) = (&place, lists.is_empty()) {
         block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;

@@ -1,4 +1,4 @@
-//! The flags `--with` and `--script`: reads the files that they name, and has the node choose the versions.
+//! The flags `--with`, `--project` and `--script`: reads the files that they name, and has the node choose the versions.
 
 mod missing;
 mod progress;
@@ -11,45 +11,114 @@ use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
+use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
 use rc_node_model::compat;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::RESOLVE_SOFTWARE;
-use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, SoftwareRequest};
+use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
+use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, ProjectChoice, SoftwareRequest};
+use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
+use std::sync::{Mutex, OnceLock};
 
 const TOO_OLD: &str = "the running node is too old to install software";
+const NOTICES_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(3);
 const HELP: &str = "see `rc-node help software`";
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), HELP)
 }
 
-fn entries(listed: ListedSoftware) -> Vec<String> {
-    listed.notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
-    listed.entries
+/// The data directory of the node that this process talks to.
+static DATA_DIR: OnceLock<PathBuf> = OnceLock::new();
+
+/// Names the place for lock files and their like. Call it before any file of packages is read.
+pub(super) fn use_data_dir(dir: &Path) {
+    DATA_DIR.get_or_init(|| dir.to_owned());
+}
+
+/// Prints each notice once.
+fn tell(notices: &[String]) {
+    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    for notice in notices.iter().filter(|notice| TOLD.lock().is_ok_and(|mut told| told.insert((*notice).clone()))) {
+        ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
+    }
+}
+
+fn entries(listed: ListedSoftware) -> Result<Vec<String>, CliError> {
+    tell(&listed.notices);
+    // Without a data directory, the verb fails for that reason.
+    let Some(dir) = DATA_DIR.get() else { return Ok(listed.entries) };
+    listed.stored_in(dir).map_err(|error| CliError::file("store the list of packages in", dir.display(), &error))
+}
+
+fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
+    Ok(SoftwareRequest::parse(entries).map_err(|error| invalid("--with", &error))?.entries())
 }
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
-    let all = with_files(values, |file| ListedSoftware::of_file(&in_home(file)))?;
-    Ok(SoftwareRequest::parse(all).map_err(|error| invalid("--with", &error))?.entries())
+    normalised(with_files(values, |file| ListedSoftware::of_file(&in_home(file)))?)
 }
 
 /// The values with the entries of each `@FILE` in its place.
 pub(super) fn with_files(
     values: &[String],
-    read: impl Fn(&str) -> Result<ListedSoftware, InvalidSoftware>,
+    mut read: impl FnMut(&str) -> Result<ListedSoftware, InvalidSoftware>,
 ) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match value.strip_prefix('@') {
-            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?)),
+            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?)?),
             None => all.push(value.clone()),
         }
     }
     Ok(all)
+}
+
+/// Replaces `--project` and the files of `--with` by entries, and sends the projects along that they install.
+pub(super) fn expand_projects(flags: &mut CommandFlags) -> Result<(), CliError> {
+    let mut dirs = BTreeSet::new();
+    if std::mem::take(&mut flags.project) {
+        let choice = ProjectChoice { is_whole: true, extras: flags.extras.clone(), groups: flags.groups.clone() };
+        flags.with.extend(entries(ListedSoftware::of_project(&choice).map_err(|error| invalid("--project", &error))?)?);
+        dirs.insert(String::new());
+    }
+    let read = |file: &str| {
+        ListedSoftware::of_file(&in_home(file)).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)))
+    };
+    flags.with = normalised(with_files(&flags.with, read)?)?;
+
+    if !dirs.is_empty() {
+        flags.env.extend(version_by_git().map(|version| format!("{PROJECT_VERSION_VARIABLE}={version}")));
+    }
+    for dir in dirs {
+        let covers = |(_, name): (PathBuf, String)| name == "." || Path::new(&dir).starts_with(name);
+        if !flags.ins.iter().any(|given| input_name(given, "--in").is_ok_and(covers)) {
+            flags.ins.push(if dir.is_empty() { ".".into() } else { format!("{dir}:{dir}").into() });
+        }
+    }
+    Ok(())
+}
+
+/// The version of the checkout as setuptools-scm counts it, if the project may ask for one.
+fn version_by_git() -> Option<String> {
+    let settings = String::from_iter(["pyproject.toml", "setup.py"].iter().flat_map(std::fs::read_to_string));
+    ["scm", "vcs", "dynamic-versioning", "pbr"].iter().find(|word| settings.contains(**word))?;
+    let said =
+        std::process::Command::new("git").args(["describe", "--tags", "--long", "--match=*[0-9]*"]).output().ok()?;
+    let said = String::from_utf8(said.stdout).ok()?;
+    let [commit, distance, tag] = said.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
+
+    let tag = &tag[tag.find(|c: char| c.is_ascii_digit())?..];
+    if distance == "0" {
+        return Some(tag.to_owned());
+    }
+    let tag = tag.split(".dev").next()?;
+    let stem = tag.trim_end_matches(|c: char| c.is_ascii_digit());
+    Some(format!("{stem}{}.dev{distance}+{commit}", tag[stem.len()..].parse::<u64>().ok()?.saturating_add(1)))
 }
 
 /// Expands `~/`, which shells leave as it is after `@`.
@@ -68,7 +137,7 @@ pub(super) fn expand_script(flags: &mut CommandFlags, argv: &mut Vec<String>) ->
     }
     let listed = ListedSoftware::of_script(&path).map_err(|error| invalid("--script", &error))?;
     let CommandFlags { with, ins, .. } = flags;
-    with.extend(entries(listed));
+    with.extend(entries(listed)?);
     // In its place, it finds the modules beside it that `--in` sends.
     let below: PathBuf = path.components().filter(|part| *part != Component::CurDir).collect();
     let name = if is_below(&below) { below.as_os_str() } else { path.file_name().unwrap_or_default() };
@@ -93,7 +162,41 @@ pub(super) async fn resolve(client: &ApiClient, with: &[String]) -> Result<Optio
     let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
     let answer = async { Ok(client.another().call(RESOLVE_SOFTWARE.call().body(body)).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
-    progress::resolving_until(client.another(), answer, std::future::pending()).await.map(Some)
+    let view = progress::resolving_until(client.another(), answer, std::future::pending()).await?;
+    tell(&view.notices);
+    Ok(Some(view))
+}
+
+/// The software in the tasks of a request that names wheels, whose versions may come with notices.
+pub(super) fn wheels_in(request: &[u8]) -> BTreeSet<SoftwareRequest> {
+    let mut open = Vec::from_iter(mentions(request, b"\"pip").then(|| serde_json::from_slice(request).ok()).flatten());
+    let mut found = BTreeSet::new();
+    while let Some(value) = open.pop() {
+        match value {
+            Value::Array(items) => open.extend(items),
+            Value::Object(mut fields) => {
+                found.extend(fields.remove("with").and_then(|with| serde_json::from_value(with).ok()));
+                open.extend(fields.into_values());
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// Prints the notices about the versions that accepted tasks have got.
+pub(super) async fn tell_notices(client: &ApiClient, requests: BTreeSet<SoftwareRequest>) {
+    if !requests.is_empty() {
+        let mut client = client.another();
+        // A device that does not answer must not hold up the command.
+        let list = tokio::time::timeout(NOTICES_TIME_MAX, client.call(SOFTWARE.call())).await;
+        let views = list.into_iter().flatten().flat_map(|list| list.software).filter(|view| view.current);
+        let views: Vec<_> = views.collect();
+        for request in requests {
+            let find = |request: SoftwareRequest| views.iter().find(|view| view.with == request.entries());
+            find(request.clone()).or_else(|| find(request.for_gpu())).into_iter().for_each(|view| tell(&view.notices));
+        }
+    }
 }
 
 /// A client for the progress of the software that a request names; `None` if it names none.

@@ -10,6 +10,7 @@
 //! None of these steps is a task, which would wait behind those that fill a device's slots. Each can be repeated by any
 //! device, so the only lasting state is the catalog and the files.
 
+pub(crate) mod attachments;
 #[cfg(unix)]
 mod installer;
 mod jobs;
@@ -57,6 +58,7 @@ pub(crate) struct SoftwareService {
     signals: Arc<SoftwareSignals>,
     cache: LockCache,
     jobs: SoftwareJobs,
+    pip_files_dir: std::path::PathBuf,
     /// `None` unless the owner allows software.
     local: Option<LocalSoftware>,
 }
@@ -111,8 +113,12 @@ impl SoftwareService {
         let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
         #[cfg(not(unix))]
         let None = environments;
+        let pip_files_dir = data_dir.join(rc_node_base::pip_files::PIP_FILES_DIR);
+        let sources = PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba);
+        #[cfg(unix)]
+        let sources = sources.with_builder(environments.clone());
         let open = move || LocalSoftware {
-            sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba),
+            sources,
             has_reached: Mutex::default(),
             extending: tokio::sync::Mutex::default(),
             shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
@@ -124,7 +130,7 @@ impl SoftwareService {
         let is_allowed = config.allow.contains(Capacity::SOFTWARE_PERMISSION);
         let local = if is_allowed { Some(tokio::task::spawn_blocking(open).await?) } else { None };
         let (signals, cache, jobs) = Default::default();
-        Ok(Arc::new(Self { me, network, signals, cache, jobs, local }))
+        Ok(Arc::new(Self { me, network, signals, cache, jobs, pip_files_dir, local }))
     }
 
     pub(crate) const fn me(&self) -> DeviceId {

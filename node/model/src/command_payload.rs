@@ -139,6 +139,14 @@ impl<'a> CommandPayload<'a> {
         self.add_variable(DETAILS_VARIABLE, serde_json::json!(details).to_string());
     }
 
+    /// Says from which directory below the work directory the local projects in `with` are named.
+    pub fn set_project_base(&mut self, dir: &str) {
+        if self.with.clone().read().iter().flatten().any(|entry| entry.starts_with(crate::software_request::PIP_FILES))
+        {
+            self.add_variable(rc_node_base::pip_files::PROJECT_BASE_VARIABLE, dir.to_owned());
+        }
+    }
+
     /// Sets a variable, unless `env` is not an object: it may be a placeholder.
     pub fn add_variable(&mut self, name: &str, value: String) {
         let env = match &self.env {

@@ -5,18 +5,22 @@
 
 mod advice;
 mod conda;
+mod environment;
 #[cfg(test)]
 mod file_tests;
 mod files;
 mod metadata;
 mod pip;
+mod project;
 mod requirements;
 #[cfg(test)]
 mod tests;
 
 pub use advice::{MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 pub use files::{ListedSoftware, fuzz_requirements, fuzz_script};
+pub use project::ProjectChoice;
 
+use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::fmt;
@@ -25,6 +29,10 @@ use std::fmt;
 const PIP: &str = "pip:";
 /// The start of an entry that limits the versions of a wheel, in case another one depends on it.
 const CONSTRAINT: &str = "pip-constraint:";
+/// The start of an entry with the hash of [`PipFiles`](rc_node_base::pip_files::PipFiles).
+pub const PIP_FILES: &str = "pip-files:";
+/// The entry that asks for builds with CUDA.
+pub const GPU_BUILD: &str = "build:gpu";
 
 /// Most entries of a request.
 const ENTRIES_MAX: usize = 1000;
@@ -40,6 +48,8 @@ pub struct SoftwareRequest {
     conda: Vec<String>,
     pip: Vec<String>,
     constraints: Vec<String>,
+    files: Vec<String>,
+    is_for_gpu: bool,
 }
 
 /// A request for software that is not valid. The message names the entry or the line, and the cause.
@@ -65,11 +75,11 @@ impl SoftwareRequest {
             let entry = entry.as_ref().trim();
             request.add(entry).map_err(|why| InvalidSoftware::of_entry(entry, &why))?;
         }
-        for list in [&mut request.conda, &mut request.pip, &mut request.constraints] {
+        for list in [&mut request.conda, &mut request.pip, &mut request.constraints, &mut request.files] {
             list.sort_unstable();
             list.dedup();
         }
-        if request.pip.is_empty() {
+        if request.pip.is_empty() && request.files.is_empty() {
             request.constraints.clear();
         }
         let entries = request.entries();
@@ -112,6 +122,10 @@ impl SoftwareRequest {
         match (entry.strip_prefix(PIP), entry.strip_prefix(CONSTRAINT)) {
             (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
             (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),
+            _ if entry == GPU_BUILD => self.is_for_gpu = true,
+            _ if let Some(Ok(hash)) = entry.strip_prefix(PIP_FILES).map(str::parse::<BlobHash>) => {
+                self.files.push(hash.to_string())
+            }
             _ => self.conda.push(conda::normalised(entry)?),
         }
         Ok(())
@@ -119,7 +133,7 @@ impl SoftwareRequest {
 
     /// Whether it names no package.
     pub const fn is_empty(&self) -> bool {
-        self.conda.is_empty() && self.pip.is_empty()
+        self.conda.is_empty() && self.pip.is_empty() && self.files.is_empty()
     }
 
     /// The packages of conda-forge, such as `python=3.13`.
@@ -137,10 +151,33 @@ impl SoftwareRequest {
         &self.constraints
     }
 
+    /// The hashes of its [`PipFiles`](rc_node_base::pip_files::PipFiles).
+    pub fn files(&self) -> impl Iterator<Item = BlobHash> {
+        self.files.iter().flat_map(|hash| hash.parse())
+    }
+
+    /// Whether it asks for builds with CUDA.
+    pub const fn is_for_gpu(&self) -> bool {
+        self.is_for_gpu
+    }
+
+    /// The same request with such builds.
+    #[must_use]
+    pub fn for_gpu(self) -> Self {
+        Self { is_for_gpu: true, ..self }
+    }
+
+    /// Whether only devices with [`PROJECTS_CAPABILITY`](crate::capabilities::PROJECTS_CAPABILITY) can read it.
+    pub const fn needs_capability(&self) -> bool {
+        self.is_for_gpu || !self.files.is_empty()
+    }
+
     /// The entries for `with`. Equal requests have equal entries.
     pub fn entries(&self) -> Vec<String> {
-        let lists = [("", &self.conda), (PIP, &self.pip), (CONSTRAINT, &self.constraints)];
-        lists.into_iter().flat_map(|(start, list)| list.iter().map(move |entry| format!("{start}{entry}"))).collect()
+        let lists = [("", &self.conda), (PIP, &self.pip), (CONSTRAINT, &self.constraints), (PIP_FILES, &self.files)];
+        let entries =
+            lists.into_iter().flat_map(|(start, list)| list.iter().map(move |entry| format!("{start}{entry}")));
+        entries.chain(self.is_for_gpu.then(|| GPU_BUILD.to_owned())).collect()
     }
 }
 

@@ -160,6 +160,8 @@ pub const DATA_DIR: &str = "rc-node-data";
 /// The beginning of the name of the directory with installed software. A program with its own file system sees a granted
 /// subdirectory, whose name has 32 hex digits, in a top-level directory of this name: packages need a short, plain path.
 pub const SOFTWARE_DIR: &str = "rc-node-software";
+/// With this after its digits, such a subdirectory is seen as `current`. Files that hold their own path are then equal in all.
+pub const CURRENT_SOFTWARE_SUFFIX: &str = "-env";
 
 /// The path under which a program with its own file system sees a granted path.
 #[cfg(unix)]
@@ -170,10 +172,12 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
         [name, hash, dir] if dir == DATA_DIR && is_hex(hash.as_encoded_bytes(), 64) => {
             PathBuf::from("/").join(DATA_DIR).join(name)
         }
-        [name, dir, ..]
-            if dir.as_encoded_bytes().starts_with(SOFTWARE_DIR.as_bytes()) && is_hex(name.as_encoded_bytes(), 32) =>
-        {
-            PathBuf::from("/").join(SOFTWARE_DIR).join(name)
+        [name, dir, ..] if dir.as_encoded_bytes().starts_with(SOFTWARE_DIR.as_bytes()) => {
+            match name.as_encoded_bytes().strip_suffix(CURRENT_SOFTWARE_SUFFIX.as_bytes()) {
+                Some(digits) if is_hex(digits, 32) => PathBuf::from("/").join(SOFTWARE_DIR).join("current"),
+                None if is_hex(name.as_encoded_bytes(), 32) => PathBuf::from("/").join(SOFTWARE_DIR).join(name),
+                _ => path.to_owned(),
+            }
         }
         _ => path.to_owned(),
     }

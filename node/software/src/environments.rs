@@ -5,6 +5,7 @@
 //! into the next. An environment counts only with its record, which is written last, after a sync.
 
 mod activation;
+mod builds;
 mod directory;
 mod error;
 mod files;
@@ -12,8 +13,8 @@ mod guard;
 mod installer;
 mod location;
 mod plan;
-mod python_version;
 mod room;
+mod sharing;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -219,7 +220,7 @@ impl EnvironmentStore {
         }
         table.needed = locks;
         drop(table);
-        while self.bytes() > self.bytes_max && self.evict().is_some() {}
+        while self.exceeds_limit() && self.evict().is_some() {}
     }
 
     /// Forgets a lock. Unless another lock shares its environment, the files go when the last command has ended.

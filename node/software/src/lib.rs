@@ -9,6 +9,7 @@ mod error;
 mod lock;
 mod platform;
 mod progress;
+mod python_version;
 mod sources;
 
 #[cfg(unix)]

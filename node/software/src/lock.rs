@@ -1,10 +1,12 @@
 //! The packages of a request for each platform, and their places in a pack. A lock names files and their SHA-256 sums,
 //! never a host: each device that packs uses its owner's mirrors.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+use rc_node_base::pip_files::{PipFiles, ProjectBuild};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -16,7 +18,7 @@ pub const PACK_MICROMAMBA: &str = "micromamba";
 const LOCK_BYTES_MAX: usize = 8 << 20;
 
 /// A request and its solution for each platform.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SoftwareLock {
     /// 16 hex digits, from the request and the first sections. It stays when the lock gains a section.
@@ -30,6 +32,18 @@ pub struct SoftwareLock {
     pub constraints: Vec<String>,
     /// New sections are appended, so a device keeps the first one that serves it.
     pub sections: Vec<LockSection>,
+    /// The overrides, hashes and local projects of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) files: Option<PipFiles>,
+    /// Devices with CUDA get the builds for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_for_gpu: bool,
+    /// It was made without micromamba, so all devices count as such without packages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) uses_own_python: bool,
+    /// The ways in which the versions differ from those that pip would choose.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub notices: BTreeSet<String>,
 }
 
 /// The solution for one platform, or the reason why there is none.
@@ -56,6 +70,12 @@ pub struct LockSection {
     /// The conda requirements that a device without packages must provide.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub provided: Vec<String>,
+    /// The projects that are installed from the files of each command.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) projects: Vec<ProjectBuild>,
+    /// The wheels that build them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) backends: Vec<LockedPackage>,
 }
 
 /// One conda package or wheel.
@@ -81,9 +101,12 @@ impl SoftwareLock {
     /// A lock with these first sections.
     pub fn new(conda: &[String], pip: &[String], constraints: &[String], sections: Vec<LockSection>) -> Self {
         let (conda, pip, constraints) = (conda.to_vec(), pip.to_vec(), constraints.to_vec());
-        let mut lock = Self { id: String::new(), conda, pip, constraints, sections };
-        lock.id = short_digest(&lock);
-        lock
+        Self { conda, pip, constraints, sections, ..Self::default() }.with_new_id()
+    }
+
+    pub(crate) fn with_new_id(mut self) -> Self {
+        self.id.clear();
+        Self { id: short_digest(&self), ..self }
     }
 
     /// The lock as JSON.
@@ -111,6 +134,7 @@ impl SoftwareLock {
     /// The section for a device, if the lock has one. A lack of solutions for an older system says nothing about a
     /// newer one.
     pub fn section(&self, device: &SoftwarePlatform) -> Option<&LockSection> {
+        let device = &device.for_lock(self);
         let solved = |section: &&LockSection| section.unsolved.is_none() && section.platform.serves(device);
         self.sections.iter().find(solved).or_else(|| self.sections.iter().find(|section| section.platform == *device))
     }
@@ -119,8 +143,8 @@ impl SoftwareLock {
 impl LockSection {
     /// A section without packages.
     pub fn new(platform: SoftwarePlatform) -> Self {
-        let (conda, wheels, provided) = (Vec::new(), Vec::new(), Vec::new());
-        Self { platform, unsolved: None, conda, wheels, micromamba: None, pip: None, provided }
+        let (conda, wheels, provided, projects, backends) = Default::default();
+        Self { platform, unsolved: None, conda, wheels, micromamba: None, pip: None, provided, projects, backends }
     }
 
     /// 16 hex digits that name the section and its pack.
@@ -138,11 +162,12 @@ impl LockSection {
         let conda = self.conda.iter().map(|package| (Path::new("conda").join(&package.subdir), package));
         let wheels = self.wheels.iter().map(|wheel| (PathBuf::from("wheels"), wheel));
         let pip = self.pip.iter().map(|wheel| (PathBuf::from("pip"), wheel));
-        conda.chain(wheels).chain(pip).map(|(dir, package)| (dir.join(&package.file), package))
+        let backends = self.backends.iter().map(|wheel| (PathBuf::from("backends"), wheel));
+        conda.chain(wheels).chain(pip).chain(backends).map(|(dir, package)| (dir.join(&package.file), package))
     }
 
     pub(crate) fn packages(&self) -> impl Iterator<Item = &LockedPackage> {
-        self.conda.iter().chain(&self.micromamba).chain(&self.wheels).chain(&self.pip)
+        self.conda.iter().chain(&self.micromamba).chain(&self.wheels).chain(&self.pip).chain(&self.backends)
     }
 
     /// The version of Python that the wheels are for.
@@ -153,7 +178,7 @@ impl LockSection {
 
     pub(crate) fn check(&self) -> Result<(), String> {
         self.conda.iter().chain(&self.micromamba).try_for_each(|package| package.check(false))?;
-        self.wheels.iter().chain(&self.pip).try_for_each(|wheel| wheel.check(true))
+        self.wheels.iter().chain(&self.pip).chain(&self.backends).try_for_each(|wheel| wheel.check(true))
     }
 }
 

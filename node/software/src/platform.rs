@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::SoftwareLock;
+
 /// The first two numbers of a version: 3.12, 2.36.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MinorVersion(pub u16, pub u16);
@@ -27,6 +29,7 @@ impl fmt::Display for MinorVersion {
 }
 
 /// A kind of device. As text: `linux-x86_64 2.36`, `musl-aarch64 1.2 python=3.12`, `android-aarch64 python=3.12`.
+/// A device adds `cuda=` and `own-python=`, which count [only for some locks](Self::for_lock).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SoftwarePlatform {
@@ -36,6 +39,12 @@ pub struct SoftwarePlatform {
     /// The version of glibc, musl or macOS.
     pub(crate) version: Option<MinorVersion>,
     python: Option<MinorVersion>,
+    /// The latest CUDA that the driver supports.
+    pub(crate) cuda: Option<MinorVersion>,
+    /// The Python of a device with packages.
+    own_python: Option<MinorVersion>,
+    /// Its packages are not used.
+    is_bare: bool,
 }
 
 impl SoftwarePlatform {
@@ -54,11 +63,45 @@ impl SoftwarePlatform {
             "macos" => ("macos", printed_version("sw_vers", "-productVersion")),
             other => (other, None),
         };
-        let mut platform = Self { system: system.to_owned(), arch: arch.to_owned(), version, python: None };
-        if !platform.has_packages() {
-            platform.python = printed_version("python3", "--version");
+        let platform = Self::new(system, arch, version);
+        // Without these tools, the `python3` of macOS opens a dialog.
+        let may_ask = system != "macos" || Path::new("/Library/Developer/CommandLineTools").exists();
+        let python = may_ask.then(|| printed_version("python3", "--version")).flatten();
+        if platform.has_packages() {
+            Self { own_python: python, cuda: cuda_version(), ..platform }
+        } else {
+            Self { python, ..platform }
         }
-        platform
+    }
+
+    fn new(system: &str, arch: &str, version: Option<MinorVersion>) -> Self {
+        Self {
+            system: system.to_owned(),
+            arch: arch.to_owned(),
+            version,
+            python: None,
+            cuda: None,
+            own_python: None,
+            is_bare: false,
+        }
+    }
+
+    /// The properties that decide about the packages of a lock.
+    #[must_use]
+    pub fn for_lock(&self, lock: &SoftwareLock) -> Self {
+        let plain = Self { own_python: None, cuda: None, ..self.clone() };
+        if lock.uses_own_python && self.has_packages() {
+            Self { python: self.own_python, is_bare: true, ..plain }
+        } else if lock.is_for_gpu {
+            Self { cuda: self.cuda, ..plain }
+        } else {
+            plain
+        }
+    }
+
+    /// Whether the device has NVIDIA's driver.
+    pub const fn has_cuda(&self) -> bool {
+        self.cuda.is_some()
     }
 
     /// System and processor: `android-aarch64`.
@@ -68,7 +111,7 @@ impl SoftwarePlatform {
 
     /// Whether conda packages run here.
     pub fn has_packages(&self) -> bool {
-        self.conda_subdir().is_some()
+        self.conda_subdir().is_some() && !self.is_bare
     }
 
     /// The version of the device's own Python. Only a device without packages names it.
@@ -80,6 +123,7 @@ impl SoftwarePlatform {
     pub fn serves(&self, device: &Self) -> bool {
         (&self.system, &self.arch, self.python) == (&device.system, &device.arch, device.python)
             && self.has_packages() == device.has_packages()
+            && self.cuda == device.cuda
             && self.version <= device.version
     }
 
@@ -121,6 +165,21 @@ fn c_library(root: &Path, arch: &str) -> (&'static str, Option<MinorVersion>) {
     }
 }
 
+/// Each driver runs all programs of its major version of CUDA. `CONDA_OVERRIDE_CUDA` counts as it does for conda.
+fn cuda_version() -> Option<MinorVersion> {
+    if let Ok(version) = std::env::var("CONDA_OVERRIDE_CUDA") {
+        return MinorVersion::at_start_of(&format!("{version}.0"));
+    }
+    let root = std::env::var_os("RC_NODE_SENSORS").unwrap_or_else(|| "/".into());
+    let driver = std::fs::read_to_string(Path::new(&root).join("sys/module/nvidia/version")).ok()?;
+    match MinorVersion::at_start_of(&driver)?.0 {
+        580.. => Some(MinorVersion(13, 0)),
+        525.. => Some(MinorVersion(12, 0)),
+        450.. => Some(MinorVersion(11, 0)),
+        _ => None,
+    }
+}
+
 fn printed_version(program: &str, option: &str) -> Option<MinorVersion> {
     let output = Command::new(program).arg(option).stdin(Stdio::null()).output().ok()?;
     String::from_utf8_lossy(&output.stdout).split_whitespace().find_map(MinorVersion::at_start_of)
@@ -130,7 +189,10 @@ impl fmt::Display for SoftwarePlatform {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name())?;
         self.version.map_or(Ok(()), |version| write!(f, " {version}"))?;
-        self.python.map_or(Ok(()), |python| write!(f, " python={python}"))
+        for (name, version) in [("python", self.python), ("own-python", self.own_python), ("cuda", self.cuda)] {
+            version.map_or(Ok(()), |version| write!(f, " {name}={version}"))?;
+        }
+        f.write_str(if self.is_bare { " bare" } else { "" })
     }
 }
 
@@ -148,9 +210,13 @@ impl FromStr for SoftwarePlatform {
             return Err(format!("{text:?} is not a platform such as \"linux-x86_64 2.36\""));
         };
         let version = words.clone().find_map(MinorVersion::at_start_of);
-        let mut platform = Self { system: system.to_owned(), arch: arch.to_owned(), version, python: None };
-        if !platform.has_packages() {
-            platform.python = words.find_map(|word| MinorVersion::at_start_of(word.strip_prefix("python=")?));
+        let named = |name: &str| words.clone().find_map(|word| MinorVersion::at_start_of(word.strip_prefix(name)?));
+        let mut platform =
+            Self { is_bare: words.clone().any(|word| word == "bare"), ..Self::new(system, arch, version) };
+        if platform.has_packages() {
+            (platform.own_python, platform.cuda) = (named("own-python="), named("cuda="));
+        } else {
+            platform.python = named("python=");
         }
         Ok(platform)
     }

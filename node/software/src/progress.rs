@@ -17,6 +17,8 @@ pub enum SoftwareStep {
     Tools,
     /// Choosing versions.
     Resolving,
+    /// Building a source package.
+    Building,
     /// Downloading packages.
     Downloading,
     /// Installing a pack.
@@ -47,6 +49,7 @@ impl fmt::Display for SoftwareProgress {
         f.write_str(match self.step {
             SoftwareStep::Tools => "getting uv",
             SoftwareStep::Resolving => "resolving",
+            SoftwareStep::Building => "building a source package",
             SoftwareStep::Downloading => "downloading",
             SoftwareStep::Installing => "installing",
         })?;

@@ -1,10 +1,14 @@
 //! Resolves and packs on a device that reaches the package sources. micromamba, uv and pip are called, with nothing of
-//! the owner's settings but mirrors, proxies and certificates. No code of a requested package runs here.
+//! the owner's settings but mirrors, proxies and certificates. Code of a requested package runs only in the sandbox.
 
+mod builds;
 mod cache;
 mod conda;
 mod download;
 mod failure;
+mod projects;
+mod pylock;
+mod python_tools;
 mod settings;
 mod solver;
 mod tool;
@@ -12,13 +16,17 @@ mod wheels;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use self::cache::CacheLane;
 use self::settings::OwnerVariables;
 use self::tool::ToolSession;
+#[cfg(unix)]
+use crate::EnvironmentStore;
+use crate::python_version::admits;
 use crate::{
-    LockSection, PACK_MICROMAMBA, ProgressSink, SoftwareError, SoftwareLock, SoftwarePlatform, SoftwareProgress,
-    SoftwareStep,
+    LockSection, LockedPackage, PACK_MICROMAMBA, ProgressSink, SoftwareError, SoftwareLock, SoftwarePlatform,
+    SoftwareProgress, SoftwareStep,
 };
 
 /// The way to conda-forge and the wheel index.
@@ -30,13 +38,60 @@ pub struct PackageSources {
     cache_dir: PathBuf,
     micromamba: Option<PathBuf>,
     variables: OwnerVariables,
+    builder: Option<Arc<EnvironmentStore>>,
+    attachments: Option<PathBuf>,
+    is_for_gpu: bool,
+}
+
+/// Windows builds nothing.
+#[cfg(not(unix))]
+#[derive(Debug)]
+enum EnvironmentStore {}
+
+#[cfg(not(unix))]
+impl EnvironmentStore {
+    async fn run_pip(&self, _: &Path, _: &Path, _: &[&str], _: &Path) -> builds::BuildOutcome<()> {
+        match *self {}
+    }
 }
 
 impl PackageSources {
     /// `cache_dir` is created when it is needed. Without `micromamba`, that program is looked up on the `PATH`.
     pub fn new(cache_dir: PathBuf, micromamba: Option<PathBuf>) -> Self {
         let cache_dir = std::path::absolute(&cache_dir).unwrap_or(cache_dir);
-        Self { cache_dir, micromamba, variables: OwnerVariables::new(std::env::vars_os()) }
+        Self {
+            cache_dir,
+            micromamba,
+            variables: OwnerVariables::new(std::env::vars_os()),
+            builder: None,
+            attachments: None,
+            is_for_gpu: false,
+        }
+    }
+
+    /// Builds source packages in the sandbox of these environments.
+    #[cfg(unix)]
+    #[must_use]
+    pub fn with_builder(self, builder: Option<Arc<EnvironmentStore>>) -> Self {
+        Self { builder, ..self }
+    }
+
+    /// Whether it builds source packages.
+    pub const fn can_build(&self) -> bool {
+        self.builder.is_some()
+    }
+
+    /// For the calls about one lock. `dir` has the files of the lock that no source has: the `PipFiles` of its request as
+    /// `*.json`, and the wheels that were built for it. Resolving adds to those.
+    #[must_use]
+    pub fn with_attachments(&self, dir: &Path) -> Self {
+        Self { attachments: std::path::absolute(dir).ok(), ..self.clone() }
+    }
+
+    /// Makes new locks with the builds for the devices' CUDA.
+    #[must_use]
+    pub fn for_gpu(self, is_for_gpu: bool) -> Self {
+        Self { is_for_gpu, ..self }
     }
 
     /// Uses these variables instead of the environment of the process.
@@ -54,17 +109,20 @@ impl PackageSources {
         let (found, problem) = if let Some(path) = &self.micromamba {
             (Some(path.clone()).filter(|path| path.is_file()), format!("micromamba is not at {}", path.display()))
         } else {
-            let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
-            // Its installer puts it there, and a service's PATH lacks that directory.
-            let dirs = dirs.chain(self.variables.home().map(|home| home.join(".local/bin")));
-            let mut paths = dirs.filter(|dir| dir.is_absolute()).map(|dir| dir.join("micromamba"));
-            (paths.find(|path| path.is_file()), "micromamba is not on the PATH".to_owned())
+            (self.program("micromamba"), "micromamba is not on the PATH".to_owned())
         };
         found.and_then(|path| std::path::absolute(path).ok()).ok_or_else(|| {
-            SoftwareError::NoMicromamba(format!(
-                "{problem}; install it as https://mamba.readthedocs.io describes, or name it with --micromamba"
-            ))
+            static ADVICE: OnceLock<String> = OnceLock::new();
+            SoftwareError::NoMicromamba(format!("{problem}; {}", ADVICE.get_or_init(micromamba_advice)))
         })
+    }
+
+    fn program(&self, name: &str) -> Option<PathBuf> {
+        let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
+        // Installers put programs there, and a service's PATH lacks these directories.
+        let dirs = dirs.chain(self.variables.home().map(|home| home.join(".local/bin")));
+        let dirs = dirs.chain(std::env::current_exe().ok().and_then(|own| Some(own.parent()?.to_owned())));
+        dirs.filter(|dir| dir.is_absolute()).map(|dir| dir.join(name)).find(|path| path.is_file())
     }
 
     /// Chooses the packages for these devices. Devices of one kind share the section of the oldest, if it has a solution.
@@ -80,14 +138,36 @@ impl PackageSources {
         platforms: &[SoftwarePlatform],
         progress: &ProgressSink<'_>,
     ) -> Result<SoftwareLock, SoftwareError> {
-        let empty = SoftwareLock::new(conda, pip, constraints, Vec::new());
-        let sections = self.extend(&empty, platforms, progress).await?.sections;
-        let needs_packages = !conda.is_empty() && platforms.iter().any(SoftwarePlatform::has_packages);
-        let counted = sections.iter().filter(|section| !needs_packages || section.platform.has_packages());
-        let reasons: Option<Vec<_>> = counted.map(|section| section.unsolved.as_ref()).collect();
-        match reasons.unwrap_or_default().first() {
-            Some(&why) => Err(SoftwareError::Unsolvable(why.clone())),
-            None => Ok(SoftwareLock::new(conda, pip, constraints, sections)),
+        let mut request = SoftwareLock::new(conda, pip, constraints, Vec::new());
+        request.is_for_gpu = self.is_for_gpu;
+        if let Err(lack) = self.micromamba() {
+            request.uses_own_python = true;
+            let has_python = |device: &SoftwarePlatform| {
+                let own = device.for_lock(&request).python();
+                own.is_some_and(|own| {
+                    conda.iter().all(|spec| conda::name_of(spec) == "python" && admits(&spec[6..], own))
+                })
+            };
+            if !platforms.iter().any(has_python) {
+                return Err(lack);
+            }
+        }
+
+        let files = self.attachments.as_deref().map_or(Ok(Vec::new()), projects::pip_files_in)?;
+        if !files.is_empty() {
+            progress(SoftwareProgress::new(SoftwareStep::Resolving));
+            let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
+            let added = projects::add_files(&session, &mut request, files).await;
+            session.lane.finish(added).await?;
+        }
+
+        let lock = self.extend(&request, platforms, progress).await?;
+        let needs_packages = !conda.is_empty() && lock.sections.iter().any(|section| section.platform.has_packages());
+        let counted = lock.sections.iter().filter(|section| !needs_packages || section.platform.has_packages());
+        let reasons: Option<Vec<_>> = counted.map(|section| section.unsolved.clone()).collect();
+        match reasons.and_then(|reasons| reasons.into_iter().next()) {
+            Some(why) => Err(SoftwareError::Unsolvable(why)),
+            None => Ok(lock.with_new_id()),
         }
     }
 
@@ -103,18 +183,23 @@ impl PackageSources {
     ) -> Result<SoftwareLock, SoftwareError> {
         solver::check_requirements(lock)?;
         let mut lock = lock.clone();
-        let mut platforms: Vec<_> = platforms.iter().filter(|device| lock.section(device).is_none()).collect();
+        let mut platforms: Vec<_> = platforms
+            .iter()
+            .filter(|device| lock.section(device).is_none())
+            .map(|device| device.for_lock(&lock))
+            .collect();
         if platforms.is_empty() {
             return Ok(lock);
         }
         // The first solution guides the others, so it should be a complete one. x86_64 has the most packages.
-        platforms.sort_by_key(|&platform| (!platform.has_packages(), platform.arch != "x86_64", platform));
+        platforms.sort_by_key(|platform| (!platform.has_packages(), platform.arch != "x86_64", platform.clone()));
         progress(SoftwareProgress::new(SoftwareStep::Resolving));
-        let session = self.session(CacheLane::RESOLVING, progress).await?;
+        let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
         let added = async {
-            for platform in platforms {
+            for platform in &platforms {
                 if lock.section(platform).is_none() {
-                    let section = solver::section(&session, &lock, platform).await?;
+                    let (section, notices) = solver::section(&session, &lock, platform).await?;
+                    lock.notices.extend(notices);
                     lock.sections.push(section);
                 }
             }
@@ -141,24 +226,30 @@ impl PackageSources {
             Some(LockSection { unsolved: Some(why), .. }) => return Err(SoftwareError::Unsolvable(why.clone())),
             Some(section) => section,
         };
+        if !section.conda.is_empty() {
+            self.micromamba()?;
+        }
         section.check().map_err(SoftwareError::Failed)?;
-        if !section.wheels.is_empty() && !wheels::has_tools(&self.cache_dir) {
-            let session = self.session(CacheLane::RESOLVING, progress).await?;
-            let installed = wheels::install_tools(&session).await;
+        if section.pip.is_some() && !python_tools::are_installed(&self.cache_dir) {
+            let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
+            let installed = python_tools::install(&session).await;
             session.lane.finish(installed).await?;
         }
-        let session = self.session(CacheLane::DOWNLOADING, progress).await?;
+        let session = ToolSession::open(self, CacheLane::DOWNLOADING, progress).await?;
         let packed = fill_pack(&session, section, dir).await;
         session.lane.finish(packed).await
     }
+}
 
-    async fn session<'a>(
-        &'a self,
-        lane: &str,
-        progress: &'a ProgressSink<'a>,
-    ) -> Result<ToolSession<'a>, SoftwareError> {
-        ToolSession::open(self.micromamba()?, &self.cache_dir, lane, &self.variables, progress).await
-    }
+/// The line that installs micromamba on this device, as its own installer does.
+fn micromamba_advice() -> String {
+    let Some(subdir) = SoftwarePlatform::detect().conda_subdir() else {
+        return "it does not exist for this system, so a PC or a 64-bit board has to download".to_owned();
+    };
+    let url = format!("https://github.com/mamba-org/micromamba-releases/releases/latest/download/micromamba-{subdir}");
+    format!(
+        "name it with --micromamba, or run there: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
+    )
 }
 
 async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path) -> Result<(), SoftwareError> {
@@ -166,6 +257,10 @@ async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path)
     let scratch = session.lane.scratch()?;
     let mut files: Vec<_> = section.files().map(|(path, package)| (dir.join(path), package)).collect();
     files.extend(section.micromamba.iter().map(|package| (scratch.join(&package.file), package)));
+    let built = |package: &LockedPackage| session.attachments.join(&package.file);
+    for (path, wheel) in Vec::from_iter(files.extract_if(.., |(_, package)| built(package).exists())) {
+        cache::link_or_copy(built(wheel), path).await?;
+    }
     download::fetch(session, &files, section.python(), SoftwareStep::Downloading).await?;
     if let Some(package) = &section.micromamba {
         let unpacked = scratch.join("unpacked");
@@ -189,7 +284,8 @@ pub fn fuzz_sources(bytes: &[u8]) {
     let platform = platform.expect("the second text is a platform");
     assert_eq!(platform.to_string().parse().as_ref(), Ok(&platform));
     settings::fuzz(&text);
-    drop((conda::read_solution(&text), conda::messages(&text), wheels::read_solution(&text, false)));
+    drop((conda::read_solution(&text), conda::messages(&text), failure::unbuilt_release(&text)));
+    wheels::fuzz(&text);
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

@@ -1,6 +1,16 @@
 inputs() {
-    mkdir src tests
-    echo pytest >requirements.txt
+    mkdir -p src/calc tests
+    cat >pyproject.toml <<'END'
+project = { name = "calc", version = "1.0" }
+dependency-groups.dev = ["pytest"]
+build-system = { requires = ["hatchling"], build-backend = "hatchling.build" }
+tool.pytest.ini_options.addopts = "-q"
+END
+    cat >src/calc/__init__.py <<'END'
+import subprocess
+def run(*words):
+    return int(subprocess.check_output(["build/calc", *words]))
+END
     printf '%s\n\t%s\n' 'build/calc: build/main.o build/gcd.o build/prime.o' '$(CC) -o $@ $^' \
         'build/%.o: src/%.c' '@mkdir -p build' '' '$(CC) -O2 -c -o $@ $<' >Makefile
     echo 'int gcd(int a, int b) { return b ? gcd(b, a % b) : a; }' >src/gcd.c
@@ -15,10 +25,10 @@ int main(int count, char **words) {
 END
     tests() {
         cat >"tests/test_$1.py" <<END
-import math, subprocess, pytest
+import calc, math, pytest
 @pytest.mark.parametrize("n", range(2, 42))
 def test_$1(n):
-    assert int(subprocess.check_output(["build/calc", $2])) == $3
+    assert calc.run($2) == $3
 END
     }
     tests gcd 'str(n), "36"' 'math.gcd(n, 36)'
@@ -30,7 +40,7 @@ check() {
     cp -r Makefile src tests local
     make -C local
     [ "$(build/calc 84 36)" = "$(local/build/calc 84 36)" ]
-    (cd local && pytest-3 -q --junitxml all.xml)
+    (cd local && PYTHONPATH=src pytest-3 -q --junitxml all.xml)
     # A case that has passed is an empty element.
     passed() { grep -oh '<testcase [^>]*/>' "$@" | sed 's/ time=.*//' | sort; }
     diff <(passed reports/*.xml) <(passed local/all.xml)

@@ -24,9 +24,18 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 /// Flags for the software, files, input and environment of a command.
 #[derive(Args, Debug, Default, Clone)]
 pub(crate) struct CommandFlags {
-    /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a requirements file; may be repeated
+    /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
     #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
+    /// Send the current directory, and install its Python project with the locked packages, as `uv run` does
+    #[arg(long, conflicts_with = "script", help_heading = "Software")]
+    pub(crate) project: bool,
+    /// Also install this extra of the project; may be repeated
+    #[arg(long = "extra", value_name = "NAME", requires = "project", help_heading = "Software")]
+    pub(crate) extras: Vec<String>,
+    /// Also install this dependency group of the project; may be repeated
+    #[arg(long = "group", value_name = "NAME", requires = "project", help_heading = "Software")]
+    pub(crate) groups: Vec<String>,
     /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
     #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
     pub(crate) script: Option<PathBuf>,

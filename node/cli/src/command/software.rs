@@ -95,7 +95,7 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
     super::secret::warn_of_variables(&flags.env);
     let urls = flags.data.iter().filter_map(|word| word.to_str().filter(|word| DataEntry::is_url(word)));
     flags.secrets.extend(urls.filter_map(|url| url_setting(url, "secret")).map(str::to_owned));
-    flags.with = expanded(&flags.with)?;
+    crate::software::expand_projects(flags)?;
     Ok(!(has_only_flags && flags.with.is_empty()))
 }
 

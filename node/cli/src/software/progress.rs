@@ -8,7 +8,7 @@ use crate::progress::{ProgressReporter, TransferBar};
 use rc_node_model::api::{SoftwareActivityView, TaskDetail};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
-use rc_node_model::software_request::SoftwareRequest;
+use rc_node_model::software_request::{GPU_BUILD, PIP_FILES, SoftwareRequest};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -51,7 +51,12 @@ impl SoftwareProgress {
         };
         let payload = task.payload.as_ref().map_or("", |payload| payload.get());
         let with = SoftwareRequest::of_payload(payload.as_bytes()).unwrap_or_default().entries();
-        self.show(client, |activity| with.is_empty() || activity.with.is_empty() || activity.with == with).await;
+        self.show(client, |activity| {
+            with.is_empty()
+                || activity.with.is_empty()
+                || activity.with.strip_prefix(&with[..]).is_some_and(|rest| rest.iter().all(|it| it == GPU_BUILD))
+        })
+        .await;
         true
     }
 
@@ -112,7 +117,12 @@ pub(crate) fn unavailable(task: &TaskDetail) -> Option<&str> {
 }
 
 fn line(SoftwareActivityView { device, with, text, .. }: &SoftwareActivityView) -> String {
-    let mut names = with.iter().take(ENTRIES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(" ");
+    let mut names = with
+        .iter()
+        .take(ENTRIES_SHOWN)
+        .map(|entry| if entry.starts_with(PIP_FILES) { "and wheels" } else { entry })
+        .collect::<Vec<_>>()
+        .join(" ");
     if with.len() > ENTRIES_SHOWN {
         names.push_str(" …");
     }

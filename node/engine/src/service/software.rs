@@ -13,6 +13,7 @@ use crate::software::sources::ask_sources;
 use crate::software::wire::{FailureKind, SoftwareAnswer, SoftwareCall, SoftwareFailure};
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareUpdated, SoftwareView};
+use rc_node_model::capabilities::PROJECTS_CAPABILITY;
 use rc_node_model::catalog::LockRecord;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -76,6 +77,7 @@ pub(super) async fn require_software<N: NodeApi>(
     const FIELD: &str = "payload.with";
     let Some(node) = service.node().driver_handle() else { return Ok(()) };
     let mut groups = BTreeMap::<_, LockGroup>::new();
+    let has_cuda = tokio::sync::OnceCell::new();
     for (index, task) in tasks.iter().enumerate() {
         // An escape may spell the field's name in another way.
         let may_have = || mentions(&task.payload, b"\"with\"") || mentions(&task.payload, b"\\u00");
@@ -83,8 +85,12 @@ pub(super) async fn require_software<N: NodeApi>(
             continue;
         }
         let invalid = |error: InvalidSoftware| at(InvalidRequest::new(FIELD, error.to_string()), index);
-        let (request, key) = (SoftwareRequest::of_payload(&task.payload).map_err(invalid)?, &task.spec.idempotency_key);
+        let (mut request, key) =
+            (SoftwareRequest::of_payload(&task.payload).map_err(invalid)?, &task.spec.idempotency_key);
         if !request.is_empty() {
+            if task.spec.requirements.requires_gpu && *has_cuda.get_or_init(|| any_cuda(node)).await {
+                request = request.for_gpu();
+            }
             let group = groups.entry((locks::name_of(&request), key.as_deref().map(|key| stem(key).to_owned())));
             group.or_insert_with(|| LockGroup { request, key: key.clone(), tasks: Vec::new() }).tasks.push(index);
         }
@@ -104,6 +110,7 @@ pub(super) async fn require_software<N: NodeApi>(
         each(keyed, |(group, key, ids)| async move { Some((group, earlier_lock(node, key, ids).await?)) }).await;
     chosen.0.extend(found.into_iter().flatten());
     for (group, LockGroup { request, tasks: places, .. }) in groups {
+        let capability = request.needs_capability().then(|| PROJECTS_CAPABILITY.to_owned());
         let current = &mut known.entry(group.0.clone()).or_default().current;
         let id = match chosen.0.get(&group).or(current.as_ref()).cloned() {
             Some(id) => id,
@@ -114,11 +121,17 @@ pub(super) async fn require_software<N: NodeApi>(
         };
         for place in places {
             let words = [Capacity::SOFTWARE_PERMISSION.to_owned(), software_permission(&id)];
-            tasks[place].spec.required_permissions.extend(words);
+            tasks[place].spec.required_permissions.extend(words.into_iter().chain(capability.clone()));
         }
         chosen.0.insert(group, id);
     }
     Ok(())
+}
+
+/// Whether a device could use builds with CUDA. Otherwise a task for a GPU stays fit for devices with version 0.2.0.
+async fn any_cuda(node: &NodeHandle) -> bool {
+    let members = peers::members(node).await.unwrap_or_default();
+    members.iter().any(|peer| peer.platform.as_ref().is_some_and(|platform| platform.has_cuda()))
 }
 
 /// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
@@ -152,6 +165,7 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
     if !peers::may_submit(node, node.software().me()) {
         return Err(DriverError::Refused(CommandRefusal::MayNotSubmit).into());
     }
+    crate::software::attachments::publish(node, &with).await?;
     let (name, call) = (locks::name_of(&with), SoftwareCall::Resolve { with, replaces });
     let id = |answer| match answer {
         SoftwareAnswer::Lock(lock) => Ok(lock.id),

@@ -238,7 +238,7 @@ impl Installation<'_> {
         let gone =
             "no device that is online has the software's list of versions; to choose new ones, submit the task again";
         let mut from = LockRef { id: self.id.to_owned(), blob: lock.ok_or_else(|| SoftwareFailure::of_device(gone))? };
-        let RequestedLock { with, mut lock } = RequestedLock::load(blobs, &from).await?;
+        let RequestedLock { with, mut lock, .. } = RequestedLock::load(blobs, &from).await?;
         self.progress.name(with.entries(), Some(self.id));
         self.installer.protect(self.node).await;
         if environments.prepare(&lock, platform).await? {

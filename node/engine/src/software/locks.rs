@@ -3,6 +3,7 @@
 //! An entry is named by its request, and keeps the lock as a blob. Entries never change: another platform or a removal
 //! is a further entry for the same id. Locks that were replaced or removed stay for a while, for their tasks.
 
+use super::attachments::LockAttachments;
 use super::wire::{LockRef, SoftwareFailure};
 use super::{locked, peers};
 use crate::driver::NodeHandle;
@@ -36,6 +37,7 @@ const CACHED_MAX: usize = 256;
 pub(crate) struct RequestedLock {
     pub(crate) with: SoftwareRequest,
     pub(crate) lock: SoftwareLock,
+    pub(super) attachments: LockAttachments,
 }
 
 /// The content of a lock's blob.
@@ -43,6 +45,8 @@ pub(crate) struct RequestedLock {
 struct LockBlob {
     with: SoftwareRequest,
     lock: Box<RawValue>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    attachments: LockAttachments,
 }
 
 impl RequestedLock {
@@ -53,14 +57,15 @@ impl RequestedLock {
         };
         let blob = blobs.ensure_for_task(from.blob, None).await.map_err(|failed| unread(&failed.error))?;
         let bytes = blobs.load(blob, LOCK_BYTES_MAX).await.map_err(|error| unread(&error))?;
-        let LockBlob { with, lock } = serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
+        let LockBlob { with, lock, attachments } = serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
         let lock = SoftwareLock::decode(lock.get().as_bytes())?;
-        if lock.id == from.id { Ok(Self { with, lock }) } else { Err(unread(&"it has another id")) }
+        if lock.id == from.id { Ok(Self { with, lock, attachments }) } else { Err(unread(&"it has another id")) }
     }
 
     pub(super) async fn put(&self, blobs: &BlobService) -> Result<BlobHash, SoftwareFailure> {
         let lock = serde_json::from_slice(&self.lock.encode()).map_err(SoftwareFailure::of_device)?;
-        let bytes = serde_json::to_vec(&LockBlob { with: self.with.clone(), lock });
+        let bytes =
+            serde_json::to_vec(&LockBlob { with: self.with.clone(), lock, attachments: self.attachments.clone() });
         let bytes = bytes.map_err(SoftwareFailure::of_device)?;
         let blob = blobs.put(&bytes[..], Some(bytes.len() as u64), LOCK_BYTES_MAX).await;
         Ok(blob.map_err(SoftwareFailure::of_device)?.hash)
@@ -166,7 +171,9 @@ impl LockCatalog {
 pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, BlobHash)]) -> Result<(), ApiProblem> {
     let service = ClusterService::new(node.detached());
     for (metadata, blob) in entries {
-        let blobs = &[blob.to_string()];
+        let loaded = RequestedLock::load(node.blobs(), &LockRef { id: metadata.id.clone(), blob: *blob }).await;
+        let attached = loaded.into_iter().flat_map(|loaded| loaded.attachments.into_values());
+        let blobs = &Vec::from_iter([*blob].into_iter().chain(attached).map(|hash| hash.to_string()));
         service.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }, None).await?;
     }
     let garbage = LockCatalog::list(node).await?.garbage(clock::now().wall_ms);

@@ -28,7 +28,7 @@ pub(crate) struct SoftwarePeer {
     /// Its version knows software.
     is_recent: bool,
     /// `None` unless it installs software.
-    pub(super) platform: Option<SoftwarePlatform>,
+    pub(crate) platform: Option<SoftwarePlatform>,
     /// Why it accepts no work, apart from its load.
     pub(super) blocked: Option<String>,
 }

@@ -1,5 +1,6 @@
 //! Answers the calls of other devices, and of this one. A source resolves and packs here.
 
+use super::attachments::{self, AttachedSources};
 use super::jobs::JobProgress;
 use super::locks::{self, LockCatalog, RequestedLock, StoredLock};
 use super::wire::{self, CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
@@ -9,8 +10,8 @@ use futures_util::future::BoxFuture;
 use rc_node_base::clock;
 use rc_node_base::network::PeerStream;
 use rc_node_model::catalog::LockRecord;
-use rc_node_model::software_request::SoftwareRequest;
-use rc_node_software::{SoftwareError, SoftwareLock, SoftwarePlatform};
+use rc_node_model::software_request::{GPU_BUILD, SoftwareRequest};
+use rc_node_software::{PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
 use rc_scheduler::DeviceId;
 use std::collections::BTreeSet;
 
@@ -82,6 +83,7 @@ async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     let status = DeviceSoftware {
         platform: Some(local.platform.clone()),
         cannot_download: local.sources.micromamba().err().map(|error| error.to_string()),
+        builds: Some(local.sources.can_build()),
         has_reached: *locked(&local.has_reached),
         provides: local.provides.clone(),
         installed: Vec::new(),
@@ -103,8 +105,10 @@ async fn may_download(node: &NodeHandle, is_for_own_user: bool) -> Result<(), So
         return Err(not_allowed());
     }
     match own.blocked.filter(|_| !is_for_own_user) {
-        Some(why) if local(node)?.sources.micromamba().is_ok() => Err(SoftwareFailure::of_device(why)),
-        _ => Ok(()),
+        Some(why) => {
+            Err(local(node)?.sources.micromamba().map_or_else(Into::into, |_| SoftwareFailure::of_device(why)))
+        }
+        None => Ok(()),
     }
 }
 
@@ -141,7 +145,10 @@ async fn resolve(
         return Ok(SoftwareAnswer::Lock(current));
     }
     progress.name(with.entries(), None);
-    let lock = solve(&node, &with, &progress).await?;
+    let attached = AttachedSources::fetch(local(&node)?, node.blobs(), attachments::of_request(&with)).await?;
+    let lock = solve(&node, attached.sources.clone().for_gpu(with.is_for_gpu()), &with, &progress).await?;
+    let attachments = attached.store(node.blobs(), &lock).await?;
+
     let catalog = LockCatalog::list(&node).await?;
     let same = catalog.current(&name).filter(|current| current.record.id == lock.id).map(StoredLock::reference);
     if let Some(current) = other(&catalog).or(same) {
@@ -151,7 +158,7 @@ async fn resolve(
     // An id that comes back keeps the platforms that were added to it.
     let (platforms, blob) = match earlier.iter().find(|known| known.record.id == id) {
         Some(known) => (known.record.platforms, known.blob),
-        None => (lock.sections.len(), RequestedLock { with, lock }.put(node.blobs()).await?),
+        None => (lock.sections.len(), RequestedLock { with, lock, attachments }.put(node.blobs()).await?),
     };
     let generation = earlier.first().map_or(0, |newest| newest.record.generation.saturating_add(1));
     let resolved_ms = clock::now().wall_ms;
@@ -165,6 +172,7 @@ async fn resolve(
 /// Chooses versions for the platforms of all members. Software that an owner provides needs none.
 async fn solve(
     node: &NodeHandle,
+    sources: PackageSources,
     with: &SoftwareRequest,
     progress: &JobProgress,
 ) -> Result<SoftwareLock, SoftwareFailure> {
@@ -176,7 +184,7 @@ async fn solve(
         return Err(SoftwareFailure::of_device(why));
     }
     let report = |step| progress.report(step);
-    let solved = local.sources.resolve(with.conda(), with.pip(), with.constraints(), &platforms, &report).await;
+    let solved = sources.resolve(with.conda(), with.pip(), with.constraints(), &platforms, &report).await;
     let error = match noted(local, solved) {
         Ok(lock) => return Ok(lock),
         Err(error) => error,
@@ -184,6 +192,7 @@ async fn solve(
     let provides = |status: &DeviceSoftware| {
         with.entries()
             .iter()
+            .filter(|entry| *entry != GPU_BUILD)
             .all(|entry| status.provides.iter().any(|own| rc_node_software::provided_name(own) == *entry))
     };
     let is_provided =
@@ -201,7 +210,7 @@ async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progre
     // Two extensions at once would each lack the platform of the other.
     let _turn = local.extending.lock().await;
     let known = stored(&node, &id).await?;
-    let RequestedLock { with, lock } = RequestedLock::load(node.blobs(), &known.reference()).await?;
+    let RequestedLock { with, lock, attachments } = RequestedLock::load(node.blobs(), &known.reference()).await?;
     if lock.section(&platform).is_some() {
         return Ok(SoftwareAnswer::Lock(known.reference()));
     } else if lock.sections.len() >= PLATFORMS_MAX {
@@ -210,16 +219,18 @@ async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progre
     may_download_for(&node, &id).await?;
     progress.name(with.entries(), Some(&id));
     let report = |step| progress.report(step);
-    let lock = noted(local, local.sources.extend(&lock, &[platform], &report).await)?;
+    let attached = AttachedSources::fetch(local, node.blobs(), attachments).await?;
+    let lock = noted(local, attached.sources.extend(&lock, &[platform], &report).await)?;
+    let attachments = attached.store(node.blobs(), &lock).await?;
     let record = LockRecord { platforms: lock.sections.len(), ..known.record };
-    let blob = RequestedLock { with, lock }.put(node.blobs()).await?;
+    let blob = RequestedLock { with, lock, attachments }.put(node.blobs()).await?;
     locks::add(&node, &known.name, &[(record, blob)]).await?;
     Ok(SoftwareAnswer::Lock(LockRef { id, blob }))
 }
 
 async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> CallOutcome {
     let (shelf, pin) = (&local(node)?.shelf, node.blobs().pin([from.blob]));
-    let RequestedLock { with, lock } = RequestedLock::load(node.blobs(), &from).await?;
+    let RequestedLock { with, lock, mut attachments } = RequestedLock::load(node.blobs(), &from).await?;
     let no_section = || SoftwareFailure::of_device(format!("no versions were chosen for {platform}"));
     let digest = lock.section(&platform).ok_or_else(no_section)?.digest();
     if let Some(root) = shelf.root_of(&digest) {
@@ -232,10 +243,11 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
         if let Some(root) = local.shelf.root_of(&digest) {
             return Ok(SoftwareAnswer::Pack(root));
         }
-        local.sources.micromamba()?;
+        attachments.retain(|name, _| name.ends_with(".whl"));
+        let attached = AttachedSources::fetch(local, own.blobs(), attachments).await?;
         progress.name(with.entries(), Some(&from.id));
         let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));
-        noted(local, local.sources.pack(&lock, &platform, &dir.pack(), &report).await)?;
+        noted(local, attached.sources.pack(&lock, &platform, &dir.pack(), &report).await)?;
         let root = local.shelf.store(&dir, from, digest).await?;
         tracing::info!(software = lock.id, %platform, "downloaded software for the cluster");
         Ok(SoftwareAnswer::Pack(root))

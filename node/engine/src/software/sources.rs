@@ -35,6 +35,9 @@ pub(crate) async fn ask_sources(
         });
         for (peer, status) in devices {
             let outcome = match status {
+                Some(DeviceSoftware { builds: None, .. }) if matches!(call, SoftwareCall::Resolve { with, .. } if with.needs_capability()) => {
+                    Err(SoftwareFailure::of_device("its rc-node is too old for lock files, hashes and projects"))
+                }
                 Some(status) => {
                     if !has_pack(&status, key) && status.cannot_download.is_none() {
                         asking(&peer.name);
@@ -62,9 +65,17 @@ fn has_pack(status: &DeviceSoftware, key: &str) -> bool {
 }
 
 /// The more a device promises, the earlier it is asked: one without Internet may take long to find that out.
-fn promise(status: &DeviceSoftware, key: &str) -> [bool; 5] {
+fn promise(status: &DeviceSoftware, key: &str) -> [bool; 7] {
     let (is_working, reached) = (status.jobs.iter().any(|job| job == key), status.has_reached);
-    [has_pack(status, key), status.cannot_download.is_none(), reached != Some(false), is_working, reached == Some(true)]
+    [
+        has_pack(status, key),
+        status.cannot_download.is_none(),
+        reached != Some(false),
+        status.builds.is_some(),
+        status.builds == Some(true),
+        is_working,
+        reached == Some(true),
+    ]
 }
 
 fn place(peer: &SoftwarePeer, key: &str) -> [u8; 32] {

@@ -62,6 +62,8 @@ pub(crate) struct DeviceSoftware {
     pub(crate) platform: Option<SoftwarePlatform>,
     /// Why it cannot be a source.
     pub(crate) cannot_download: Option<String>,
+    /// Whether it builds source packages; `None` for version 0.2.0, which silently takes older releases.
+    pub(crate) builds: Option<bool>,
     /// Whether its last try reached the package sources.
     pub(crate) has_reached: Option<bool>,
     pub(crate) provides: Vec<String>,

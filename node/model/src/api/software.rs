@@ -36,6 +36,9 @@ pub struct SoftwareView {
     pub installed: Vec<SoftwareInstallView>,
     /// The online devices from which others can get the packages.
     pub packed_on: Vec<String>,
+    /// The ways in which the versions differ from those that pip would choose.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 /// The packages of a request for one platform.

@@ -20,7 +20,11 @@ struct OracleCase {
 
 fn with_files<T>(files: &FileContents, work: impl FnOnce(&FileAccess<'_>) -> T) -> T {
     let read = |path: &Path| files.get(path.to_str().unwrap()).cloned().ok_or(ErrorKind::NotFound.into());
-    work(&FileAccess { read: &read, variable: &|name| (name == "PINNED").then(|| "4.2".to_owned()) })
+    work(&FileAccess {
+        read: &read,
+        variable: &|name| (name == "PINNED").then(|| "4.2".to_owned()),
+        names: &|_| files.keys().cloned().collect(),
+    })
 }
 
 /// `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose other cases.
@@ -66,8 +70,8 @@ fn a_line_that_cannot_be_followed_is_named() {
         ("-i https://example.org/simple", "cannot choose an index"),
         ("--extra-index-url=https://example.org", "cannot choose an index"),
         ("-f wheels", "cannot choose an index"),
-        ("-e .", "send it with --in"),
-        ("./lib", "not given by URL or path"),
+        ("-e .", "cannot read pyproject.toml"),
+        ("./lib.whl", "not given by URL or path"),
         ("git+https://example.org/a.git#egg=a", "not given by URL or path"),
         ("a @ file:///build/a", "pip list --format=freeze"),
         ("-r https://example.org/r.txt", "download the file"),
@@ -90,16 +94,17 @@ fn other_kinds_of_files_are_read_or_refused_by_name() {
     assert_eq!(listed("r.txt", b"# caf\xe9\na\n").unwrap().entries, ["pip:a"]);
     assert_eq!(listed("r.txt", "# nothing\n").unwrap().entries, ["python"]);
     assert!(
-        listed("r.txt", "a==1 --hash=sha256:ab").unwrap().notices[0].starts_with("r.txt:1: hashes are not compared")
+        listed("r.txt", "-i https://pypi.org/simple\nA==1 --hash=sha256:AB").unwrap().files.hashes["a"].contains("ab")
     );
+    let environment = "channels: [conda-forge, defaults]\ndependencies:\n- a 1.2.*\n- b >=1, <2\n- pip:\n  - C==1\n";
+    assert_eq!(listed("environment.yml", environment).unwrap().entries, ["pip:c==1", "a=1.2.*", "b>=1,<2"]);
     for (name, content, why) in [
-        ("environment.yml", "dependencies:\n  - numpy\n", "an environment file of conda"),
+        ("environment.yml", "channels: [bioconda]\ndependencies: [bwa]\n", "remove bioconda"),
         ("r.txt", "# $ conda create --name <env> --file <this file>\nnumpy\n", "an export of conda"),
-        ("Pipfile", "[packages]\n", "not a requirements file"),
+        ("Pipfile", "[packages]\n", "pipenv requirements"),
         ("a.py", "numpy\n", "--script"),
-        ("pyproject.toml", "[project]\ndynamic = ['dependencies']\n", "has no `dependencies`"),
-        ("pyproject.toml", "[project]\n[tool.poetry.dependencies]\na = '1'\n", "has no `dependencies`"),
-        ("pyproject.toml", "[project]\n[tool.uv.sources]\na = { path = '..' }\n", "remove `tool.uv.sources`"),
+        ("pyproject.toml", "[tool.ruff]\n", "has no `dependencies`"),
+        ("pyproject.toml", "project.dependencies = ['a']\ntool.uv.sources.a.git = 'x'\n", "remove `tool.uv.sources.a`"),
         ("pyproject.toml", "[project]\n\nname = \n", "pyproject.toml:3: this is not TOML"),
     ] {
         let error = listed(name, content).unwrap_err();

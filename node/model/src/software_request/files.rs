@@ -1,6 +1,8 @@
-//! Reads the packages that a file lists: a requirements file, `pyproject.toml`, or a script with its header.
+//! Reads the packages that a file lists: tells the kinds of files apart, and leaves their bulk for the node.
 
-use super::{InvalidSoftware, metadata, requirements};
+use super::project::{self, ProjectChoice};
+use super::{BYTES_MAX, InvalidSoftware, PIP, PIP_FILES, environment, metadata, requirements};
+use rc_node_base::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
 use std::fs::File;
 use std::io::{self, Read};
@@ -8,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// Longest file, in bytes. Requirements with all hashes have some hundred kilobytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// How long the node can find the [`PipFiles`] of a request. It needs them only until the versions are chosen.
+const KEPT_TIME: std::time::Duration = std::time::Duration::from_hours(30 * 24);
 
 /// The packages that a file lists.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -17,15 +21,37 @@ pub struct ListedSoftware {
     pub entries: Vec<String>,
     /// Parts of the file that have no effect here, for the user.
     pub notices: Vec<String>,
+    pub(super) files: PipFiles,
 }
 
 /// The files and variables of this device.
 pub(super) struct FileAccess<'a> {
     pub(super) read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
     pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
+    /// The sorted names in a directory.
+    pub(super) names: &'a dyn Fn(&Path) -> Vec<String>,
 }
 
-const LOCAL: FileAccess<'static> = FileAccess { read: &read_bounded, variable: &|name| std::env::var(name).ok() };
+const LOCAL: FileAccess<'static> =
+    FileAccess { read: &read_bounded, variable: &|name| std::env::var(name).ok(), names: &names_in };
+
+fn names_in(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir.join(".")).into_iter().flatten().flatten();
+    let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    names.sort_unstable();
+    names
+}
+
+/// Says how to make a requirements file from the file of another tool.
+pub(super) fn export_advice(path: &Path) -> String {
+    let command = match &*path.file_stem().unwrap_or_default().to_string_lossy() {
+        "poetry" => "poetry export",
+        "Pipfile" => "pipenv requirements --hash",
+        "pdm" => "pdm export",
+        _ => "pip freeze",
+    };
+    format!("run `{command} > requirements.txt`, and add --with @requirements.txt")
+}
 
 fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
@@ -37,6 +63,10 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 impl FileAccess<'_> {
+    pub(super) fn has(&self, path: &Path) -> bool {
+        (self.names)(path.parent().unwrap_or(path)).iter().any(|name| path.ends_with(name))
+    }
+
     /// The text of a file, with `\n` at the ends of its lines.
     pub(super) fn text(&self, path: &Path) -> Result<String, String> {
         let unread = |why: String| format!("cannot read {}: {why}", path.display());
@@ -52,7 +82,7 @@ impl FileAccess<'_> {
 }
 
 impl ListedSoftware {
-    /// Reads a requirements file as pip does, or the dependencies of a `pyproject.toml`.
+    /// Reads a requirements file as pip does, a lock file, an `environment.yml`, or the dependencies of a project.
     ///
     /// # Errors
     /// The file cannot be read, is of another kind, or has a line that is not valid or names a source of packages.
@@ -63,7 +93,8 @@ impl ListedSoftware {
     /// The same for a user who may read neither variables nor all files. `find` gives the path of an allowed file.
     #[doc(hidden)]
     pub fn of_allowed_file(path: &Path, find: impl Fn(&Path) -> io::Result<PathBuf>) -> Result<Self, InvalidSoftware> {
-        Self::read(path, &FileAccess { read: &|path| read_bounded(&find(path)?), variable: &|_| None })
+        let names = |dir: &Path| find(&dir.join(".")).map_or_else(|_| Vec::new(), |dir| names_in(&dir));
+        Self::read(path, &FileAccess { read: &|path| read_bounded(&find(path)?), variable: &|_| None, names: &names })
     }
 
     /// Reads the header of a Python script (PEP 723).
@@ -71,20 +102,95 @@ impl ListedSoftware {
     /// # Errors
     /// The file cannot be read, or its header is not valid.
     pub fn of_script(path: &Path) -> Result<Self, InvalidSoftware> {
-        Self::checked(LOCAL.text(path).and_then(|text| metadata::of_script(path, &text)))
+        let mut listed = Self::checked(LOCAL.text(path).and_then(|text| metadata::of_script(path, &text)))?;
+        if path.with_added_extension("lock").exists() {
+            let advice = "for its versions, give the output of `uv export --script` to --with @FILE";
+            listed.notices.push(format!("{}.lock is ignored; {advice}", path.display()));
+        }
+        Ok(listed)
+    }
+
+    /// Reads the project in the current directory.
+    ///
+    /// # Errors
+    /// There is none, or as for [`Self::of_file`].
+    pub fn of_project(choice: &ProjectChoice) -> Result<Self, InvalidSoftware> {
+        let here = Path::new("");
+        if project::is_project(here, &LOCAL) || !choice.extras.is_empty() || !choice.groups.is_empty() {
+            return Self::checked(project::of_project(here, choice, &LOCAL));
+        }
+
+        let lists = ["pylock.toml", "environment.yml", "environment.yaml", "requirements.txt", "Pipfile"];
+        let none = || {
+            InvalidSoftware(format!("the current directory has no pyproject.toml, setup.py, {}", lists[..4].join(", ")))
+        };
+        let name = lists.into_iter().find(|name| LOCAL.has(name.as_ref())).ok_or_else(none)?;
+        let mut listed = Self::of_file(name.as_ref())?;
+        if name == "requirements.txt" {
+            listed.add_python_version(here, &LOCAL).map_err(InvalidSoftware)?;
+        }
+        Ok(listed)
+    }
+
+    /// The directories of the projects that are installed from the command's files.
+    pub fn project_dirs(&self) -> impl Iterator<Item = &str> {
+        self.files.projects.iter().filter_map(|project| Some(project.build.as_ref()?.path.as_str()))
+    }
+
+    /// All entries for `with`. Writes the parts that do not fit into entries to the data directory of the node.
+    ///
+    /// # Errors
+    /// They are too long, or cannot be written.
+    pub fn stored_in(mut self, data_dir: &Path) -> io::Result<Vec<String>> {
+        if self.entries.iter().map(String::len).sum::<usize>() > BYTES_MAX {
+            let wheels = self.entries.extract_if(.., |entry| entry.starts_with(PIP));
+            self.files.requirements.extend(wheels.map(|entry| entry[PIP.len()..].to_owned()));
+        }
+        if self.files == PipFiles::default() {
+            return Ok(self.entries);
+        }
+        let json = serde_json::to_vec(&self.files)?;
+        if json.len() as u64 > PIP_FILES_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+
+        let (dir, hash) = (data_dir.join(PIP_FILES_DIR), blake3::hash(&json).to_string());
+        let mut private = std::fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut private, 0o700);
+        private.recursive(true).create(&dir)?;
+        for old in names_in(&dir).iter().map(|name| dir.join(name)) {
+            if old
+                .metadata()
+                .and_then(|about| about.modified())
+                .is_ok_and(|date| date.elapsed().is_ok_and(|age| age > KEPT_TIME))
+            {
+                drop(std::fs::remove_file(old));
+            }
+        }
+
+        if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == json) {
+            let draft = dir.join(std::process::id().to_string());
+            std::fs::write(&draft, json)?;
+            std::fs::rename(draft, dir.join(&hash))?;
+        }
+        self.entries.push([PIP_FILES, &hash].concat());
+        Ok(self.entries)
     }
 
     pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<Self, InvalidSoftware> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let refused = |kind: &str, advice: &str| Err(format!("{} is {kind}; {advice}", path.display()));
         Self::checked(match name.rsplit('.').next().unwrap_or_default() {
-            _ if name == "pyproject.toml" => access.text(path).and_then(|text| metadata::of_project(path, &text)),
-            "yml" | "yaml" => refused("an environment file of conda", requirements::CONDA_ADVICE),
-            "py" if name != "setup.py" => refused("a script", "run it with `rc-node exec --script`"),
-            "toml" | "lock" | "pipfile" | "py" | "cfg" | "json" => refused(
-                "not a requirements file",
-                "export one, e.g. with `pip freeze` or `uv export --no-emit-project`",
-            ),
+            _ if ["pyproject.toml", "setup.py", "setup.cfg"].contains(&&*name) => {
+                project::of_project(path.parent().unwrap_or(path), &ProjectChoice::default(), access)
+            }
+            "toml" if name.contains("pylock") => project::of_lock(path, access),
+            "lock" if name.ends_with("uv.lock") => project::of_lock(path, access),
+            "lock" if name.starts_with("requirements") => requirements::read(path, access),
+            "yml" | "yaml" => environment::read(path, access),
+            "py" => refused("a script", "run it with `rc-node exec --script`"),
+            "toml" | "lock" | "pipfile" | "cfg" | "json" => refused("not a requirements file", &export_advice(path)),
             _ => requirements::read(path, access),
         })
     }
@@ -100,7 +206,8 @@ impl ListedSoftware {
 
 /// Fuzz target: reads bytes as a requirements file, whose includes have the same content, and as entries.
 pub fn fuzz_requirements(bytes: &[u8]) {
-    let access = FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| Some("1".to_owned()) };
+    let access =
+        FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| Some("1".to_owned()), names: &|_| Vec::new() };
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
     for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(super::SoftwareRequest::parse) {
@@ -112,8 +219,10 @@ pub fn fuzz_requirements(bytes: &[u8]) {
     }
 }
 
-/// Fuzz target: reads bytes as a script and as `pyproject.toml`.
+/// Fuzz target: reads bytes as a script, as `pyproject.toml` and as `environment.yml`.
 pub fn fuzz_script(bytes: &[u8]) {
-    let (path, text) = (Path::new("a"), String::from_utf8_lossy(bytes));
-    drop((metadata::of_script(path, &text), metadata::of_project(path, &text)));
+    let access = FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| None, names: &|_| Vec::new() };
+    let (path, choice) = (Path::new("a"), ProjectChoice { is_whole: true, ..ProjectChoice::default() });
+    drop(metadata::of_script(path, &String::from_utf8_lossy(bytes)));
+    drop((project::of_project(path, &choice, &access), environment::read(path, &access)));
 }

@@ -1,7 +1,7 @@
-//! Reads `dependencies` and `requires-python` from the header of a script (PEP 723), and from `pyproject.toml` (PEP 621).
+//! Reads the header of a script (PEP 723), and the fields that it shares with `pyproject.toml`.
 
 use super::files::ListedSoftware;
-use super::{InvalidSoftware, PIP, conda, pip};
+use super::{CONSTRAINT, InvalidSoftware, PIP, conda, pip};
 use std::path::Path;
 use toml::{Table, Value};
 
@@ -9,9 +9,9 @@ use toml::{Table, Value};
 const FENCE: &str = "# ///";
 
 /// The settings of uv that choose a source. Without them, a package of the same name would come from PyPI.
-const UV_SOURCES: [&str; 5] = ["sources", "index", "index-url", "extra-index-url", "find-links"];
-/// Its settings that choose versions.
-const UV_VERSIONS: [&str; 3] = ["exclude-newer", "override-dependencies", "constraint-dependencies"];
+const UV_SOURCES: [&str; 4] = ["index", "index-url", "extra-index-url", "find-links"];
+/// Its settings that choose versions, and count only through a lock file.
+const UV_VERSIONS: [&str; 4] = ["resolution", "prerelease", "exclude-newer-package", "dependency-metadata"];
 
 /// The packages of a script, whose lines end with `\n`.
 pub(super) fn of_script(path: &Path, text: &str) -> Result<ListedSoftware, String> {
@@ -23,28 +23,21 @@ pub(super) fn of_script(path: &Path, text: &str) -> Result<ListedSoftware, Strin
                 "its first line must be `# /// script`, its last `# ///`, and those between must begin with `# `";
             let notice = |at: usize| format!("{name}:{}: the header is ignored: {rule}", at + 1);
             let notices = text.lines().position(is_meant).map(notice).into_iter().collect();
-            Ok(ListedSoftware { entries: Vec::new(), notices })
+            Ok(ListedSoftware { notices, ..ListedSoftware::default() })
         }
         [(number, content)] => {
             let header = table(path, content, *number)?;
-            listed(&header, &header, &format!("{name}:{number}"))
+            let place = format!("{name}:{number}");
+            if find(&header, "tool.uv.sources").is_some() {
+                return Err(chooses_source(&place, "sources"));
+            }
+            let mut listed = settings(&header, header.get("requires-python"), &place)?;
+            listed
+                .entries
+                .extend(requirements_at(header.get("dependencies"), &place)?.iter().map(|it| [PIP, it].concat()));
+            Ok(listed)
         }
         [_, (number, _), ..] => Err(format!("{name}:{number}: the script has a second header")),
-    }
-}
-
-/// The packages that a project depends on, without its optional ones.
-pub(super) fn of_project(path: &Path, text: &str) -> Result<ListedSoftware, String> {
-    let whole = table(path, text, 0)?;
-    let is_dynamic = |project: &Table| {
-        project.get("dynamic").and_then(Value::as_array).is_some_and(|names| names.contains(&"dependencies".into()))
-    };
-    let has_poetry = whole.get("tool").and_then(|tool| tool.get("poetry")?.get("dependencies")).is_some();
-    match whole.get("project").and_then(Value::as_table) {
-        Some(project) if project.contains_key("dependencies") || !(is_dynamic(project) || has_poetry) => {
-            listed(project, &whole, &path.display().to_string())
-        }
-        _ => Err(format!("{} has no `dependencies` in [project]; export a requirements file", path.display())),
     }
 }
 
@@ -67,7 +60,7 @@ fn script_blocks(text: &str) -> Vec<(usize, String)> {
 }
 
 /// Reads TOML that follows this many lines of its file.
-fn table(path: &Path, text: &str, lines_before: usize) -> Result<Table, String> {
+pub(super) fn table(path: &Path, text: &str, lines_before: usize) -> Result<Table, String> {
     toml::from_str(text).map_err(|error: toml::de::Error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
         let line = lines_before + 1 + before.filter(|byte| *byte == b'\n').count();
@@ -75,27 +68,71 @@ fn table(path: &Path, text: &str, lines_before: usize) -> Result<Table, String> 
     })
 }
 
-/// Reads the two fields of `project`; `whole` has the settings of tools.
-fn listed(project: &Table, whole: &Table, place: &str) -> Result<ListedSoftware, String> {
-    let wrong = |text: &str, why: &str| format!("{place}: {}", InvalidSoftware::of_entry(text, why));
-    let has_uv = |key: &&str| whole.get("tool").and_then(|tool| tool.get("uv")?.get(*key)).is_some();
-    if let Some(key) = UV_SOURCES.into_iter().find(has_uv) {
-        return Err(format!("{place}: a task cannot choose where packages come from; remove `tool.uv.{key}`"));
+/// The value at a key with dots.
+pub(super) fn find<'a>(table: &'a Table, key: &str) -> Option<&'a Value> {
+    let mut names = key.split('.');
+    let first = table.get(names.next()?)?;
+    names.try_fold(first, |value, name| value.get(name))
+}
+
+/// The strings of a list.
+pub(super) fn texts_at(list: Option<&Value>) -> Vec<String> {
+    list.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+fn wrong(place: &str, text: &str, why: &str) -> String {
+    format!("{place}: {}", InvalidSoftware::of_entry(text, why))
+}
+
+fn chooses_source(place: &str, key: &str) -> String {
+    format!("{place}: a task cannot choose where packages come from; remove `tool.uv.{key}`")
+}
+
+/// The normalised requirements of a list.
+pub(super) fn requirements_at(list: Option<&Value>, place: &str) -> Result<Vec<String>, String> {
+    let texts = texts_at(list);
+    if list.is_some_and(|list| list.as_array().map(Vec::len) != Some(texts.len())) {
+        return Err(format!("{place}: dependencies must be a list of strings"));
     }
-    let ignored = UV_VERSIONS.into_iter().filter(has_uv).map(|key| format!("{place}: `tool.uv.{key}` is ignored"));
-    let mut listed = ListedSoftware { entries: Vec::new(), notices: ignored.collect() };
-    if let Some(versions) = project.get("requires-python") {
-        let text = versions.as_str().ok_or_else(|| format!("{place}: `requires-python` must be a string"))?;
-        // Conda has the operators of PEP 440, except for `===`.
-        let entry =
-            pip::versions(text).and_then(|all| conda::normalised(&format!("python{}", all.replace("===", "=="))));
-        listed.entries.push(entry.map_err(|why| wrong(text, &why))?);
+    texts.iter().map(|text| pip::normalised(text).map_err(|why| wrong(place, text, &why))).collect()
+}
+
+/// The entry for a value of `requires-python`.
+pub(super) fn python_entry(versions: Option<&Value>, place: &str) -> Result<Option<String>, String> {
+    let Some(versions) = versions else { return Ok(None) };
+    let text = versions.as_str().ok_or_else(|| format!("{place}: `requires-python` must be a string"))?;
+    // Conda has the operators of PEP 440, except for `===`.
+    let entry = pip::versions(text).and_then(|all| conda::normalised(&format!("python{}", all.replace("===", "=="))));
+    entry.map(Some).map_err(|why| wrong(place, text, &why))
+}
+
+/// Reads the version of Python, and the settings of uv.
+pub(super) fn settings(whole: &Table, python: Option<&Value>, place: &str) -> Result<ListedSoftware, String> {
+    let uv = |key: &str| find(whole, "tool.uv")?.get(key);
+    // An explicit index serves only the packages that name it.
+    let is_harmless = |index: &Value| {
+        index.get("explicit") == Some(&true.into())
+            || index.get("url").unwrap_or(index).as_str().is_some_and(pip::is_pypi)
+    };
+    let is_set =
+        |value: &Value| !value.as_array().map_or_else(|| is_harmless(value), |all| all.iter().all(is_harmless));
+    if let Some(key) = UV_SOURCES.into_iter().find(|key| uv(key).is_some_and(is_set)) {
+        return Err(chooses_source(place, key));
     }
-    let no_list = || format!("{place}: `dependencies` must be a list of strings");
-    let dependencies = project.get("dependencies").map(|list| list.as_array().ok_or_else(no_list)).transpose()?;
-    for dependency in dependencies.into_iter().flatten() {
-        let text = dependency.as_str().ok_or_else(no_list)?;
-        listed.entries.push([PIP, &pip::normalised(text).map_err(|why| wrong(text, &why))?].concat());
-    }
+
+    let mut listed = ListedSoftware::default();
+    let ignored = UV_VERSIONS.into_iter().filter(|key| uv(key).is_some());
+    listed
+        .notices
+        .extend(ignored.map(|key| format!("{place}: `tool.uv.{key}` counts only as far as a lock file has used it")));
+    listed.entries.extend(python_entry(python, place)?);
+    listed
+        .entries
+        .extend(requirements_at(uv("constraint-dependencies"), place)?.iter().map(|it| [CONSTRAINT, it].concat()));
+
+    let excluded = requirements_at(uv("exclude-dependencies"), place)?;
+    listed.files.overrides = requirements_at(uv("override-dependencies"), place)?;
+    listed.files.overrides.extend(excluded.iter().map(|name| format!("{name}; os_name == \"none\"")));
+    listed.files.exclude_newer = uv("exclude-newer").and_then(Value::as_str).map(str::to_owned);
     Ok(listed)
 }

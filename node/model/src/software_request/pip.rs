@@ -60,11 +60,16 @@ pub(super) fn constraint(text: &str) -> Result<String, String> {
     Ok(written)
 }
 
-fn canonical(name: &str) -> Option<String> {
+pub(super) fn canonical(name: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric();
     let words: Vec<_> = name.split(['.', '_', '-']).filter(|word| !word.is_empty()).collect();
     (name.starts_with(is_plain) && name.ends_with(is_plain) && split_name(name).1.is_empty())
         .then(|| words.join("-").to_ascii_lowercase())
+}
+
+/// Whether an index is the usual one, for which the owner's mirror stands.
+pub(super) fn is_pypi(url: &str) -> bool {
+    ["https://pypi.org/simple", "https://pypi.python.org/simple"].contains(&url.trim_end_matches('/'))
 }
 
 /// Checks and sorts comparisons such as `>=1.2, <2`.

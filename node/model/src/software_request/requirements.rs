@@ -2,7 +2,7 @@
 //! packages, because the owner of the device that downloads decides that.
 
 use super::files::{FileAccess, ListedSoftware};
-use super::{CONSTRAINT, NAMES_ONLY, PIP, pip};
+use super::{CONSTRAINT, NAMES_ONLY, PIP, pip, split_name};
 use std::path::{Path, PathBuf};
 
 /// Most files that one file may include, directly or not.
@@ -12,16 +12,14 @@ const PACKAGES_MAX: usize = 10_000;
 /// Longest line in bytes, with its continuations and the values of its variables.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// The advice for the files of conda.
-pub(super) const CONDA_ADVICE: &str =
-    "name each of its packages with --with NAME=VERSION, and its wheels with --with pip:NAME";
-
 /// The options that choose a source.
 const SOURCES: [&str; 8] =
     ["-i", "--index-url", "--pypi-url", "--extra-index-url", "--no-index", "-f", "--find-links", "--trusted-host"];
 
 struct RequirementsReader<'a> {
     access: &'a FileAccess<'a>,
+    /// The directory from which lines name projects.
+    base: &'a Path,
     /// The files that are being read, the outermost first.
     open: Vec<PathBuf>,
     files: usize,
@@ -30,20 +28,35 @@ struct RequirementsReader<'a> {
 
 /// The meaning of a line.
 enum RequirementLine {
-    Package { entry: String, has_hashes: bool },
+    Package { entry: String, hashes: Vec<String> },
+    Project { path: String, extras: Vec<String> },
+    RequireHashes,
     Include { name: String, are_constraints: bool },
     Nothing,
 }
 
 pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, String> {
-    let mut reader = RequirementsReader { access, open: Vec::new(), files: 0, listed: ListedSoftware::default() };
-    reader.file(path, &access.text(path)?, false).map(|()| reader.listed)
+    read_text(path, &access.text(path)?, Path::new(""), access)
+}
+
+/// Reads lines that stand in the file at `path`.
+pub(super) fn read_text(
+    path: &Path,
+    text: &str,
+    base: &Path,
+    access: &FileAccess<'_>,
+) -> Result<ListedSoftware, String> {
+    let mut reader = RequirementsReader { access, base, open: Vec::new(), files: 0, listed: ListedSoftware::default() };
+    reader.file(path, text, false).map(|()| reader.listed)
 }
 
 impl RequirementsReader<'_> {
     fn file(&mut self, path: &Path, text: &str, are_constraints: bool) -> Result<(), String> {
         if text.lines().any(|line| line.starts_with("# $ conda create") || line == "@EXPLICIT") {
-            return Err(format!("{} is an export of conda; {CONDA_ADVICE}", path.display()));
+            return Err(format!(
+                "{} is an export of conda; use the file of `conda env export --from-history`",
+                path.display()
+            ));
         }
         self.open.push(path.to_owned());
         for (number, line) in joined_lines(text) {
@@ -57,12 +70,21 @@ impl RequirementsReader<'_> {
                 RequirementLine::Package { .. } if self.listed.entries.len() == PACKAGES_MAX => {
                     return Err(placed(format!("more than {PACKAGES_MAX} lines name a package")));
                 }
-                RequirementLine::Package { entry, has_hashes } => {
-                    self.listed.entries.push(entry);
-                    if has_hashes && self.listed.notices.is_empty() {
-                        let why = "hashes are not compared; the cluster records those of the index when it chooses the versions";
-                        self.listed.notices.push(placed(why.to_owned()));
+                RequirementLine::Package { entry, hashes } => {
+                    let name = split_name(entry.split_once(':').unwrap_or_default().1).0;
+                    let sums = Vec::from_iter(
+                        hashes.iter().filter_map(|hash| hash.strip_prefix("sha256:")).map(str::to_lowercase),
+                    );
+                    if !sums.is_empty() {
+                        self.listed.files.hashes.entry(name.to_owned()).or_default().extend(sums);
+                    } else if !hashes.is_empty() {
+                        self.listed.notices.push(placed("only hashes that begin with sha256: are compared".to_owned()));
                     }
+                    self.listed.entries.push(entry);
+                }
+                RequirementLine::RequireHashes => self.listed.files.needs_hashes = true,
+                RequirementLine::Project { path, extras } => {
+                    self.listed.add_editable(&self.base.join(path), &extras, self.access).map_err(placed)?;
                 }
                 RequirementLine::Include { name, are_constraints } => {
                     let included = path.parent().unwrap_or(path).join(name);
@@ -120,7 +142,7 @@ fn without_comment(line: &str) -> &str {
 fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
     let start = if line.starts_with('-') { 0 } else { line.find(" -").unwrap_or(line.len()) };
     let (package, options) = line.split_at(start);
-    let (mut words, mut has_hashes, mut include) = (words(options)?.into_iter(), false, None);
+    let (mut words, mut hashes, mut include) = (words(options)?.into_iter(), Vec::new(), None);
     while let Some(word) = words.next() {
         let (option, attached) = match word.split_once('=') {
             Some((option, value)) if word.starts_with("--") => (option, Some(value)),
@@ -130,25 +152,27 @@ fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
         let attached = attached.filter(|value| !value.is_empty()).map(str::to_owned);
         let value = || attached.or_else(|| words.next()).ok_or_else(|| format!("{option} needs a value"));
         match option {
-            "--hash" => match value()?.split_once(':') {
-                Some(("sha256" | "sha384" | "sha512", _)) => has_hashes = true,
+            "--hash" => match value()? {
+                hash if ["sha256:", "sha384:", "sha512:"].iter().any(|kind| hash.starts_with(kind)) => {
+                    hashes.push(hash)
+                }
                 _ => return Err("a hash must begin with sha256:, sha384: or sha512:".to_owned()),
             },
             "-r" | "--requirement" | "-c" | "--constraint" if package.is_empty() && include.is_none() => {
                 include = Some((value()?, matches!(option, "-c" | "--constraint")));
             }
             "-r" | "--requirement" | "-c" | "--constraint" => return Err(format!("{option} needs a line of its own")),
-            // Only wheels are installed in any case.
+            // Wheels come first in any case.
             "--only-binary" => drop(value()?),
+            "--require-hashes" if package.is_empty() => return Ok(RequirementLine::RequireHashes),
             "--prefer-binary" | "--require-hashes" => {}
-            "-e" | "--editable" => {
-                return Err("a project cannot be installed; remove the line, and send it with --in".to_owned());
-            }
+            "-e" | "--editable" => return project(&value()?),
             _ if SOURCES.contains(&option) => {
-                return Err(
-                    "a task cannot choose an index; remove the line, and set the index on the device that downloads"
-                        .to_owned(),
-                );
+                // Pipenv names the usual index.
+                if !value().is_ok_and(|url| pip::is_pypi(&url)) {
+                    let advice = "remove the line, and set the index on the device that downloads";
+                    return Err(format!("a task cannot choose an index; {advice}"));
+                }
             }
             _ => return Err(format!("the option {option} is not supported; remove it")),
         }
@@ -156,16 +180,30 @@ fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
     match include {
         Some((name, _)) if name.contains("://") => Err("download the file, and include it by its path".to_owned()),
         Some((name, are_constraints)) => Ok(RequirementLine::Include { name, are_constraints }),
-        None if package.is_empty() && has_hashes => Err("the line before it must end with a backslash".to_owned()),
+        None if package.is_empty() && !hashes.is_empty() => {
+            Err("the line before it must end with a backslash".to_owned())
+        }
         None if package.is_empty() => Ok(RequirementLine::Nothing),
+        None if package.starts_with('.') => project(package.trim()),
         None if package.contains("@ file:") => {
             Err(format!("{NAMES_ONLY}; `pip list --format=freeze` prints versions in place of such paths"))
         }
         None if is_constraint => {
-            Ok(RequirementLine::Package { entry: [CONSTRAINT, &pip::constraint(package)?].concat(), has_hashes })
+            Ok(RequirementLine::Package { entry: [CONSTRAINT, &pip::constraint(package)?].concat(), hashes })
         }
-        None => Ok(RequirementLine::Package { entry: [PIP, &pip::normalised(package)?].concat(), has_hashes }),
+        None => Ok(RequirementLine::Package { entry: [PIP, &pip::normalised(package)?].concat(), hashes }),
     }
+}
+
+/// Reads `PATH` or `PATH[EXTRA,EXTRA]`.
+fn project(word: &str) -> Result<RequirementLine, String> {
+    let (path, extras) = word.strip_suffix(']').and_then(|word| word.rsplit_once('[')).unwrap_or((word, ""));
+    let path = path.strip_prefix("file:").unwrap_or(path);
+    if path.contains(':') || super::is_file_name(path) {
+        return Err(NAMES_ONLY.to_owned());
+    }
+    let extras = extras.split_terminator(',').map(|extra| extra.trim().to_owned()).collect();
+    Ok(RequirementLine::Project { path: path.to_owned(), extras })
 }
 
 /// Splits options as Python's `shlex` does.

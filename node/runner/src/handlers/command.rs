@@ -404,6 +404,11 @@ impl CommandHandler {
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
         program.env.splice(at..at, environment.variables(&self.path, &seen.home));
+        #[cfg(unix)]
+        if let Some((first, rest)) = environment.launcher(&seen.work).split_first() {
+            let own = std::mem::replace(&mut program.program, first.clone());
+            program.args.splice(..0, rest.iter().cloned().chain([own]));
+        }
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);

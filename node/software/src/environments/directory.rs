@@ -2,7 +2,7 @@
 //!
 //! | entry | holds |
 //! |---|---|
-//! | `NAME/env` | the packages; `NAME` is 32 random hex digits |
+//! | `NAME/env` | the packages; `NAME` has 32 random hex digits |
 //! | `NAME.json` | the record, which says that they are complete; its date is that of their last use |
 //! | `LOCK` | a symbolic link to `NAME`, for each lock that uses them |
 //!
@@ -28,6 +28,8 @@ use super::plan::OwnSoftware;
 
 /// The name of the directory into which packages are installed.
 pub(super) const PREFIX: &str = "env";
+/// The directory below it with all that installs local projects.
+pub(super) const PROJECTS_DIR: &str = "lib/rc-node";
 /// Tries to remove a directory, and the pause between them. A process that was just killed may still add a file.
 const REMOVAL_TRIES: usize = 3;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(200);
@@ -41,10 +43,10 @@ pub(super) struct OwnedDirectory {
 
 impl OwnedDirectory {
     /// Creates a directory. With an `owner`, only that user can enter it.
-    pub(super) fn create(root: &Path, owner: Option<TaskUser>) -> io::Result<Self> {
+    pub(super) fn create(root: &Path, suffix: &str, owner: Option<TaskUser>) -> io::Result<Self> {
         let mut name = [0; 16];
         getrandom::fill(&mut name).map_err(io::Error::other)?;
-        let dir = Self { path: root.join(HEXLOWER.encode(&name)), kept: AtomicBool::new(false) };
+        let dir = Self { path: root.join(HEXLOWER.encode(&name) + suffix), kept: AtomicBool::new(false) };
         fs::create_dir(&dir.path)?;
         fs::set_permissions(&dir.path, fs::Permissions::from_mode(if owner.is_some() { 0o700 } else { 0o755 }))?;
         owner.map_or(Ok(()), |user| std::os::unix::fs::chown(&dir.path, Some(user.uid), Some(user.gid)))?;
@@ -117,6 +119,9 @@ pub(super) struct EnvironmentRecord {
     pub(super) provides: Option<OwnSoftware>,
     pub(super) files: FileSummary,
     pub(super) variables: ActivationVariables,
+    /// Commands start through `project.py`.
+    #[serde(default)]
+    pub(super) has_projects: bool,
 }
 
 /// A complete environment.
@@ -124,6 +129,8 @@ pub(super) struct EnvironmentRecord {
 pub(super) struct StoredEnvironment {
     pub(super) dir: OwnedDirectory,
     pub(super) record: EnvironmentRecord,
+    /// See [`files::inodes`].
+    pub(super) inodes: Vec<(u64, u64)>,
 }
 
 impl StoredEnvironment {
@@ -190,7 +197,7 @@ pub(super) fn load(
             let record = serde_json::from_slice(&fs::read(record_path(&dir)).ok()?).ok()?;
             let used = record_path(&dir).metadata().ok()?.modified().ok()?;
             let dir = OwnedDirectory { path: dir.clone(), kept: AtomicBool::new(true) };
-            Some((StoredEnvironment { dir, record }, BTreeSet::new(), used))
+            Some((StoredEnvironment { inodes: files::inodes(dir.path()).ok()?, dir, record }, BTreeSet::new(), used))
         };
         if let Some(environment) = read().filter(|(stored, ..)| fits(stored) && stored.is_intact()) {
             found.insert(dir, environment);

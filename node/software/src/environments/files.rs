@@ -37,7 +37,7 @@ impl FileSummary {
 }
 
 /// Visits a tree without following links, each directory before its entries are listed.
-fn walk(top: &Path, mut visit: impl FnMut(&Path, &Metadata) -> io::Result<()>) -> io::Result<()> {
+pub(super) fn walk(top: &Path, mut visit: impl FnMut(&Path, &Metadata) -> io::Result<()>) -> io::Result<()> {
     let mut paths = vec![top.to_owned()];
     while let Some(path) = paths.pop() {
         let about = path.symlink_metadata()?;
@@ -58,7 +58,7 @@ pub(super) fn summarize(dir: &Path) -> io::Result<FileSummary> {
         let (length, date) = if about.is_file() { (about.len(), about.mtime().cast_unsigned()) } else { (0, 0) };
         summary.add(path.strip_prefix(dir).unwrap_or(path), [about.mode().into(), length, date]);
         summary.entries += 1;
-        summary.bytes += length.max(about.is_dir().into()).next_multiple_of(BLOCK_BYTES);
+        summary.bytes += space(about);
         Ok(())
     })?;
     // A virtual environment links to the device's Python, and breaks when an upgrade replaces that version.
@@ -66,6 +66,21 @@ pub(super) fn summarize(dir: &Path) -> io::Result<FileSummary> {
         summary.add(Path::new(python.file_name().unwrap_or_default()), [0; 3]);
     }
     Ok(summary)
+}
+
+/// The number and the space of each file and directory, so that shared ones count once. Blocks.
+pub(super) fn inodes(dir: &Path) -> io::Result<Vec<(u64, u64)>> {
+    let mut all = Vec::new();
+    walk(dir, |_, about| {
+        all.push((about.ino(), space(about)));
+        Ok(())
+    })?;
+    all.shrink_to_fit();
+    Ok(all)
+}
+
+fn space(about: &Metadata) -> u64 {
+    if about.is_file() { about.len() } else { about.is_dir().into() }.next_multiple_of(BLOCK_BYTES)
 }
 
 /// The bytes that a tree takes while programs change it; each file counts once. Blocks.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use super::directory::StoredEnvironment;
+use super::directory::{PROJECTS_DIR, StoredEnvironment};
 use super::{EnvironmentStore, blocking};
 
 /// The time of use is saved at most this often, to spare the flash memory.
@@ -21,6 +21,15 @@ impl EnvironmentGuard {
     /// The directory that the sandbox must let the command read; none if the owner provides everything.
     pub fn granted(&self) -> Option<PathBuf> {
         self.0.as_ref().map(|stored| stored.dir.path().to_owned())
+    }
+
+    /// The words that stand before a command which sees its work directory at `work`; mostly none.
+    pub fn launcher(&self, work: &Path) -> Vec<OsString> {
+        let Some(record) = self.0.as_ref().map(|stored| &stored.record).filter(|record| record.has_projects) else {
+            return Vec::new();
+        };
+        let script = record.prefix.join(PROJECTS_DIR).join("project.py");
+        vec![record.prefix.join("bin/python").into(), "-I".into(), script.into(), work.into()]
     }
 
     /// The variables for a command that has this `PATH` and `HOME` without software.

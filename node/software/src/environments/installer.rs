@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use rc_node_sandbox::CURRENT_SOFTWARE_SUFFIX;
 use tokio::sync::watch;
 
 use super::activation::ActivationVariables;
@@ -81,20 +82,28 @@ impl EnvironmentStore {
         Ok(())
     }
 
+    pub(super) async fn install_directories(&self) -> io::Result<InstallDirectories> {
+        let (root, user) = (self.root.path().to_owned(), self.sandbox.other_user());
+        blocking(move || {
+            // Somebody may have deleted it, to free space.
+            super::location::make_own(&root, user.is_some())?;
+            let create = |suffix, owner| OwnedDirectory::create(&root, suffix, owner);
+            Ok(InstallDirectories {
+                target: create(CURRENT_SOFTWARE_SUFFIX, user)?,
+                pack: create("", None)?,
+                work: create("", user)?,
+            })
+        })
+        .await
+    }
+
     async fn try_install(
         &self,
         plan: &InstallPlan,
         pack: &Path,
         progress: &ProgressSink<'_>,
     ) -> Result<StoredEnvironment, InstallStop> {
-        let (root, user) = (self.root.path().to_owned(), self.sandbox.other_user());
-        let dirs = blocking(move || {
-            // Somebody may have deleted it, to free space.
-            super::location::make_own(&root, user.is_some())?;
-            let create = |owner| OwnedDirectory::create(&root, owner);
-            Ok(InstallDirectories { target: create(user)?, pack: create(None)?, work: create(user)? })
-        })
-        .await?;
+        let dirs = self.install_directories().await?;
         let mut filled = self.fill(&dirs, plan, pack, progress).await;
         // A tool that has run out of space says so in its own words, or not at all.
         if matches!(filled, Err(InstallStop::DiskLow(_))) || self.disk_room().is_none() {
@@ -129,7 +138,7 @@ impl EnvironmentStore {
         let (abort, aborted) = watch::channel(false);
         let steps = async {
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
-            InstallSteps::new(self, dirs, plan, aborted).run().await
+            InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(section).await
         };
         let packages_total = (section.conda.len() + section.wheels.len()) as u64;
         let (records, mut reported) = (dirs.target.path().join(PREFIX).join("conda-meta"), None);
@@ -157,7 +166,7 @@ impl EnvironmentStore {
         Err(stop)
     }
 
-    /// Seals the files, makes room for them, and writes them to the disk before their record.
+    /// Seals and shares the files, makes room for them, and writes them to the disk before their record.
     async fn complete(
         &self,
         dir: OwnedDirectory,
@@ -165,8 +174,14 @@ impl EnvironmentStore {
         variables: ActivationVariables,
     ) -> Result<StoredEnvironment, InstallStop> {
         let (path, sandbox) = (dir.path().to_owned(), Arc::clone(&self.sandbox));
-        let files = blocking(move || files::seal(&path, &sandbox).and_then(|()| files::summarize(&path))).await?;
-        if let Err(stop) = self.make_limit_room(files.bytes).await {
+        let others: Vec<_> = self.table().ready.values().map(|ready| ready.stored.dir.path().to_owned()).collect();
+        let seal = move || {
+            files::seal(&path, &sandbox)?;
+            super::sharing::share_files(&path, &others)?;
+            Ok((files::summarize(&path)?, files::inodes(&path)?))
+        };
+        let (files, inodes) = blocking(seal).await?;
+        if let Err(stop) = self.make_limit_room(&inodes).await {
             dir.delete().await;
             return Err(stop);
         }
@@ -176,15 +191,16 @@ impl EnvironmentStore {
             provides: plan.uses_own_python().then(|| self.own.clone()),
             files,
             variables,
+            has_projects: !plan.section.projects.is_empty(),
         };
-        let stored = StoredEnvironment { dir, record };
+        let stored = StoredEnvironment { dir, record, inodes };
         let commit = move || files::sync(stored.dir.path(), &files).and_then(|()| stored.commit()).map(|()| stored);
         Ok(blocking(commit).await?)
     }
 }
 
 /// Puts a file of a pack where the tools can use it: as a link if its mode allows that, because the mode must not change.
-fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: bool) -> io::Result<()> {
+pub(super) fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: bool) -> io::Result<()> {
     let (from, to) = (pack.join(name), staged.join(name));
     let about = from.symlink_metadata().ok().filter(fs::Metadata::is_file);
     let about = about.ok_or_else(|| io::Error::other(format!("its pack lacks {}", name.display())))?;
@@ -192,7 +208,7 @@ fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: bool) -> io::R
     for dir in to.ancestors().skip(1).take_while(|dir| *dir != staged) {
         fs::set_permissions(dir, fs::Permissions::from_mode(0o755))?;
     }
-    let mode = if name == Path::new(PACK_MICROMAMBA) { 0o555 } else { 0o444 };
+    let mode = if name == Path::new(PACK_MICROMAMBA) || name.starts_with("bin") { 0o555 } else { 0o444 };
     let needed = mode & if has_other_user { 0o007 } else { 0o700 };
     if about.permissions().mode() & needed == needed && fs::hard_link(&from, &to).is_ok() {
         return Ok(());

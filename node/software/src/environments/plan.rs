@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::python_version::admits;
+use crate::python_version::admits;
 use crate::{LockSection, SoftwareLock, SoftwarePlatform};
 
 const PYTHON: &str = "python";
@@ -57,6 +57,7 @@ impl OwnSoftware {
     /// # Errors
     /// The device cannot have the software: the text says what it lacks, and how to get it.
     pub(super) fn need(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Result<DeviceNeed, String> {
+        let device = &device.for_lock(lock);
         let has = |requirement: &String| self.has(requirement, device);
         let wheels: Vec<_> = lock.pip.iter().map(|requirement| format!("pip:{requirement}")).collect();
         let needs_python = !wheels.is_empty() || lock.conda.iter().any(|asked| name_of(asked) == PYTHON);
@@ -67,7 +68,10 @@ impl OwnSoftware {
         if needs_python && !device.has_packages() && device.python().is_none() {
             return Err(format!("no Python for {}; {} and restart the node", device.name(), how_to_install(device)));
         }
-        if lock.conda.iter().chain(&wheels).all(has) && (wheels.is_empty() || lock.constraints.is_empty()) {
+        if lock.conda.iter().chain(&wheels).all(has)
+            && lock.files.is_none()
+            && (wheels.is_empty() || lock.constraints.is_empty())
+        {
             return Ok(without_pack());
         }
         let Some(section) = lock.section(device) else { return Ok(DeviceNeed::Section) };

@@ -37,19 +37,43 @@ impl RoomNeeded {
 impl EnvironmentTable {
     /// The environments that neither a command uses nor a waiting task needs.
     fn unused(&self) -> impl Iterator<Item = &ReadyEnvironment> {
-        self.ready
-            .values()
-            .filter(|ready| Arc::strong_count(&ready.stored) == 1 && ready.locks.is_disjoint(&self.needed))
+        self.ready.values().filter(|ready| self.is_unused(ready))
+    }
+
+    fn is_unused(&self, ready: &ReadyEnvironment) -> bool {
+        Arc::strong_count(&ready.stored) == 1 && ready.locks.is_disjoint(&self.needed)
     }
 }
 
-fn bytes_of<'a>(environments: impl Iterator<Item = &'a ReadyEnvironment>) -> u64 {
-    environments.map(|environment| environment.stored.record.files.bytes).sum()
+/// The space of some environments and of further files. Shared files count once.
+fn bytes_of<'a>(environments: impl Iterator<Item = &'a ReadyEnvironment>, more: &'a [(u64, u64)]) -> u64 {
+    let mut all: Vec<_> = environments.flat_map(|ready| &ready.stored.inodes).chain(more).collect();
+    all.sort_unstable();
+    all.dedup();
+    all.iter().map(|(_, bytes)| bytes).sum()
 }
 
 impl EnvironmentStore {
-    pub(super) fn bytes(&self) -> u64 {
-        bytes_of(self.table().ready.values())
+    fn bytes_with(&self, more: &[(u64, u64)]) -> u64 {
+        bytes_of(self.table().ready.values(), more)
+    }
+
+    /// The same without the unused environments.
+    fn used_bytes_with(&self, more: &[(u64, u64)]) -> u64 {
+        let table = self.table();
+        bytes_of(table.ready.values().filter(|ready| !table.is_unused(ready)), more)
+    }
+
+    /// The space that would be free without the unused environments.
+    fn possible_room(&self) -> u64 {
+        let unused = self.bytes_with(&[]).saturating_sub(self.used_bytes_with(&[]));
+        self.free_bytes().saturating_add(unused).saturating_sub(BLOB_SPARE_BYTES)
+    }
+
+    pub(super) fn exceeds_limit(&self) -> bool {
+        // This sum is much quicker.
+        let unshared: u64 = self.table().ready.values().map(|ready| ready.stored.record.files.bytes).sum();
+        unshared > self.bytes_max && self.bytes_with(&[]) > self.bytes_max
     }
 
     /// The free space beyond that which stays for the task log; `None` if even that is not free.
@@ -99,8 +123,8 @@ impl EnvironmentStore {
 
     /// Refuses an environment that would not fit even without the unused ones.
     pub(super) fn check_room(&self, plan: &InstallPlan) -> Result<RoomNeeded, InstallError> {
-        let (needed, unused) = (self.room_needed(plan), bytes_of(self.table().unused()));
-        let (used, limit) = (self.bytes().saturating_sub(unused), show_limit(self.bytes_max));
+        let needed = self.room_needed(plan);
+        let (used, limit) = (self.used_bytes_with(&[]), show_limit(self.bytes_max));
         if needed.kept.saturating_add(used) > self.bytes_max {
             let others = if needed.kept > self.bytes_max {
                 String::new()
@@ -112,7 +136,7 @@ impl EnvironmentStore {
                 show_size(needed.kept)
             )));
         }
-        if needed.peak.saturating_add(BLOB_SPARE_BYTES) > self.free_bytes().saturating_add(unused) {
+        if needed.peak >= self.possible_room() {
             return Err(self.disk_too_full(plan, needed));
         }
         Ok(needed)
@@ -129,24 +153,30 @@ impl EnvironmentStore {
         ))
     }
 
-    /// Frees the disk space that an installation will probably take, as far as possible. After a try that ran short of
+    /// Frees the disk space that an installation will probably take, if that is possible. After a try that ran short of
     /// space, another one makes sense only if an environment goes.
     pub(super) async fn make_disk_room(&self, plan: &InstallPlan, ran_short: bool) -> Result<(), InstallError> {
         let needed = self.check_room(plan)?;
+        let wanted = needed.likely_peak(plan);
+        if wanted > self.possible_room() {
+            // The estimate may be too high, which one try shows.
+            return if ran_short { Err(self.disk_too_full(plan, needed)) } else { Ok(()) };
+        }
+
         if ran_short {
             self.evict().ok_or_else(|| self.disk_too_full(plan, needed))?.delete_if_unused().await;
         }
-        let wanted = needed.likely_peak(plan);
         self.evict_while(|| self.disk_room() < Some(wanted)).await;
         Ok(())
     }
 
-    /// Makes room within the limit for an environment of this size. Removes nothing if that would not be enough.
-    pub(super) async fn make_limit_room(&self, bytes: u64) -> Result<(), InstallStop> {
-        let unused = bytes_of(self.table().unused());
-        let fits = self.bytes().saturating_sub(unused).saturating_add(bytes) <= self.bytes_max
-            && self.evict_while(|| self.bytes().saturating_add(bytes) > self.bytes_max).await;
-        if fits { Ok(()) } else { Err(InstallStop::TooLarge(bytes)) }
+    /// Makes room within the limit for an environment with these files. Removes nothing if that would not be enough.
+    pub(super) async fn make_limit_room(&self, inodes: &[(u64, u64)]) -> Result<(), InstallStop> {
+        let least = self.used_bytes_with(inodes);
+        if least <= self.bytes_max && self.evict_while(|| self.bytes_with(inodes) > self.bytes_max).await {
+            return Ok(());
+        }
+        Err(InstallStop::TooLarge(least.saturating_sub(self.used_bytes_with(&[]))))
     }
 
     /// Ends when the disk runs short, or the installation in `dir` grows far beyond the limit. Calls `tick` meanwhile.

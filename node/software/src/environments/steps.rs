@@ -13,10 +13,9 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
 
 use super::activation::{self, ActivationVariables};
-use super::directory::PREFIX;
+use super::directory::{PREFIX, PROJECTS_DIR};
 use super::error::InstallStop;
 use super::installer::InstallDirectories;
-use super::plan::InstallPlan;
 use super::{EnvironmentStore, blocking};
 use crate::{LockSection, LockedPackage, PACK_MICROMAMBA};
 
@@ -35,6 +34,7 @@ const SKIP_SCRIPTS: &str = "--skip-run-link-scripts";
 const MARK: &str = "RC_SOFTWARE_INSTALLATION";
 /// Runs its arguments with bash, for which conda packages write their scripts, or else with `sh`.
 const ANY_SHELL: &str = r#"command -v bash >/dev/null && exec bash "$@"; exec sh "$@""#;
+const PIP_VARIABLES: [(&str, &str); 2] = [("PIP_CONFIG_FILE", "/dev/null"), ("PIP_DISABLE_PIP_VERSION_CHECK", "1")];
 
 type VariableList = Vec<(OsString, OsString)>;
 
@@ -63,7 +63,6 @@ impl StepOutput {
 /// The steps of one installation. Its paths are those that programs in the sandbox see.
 pub(super) struct InstallSteps<'a> {
     sandbox: &'a Sandbox,
-    section: &'a LockSection,
     dirs: &'a InstallDirectories,
     policy: AccessPolicy,
     prefix: PathBuf,
@@ -78,19 +77,18 @@ impl<'a> InstallSteps<'a> {
     pub(super) fn new(
         environments: &'a EnvironmentStore,
         dirs: &'a InstallDirectories,
-        plan: &'a InstallPlan,
+        uses_own_python: bool,
         aborted: watch::Receiver<bool>,
     ) -> Self {
         let (sandbox, programs) = (&*environments.sandbox, environments.programs.get());
         let mut read = vec![dirs.pack.path().to_owned()];
-        if plan.uses_own_python() {
+        if uses_own_python {
             read.extend(programs.iter().flat_map(|programs| &programs.read).filter(|path| path.exists()).cloned());
         }
         let (work, write) = (dirs.work.path().to_owned(), vec![dirs.target.path().to_owned()]);
         let path = programs.map(|programs| programs.path.clone()).or_else(|| std::env::var_os("PATH"));
         Self {
             sandbox,
-            section: &plan.section,
             dirs,
             aborted,
             prefix: sandbox.read_seen(dirs.target.path()).join(PREFIX),
@@ -109,23 +107,27 @@ impl<'a> InstallSteps<'a> {
     }
 
     /// Installs everything, and returns the variables for commands.
-    pub(super) async fn run(&self) -> Result<ActivationVariables, InstallStop> {
-        let has_conda = !self.section.conda.is_empty();
+    pub(super) async fn run(&self, section: &LockSection) -> Result<ActivationVariables, InstallStop> {
+        let has_conda = !section.conda.is_empty();
         if has_conda {
-            self.link_conda_packages().await?;
-            self.run_link_scripts().await?;
+            self.link_conda_packages(section).await?;
+            self.run_link_scripts(section).await?;
         } else {
             let argv = ["python3", "-m", "venv", "--without-pip", "--system-site-packages"];
             self.start(arguments(&argv, [&self.prefix]), Vec::new()).await?.checked("the device's python3")?;
         }
-        self.install_wheels().await?;
+        // The device's own packages may change later.
+        self.install_wheels(section, "wheels", (!has_conda).then(|| "--ignore-installed".to_owned())).await?;
+        if !section.projects.is_empty() {
+            self.prepare_projects(section).await?;
+        }
         self.compile().await?;
         if has_conda { self.activate().await } else { Ok(ActivationVariables::of_virtual_environment(&self.prefix)) }
     }
 
-    async fn link_conda_packages(&self) -> Result<(), InstallStop> {
+    async fn link_conda_packages(&self, section: &LockSection) -> Result<(), InstallStop> {
         let mut list = String::from("@EXPLICIT\n");
-        for (name, package) in self.section.files().take(self.section.conda.len()) {
+        for (name, package) in section.files().take(section.conda.len()) {
             // Writing to a string cannot fail.
             let _ = writeln!(list, "file://{}#{}", self.pack.join(name).display(), package.sha256);
         }
@@ -151,8 +153,8 @@ impl<'a> InstallSteps<'a> {
     }
 
     /// Runs the scripts of the conda packages as conda does: in the order of installation, in the activated environment.
-    async fn run_link_scripts(&self) -> Result<(), InstallStop> {
-        let (prefix, packages) = (self.dirs.target.path().join(PREFIX), self.section.conda.clone());
+    async fn run_link_scripts(&self, section: &LockSection) -> Result<(), InstallStop> {
+        let (prefix, packages) = (self.dirs.target.path().join(PREFIX), section.conda.clone());
         let scripts = blocking(move || Ok(link_scripts(&prefix, &packages))).await?;
         if scripts.is_empty() {
             return Ok(());
@@ -172,26 +174,58 @@ impl<'a> InstallSteps<'a> {
         Ok(())
     }
 
-    async fn install_wheels(&self) -> Result<(), InstallStop> {
-        if self.section.wheels.is_empty() {
-            return Ok(());
-        }
-        let mut files = self.section.files().skip(self.section.conda.len());
+    /// Installs the wheels in one directory of the pack.
+    async fn install_wheels(
+        &self,
+        section: &LockSection,
+        dir: &str,
+        option: Option<String>,
+    ) -> Result<(), InstallStop> {
         let url = |(name, wheel): (PathBuf, &LockedPackage)| {
             format!("file://{}#sha256={}", self.pack.join(name).display(), wheel.sha256)
         };
-        let wheels: Vec<_> = files.by_ref().take(self.section.wheels.len()).map(url).collect();
-        let (pip, _) = files.next().ok_or_else(|| InstallStop::Failed("its lock lacks pip".to_owned()))?;
+        let wheels: Vec<_> = section.files().filter(|(name, _)| name.starts_with(dir)).map(url).collect();
+        if wheels.is_empty() {
+            return Ok(());
+        }
+
+        let pip = section.files().find(|(name, _)| name.starts_with("pip"));
+        let (pip, _) = pip.ok_or_else(|| InstallStop::Failed("its lock lacks pip".to_owned()))?;
         let mut argv = vec![self.python().into_os_string(), self.pack.join(pip).join("pip").into()];
         let options = ["install", "--quiet", "--no-index", "--no-deps", "--no-compile", "--no-cache-dir"];
-        argv.extend(arguments(&options, wheels));
-        if self.section.conda.is_empty() {
-            // The device's own packages may change later.
-            argv.push("--ignore-installed".into());
-        }
-        let variables = [("PIP_CONFIG_FILE", "/dev/null"), ("PIP_DISABLE_PIP_VERSION_CHECK", "1")];
-        let variables = variables.map(|(name, value)| (name.into(), value.into()));
-        self.start(argv, variables.into()).await?.checked("pip").map(drop)
+        // uv has checked the lower bounds, and ignores upper ones.
+        argv.extend(arguments(
+            &options,
+            wheels.into_iter().chain(option).chain(["--ignore-requires-python".to_owned()]),
+        ));
+        self.start(argv, variables(&PIP_VARIABLES)).await?.checked("pip").map(drop)
+    }
+
+    /// Adds `project.py` and all that it needs.
+    async fn prepare_projects(&self, section: &LockSection) -> Result<(), InstallStop> {
+        const WRITE: &str = r#"mkdir -p "$1"; printf %s "$2" >"$1/project.py"; printf %s "$3" >"$1/projects.json"
+            for site in "$1"/../python3*/site-packages; do echo "$4" >"$site/rc-node.pth"; done"#;
+        const PTH: &str = "import os, site; 'RCNODE_PROJECT_SITE' in os.environ and site.addsitedir(os.environ['RCNODE_PROJECT_SITE'])";
+        let dir = self.prefix.join(PROJECTS_DIR).display().to_string();
+        let texts = [&dir, include_str!("project.py"), &serde_json::json!(section.projects).to_string(), PTH];
+        self.start(arguments(&["sh", "-ec", WRITE, "sh"], texts), Vec::new()).await?.checked("sh")?;
+        self.install_wheels(section, "backends", Some(format!("--target={dir}/backends"))).await
+    }
+
+    /// See [`EnvironmentStore::run_pip`].
+    pub(super) async fn run_pip(&self, words: &[&str]) -> Result<Result<(), String>, InstallStop> {
+        const LINE: &str = r#"cp -R "$0/input/." . && chmod -R u+w ./* && mkdir -p out requirements &&
+            PIP_FIND_LINKS=$PWD/requirements exec "$0/tools/bin/python" -m pip "$@" --no-deps --use-pep517 --ignore-requires-python 2>&1"#;
+        // Compiled code would fit only this device.
+        let own = [("CC", "false"), ("CXX", "false"), ("PIP_NO_INDEX", "1"), ("SOURCE_DATE_EPOCH", "315532800")];
+        let mut all = variables(&[&PIP_VARIABLES[..], &own].concat());
+        all.extend(words.contains(&"--dry-run").then(|| ("SETUPTOOLS_SCM_PRETEND_VERSION".into(), "9999".into())));
+        let output = self.start(arguments(&["sh", "-c", LINE, &self.pack.to_string_lossy()], words), all).await?;
+        Ok(if output.code == 0 {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        })
     }
 
     /// Compiles the Python files, which commands could not save in the read-only directory.
@@ -200,8 +234,13 @@ impl<'a> InstallSteps<'a> {
             return Ok(());
         }
         let mut argv = vec![self.python().into_os_string()];
-        argv.extend(arguments(&["-m", "compileall", "-q"], [self.prefix.join("lib")]));
-        let output = self.start(argv, Vec::new()).await?;
+        argv.extend(arguments(&["-m", "compileall", "-qf", "-dlib"], [self.prefix.join("lib")]));
+        // Without dates and paths in them, the files are equal in all environments. Python before 3.7 lacks the option.
+        let undated = [&argv[..], &["--invalidation-mode=unchecked-hash".into()]].concat();
+        let mut output = self.start(undated, variables(&[("PYTHONHASHSEED", "0")])).await?;
+        if output.code == 2 || output.stdout.starts_with(b"option --") {
+            output = self.start(argv, Vec::new()).await?;
+        }
         // Code 1 names files that are not valid for this Python. Many packages have such examples and templates.
         if output.code == 1 && !output.stdout.is_empty() { Ok(()) } else { output.checked("python").map(drop) }
     }
@@ -266,6 +305,10 @@ impl<'a> InstallSteps<'a> {
         let late = || InstallStop::Failed(format!("{name} did not finish within {}", show_duration(STEP_TIME_MAX)));
         Ok(StepOutput { code: exit.ok_or_else(late)??.code(), stdout, stderr })
     }
+}
+
+fn variables(pairs: &[(&str, &str)]) -> VariableList {
+    pairs.iter().map(|(name, value)| (name.into(), value.into())).collect()
 }
 
 fn arguments(words: &[&str], more: impl IntoIterator<Item = impl Into<OsString>>) -> Vec<OsString> {

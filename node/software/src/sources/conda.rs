@@ -69,7 +69,7 @@ fn create(session: &ToolSession<'_>, prefix: &Path, packages: &Path, own: &Value
     // JSON is YAML. Unlike an argument, the file hides the password of a mirror from other users.
     let file = session.lane.work().join("settings.yaml");
     write(&file, &settings.to_string())?;
-    let mut command = session.command(&session.micromamba);
+    let mut command = session.command(&session.micromamba.clone()?);
     command.args(["create", "--yes", "--rc-file"]).arg(file).arg("--prefix").arg(prefix);
     command.env("MAMBA_ROOT_PREFIX", session.lane.work().join("root")).env("CONDA_PKGS_DIRS", packages);
     command.env("XDG_CACHE_HOME", session.lane.lists());
@@ -103,7 +103,10 @@ fn dry_run(
         // The solution must not rely on this device's graphics card, processor or kernel.
         let version = platform.version.unwrap_or(MinorVersion(0, 0)).to_string();
         let system = if platform.system == "macos" { "CONDA_OVERRIDE_OSX" } else { "CONDA_OVERRIDE_GLIBC" };
-        command.env(system, version).env("CONDA_OVERRIDE_CUDA", "").env("CONDA_OVERRIDE_LINUX", "4.18");
+        command
+            .env(system, version)
+            .env("CONDA_OVERRIDE_CUDA", platform.cuda.map(|it| it.to_string()).unwrap_or_default())
+            .env("CONDA_OVERRIDE_LINUX", "4.18");
         command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
         command.args(["--platform", platform.conda_subdir().unwrap_or("noarch")]);
     }
@@ -242,15 +245,18 @@ pub(super) async fn download(
     .await
 }
 
+pub(super) fn file_url(path: &Path) -> String {
+    format!("file://{}", utf8_percent_encode(&path.to_string_lossy(), ESCAPED_IN_URL))
+}
+
 /// Installs downloaded packages at `prefix`, without their scripts.
 pub(super) async fn install(session: &ToolSession<'_>, files: &[PathBuf], prefix: &Path) -> Result<(), SoftwareError> {
-    let url = |file: &PathBuf| format!("file://{}", utf8_percent_encode(&file.to_string_lossy(), ESCAPED_IN_URL));
-    let urls: Vec<_> = files.iter().map(url).collect();
+    let urls: Vec<_> = files.iter().map(|file| file_url(file)).collect();
     create_from(session, urls.into_iter(), &session.lane.scratch()?, Some(prefix), "this device").await
 }
 
 pub(super) async fn extract(session: &ToolSession<'_>, archive: &Path, dir: &Path) -> Result<(), SoftwareError> {
-    let mut command = session.command(&session.micromamba);
+    let mut command = session.command(&session.micromamba.clone()?);
     command.args(["package", "extract"]).arg(archive).arg(dir);
     let output = session.run(command).await?;
     if !output.succeeded {

@@ -93,13 +93,18 @@ fn check_room(dir: &Path, bytes: u64) -> Result<(), SoftwareError> {
     }
 }
 
-/// Each batch has conda packages or wheels, not both.
+/// Each batch has conda packages or wheels, not both, and one version of a project.
 fn batches(packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
     let (mut batches, mut bytes) = (Vec::<Vec<&LockedPackage>>::new(), 0_u64);
     let (wheels, conda): (Vec<_>, Vec<_>) = packages.into_iter().partition(|package| package.is_wheel());
     for package in conda.into_iter().chain(wheels) {
         match batches.last_mut() {
-            Some(batch) if bytes < BATCH_BYTES && batch[0].is_wheel() == package.is_wheel() => batch.push(package),
+            Some(batch)
+                if bytes < BATCH_BYTES
+                    && batch.iter().all(|it| it.is_wheel() == package.is_wheel() && it.name != package.name) =>
+            {
+                batch.push(package)
+            }
             _ => {
                 batches.push(vec![package]);
                 bytes = 0;

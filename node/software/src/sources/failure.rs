@@ -128,13 +128,26 @@ pub(super) enum WheelProblem {
     /// [`of_uv`] gives the name of the project, which its caller makes into a sentence.
     NoWheel(String),
     Conflict(String),
+    /// A file is not the one that the request means.
+    Hash(String),
 }
 
 impl From<WheelProblem> for SoftwareError {
     fn from(problem: WheelProblem) -> Self {
-        let (WheelProblem::Unknown(why) | WheelProblem::NoWheel(why) | WheelProblem::Conflict(why)) = problem;
+        let (WheelProblem::Unknown(why)
+        | WheelProblem::NoWheel(why)
+        | WheelProblem::Conflict(why)
+        | WheelProblem::Hash(why)) = problem;
         Self::Unsolvable(why)
     }
+}
+
+/// The name and the version of the source package whose metadata uv could not get without building it.
+pub(super) fn unbuilt_release(said: &str) -> Option<(String, String)> {
+    let (_, rest) =
+        said.split_once("Failed to build `").or_else(|| said.split_once("Failed to download and build `"))?;
+    let (name, version) = rest.split('`').next()?.split_once("==")?;
+    Some((name.to_owned(), version.to_owned()))
 }
 
 /// Explains why uv found no solution. `None` if it failed for another reason.

@@ -2,37 +2,56 @@
 
 use super::conda::{self, CondaRecord, name_of};
 use super::failure::WheelProblem;
+use super::python_tools;
 use super::tool::ToolSession;
-use super::wheels::{self, StandIn, WheelAnswer, WheelQuery};
+use super::wheels::{self, StandIn, WheelAnswer, WheelQuery, WheelSolution};
 use crate::{LockSection, LockedPackage, MinorVersion, SoftwareError, SoftwareLock, SoftwarePlatform};
 
 const PYTHON_MINOR_MIN: u16 = 8;
 /// The number of older Pythons that are compared with the newest one that has wheels.
 const OLDER_PYTHONS: usize = 2;
+/// The projects whose wheels need gigabytes of CUDA on any PC, each with its name in conda-forge.
+const TORCH: [(&str, &str); 3] = [("torch", "pytorch"), ("torchaudio", "torchaudio"), ("torchvision", "torchvision")];
+
+fn has_only(spec: &str, signs: &str) -> bool {
+    spec.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+        && !spec.contains(" -")
+        && spec.chars().all(|c| c.is_ascii_alphanumeric() || " ._-+*!,=<>~".contains(c) || signs.contains(c))
+}
+
+/// Whether the tools take a text for a project on the index.
+pub(super) fn is_requirement(spec: &str) -> bool {
+    let is_archive = [".zip", ".gz", ".tgz", ".tar", ".bz2", ".xz", ".whl"]
+        .iter()
+        .any(|end| name_of(spec).to_lowercase().ends_with(end));
+    has_only(spec, "[]();'\"") && !is_archive
+}
 
 /// Refuses requirements that the tools would take for options, files or URLs. A lock may come from another device.
 pub(super) fn check_requirements(lock: &SoftwareLock) -> Result<(), SoftwareError> {
-    let is_wrong = |spec: &&String, signs: &str| {
-        !spec.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
-            || spec.contains(" -")
-            || !spec.chars().all(|c| c.is_ascii_alphanumeric() || " ._-+*!,=<>~".contains(c) || signs.contains(c))
-    };
-    let wrong = (lock.conda.iter().find(|spec| is_wrong(spec, "|")))
-        .or_else(|| lock.pip.iter().chain(&lock.constraints).find(|spec| is_wrong(spec, "[]();'\"")));
+    let projects = lock.files.iter().flat_map(|files| &files.projects).flat_map(|project| {
+        let build = project.build.iter().flat_map(|build| &build.requires);
+        project.requires.iter().chain(&project.extras).chain([&project.name, &project.version]).chain(build)
+    });
+    let overrides = lock.files.iter().flat_map(|files| &files.overrides);
+    let mut wheels = lock.pip.iter().chain(&lock.constraints).chain(overrides).chain(projects);
+    let wrong =
+        lock.conda.iter().find(|spec| !has_only(spec, "|")).or_else(|| wheels.find(|spec| !is_requirement(spec)));
     wrong.map_or(Ok(()), |spec| Err(SoftwareError::Unsolvable(format!("{spec:?} is not a package with a version"))))
 }
 
+/// The section, with the notices about it.
 pub(super) async fn section(
     session: &ToolSession<'_>,
     lock: &SoftwareLock,
     platform: &SoftwarePlatform,
-) -> Result<LockSection, SoftwareError> {
+) -> Result<(LockSection, Vec<String>), SoftwareError> {
     let solved = || lock.sections.iter().filter(|section| section.unsolved.is_none());
     let guide = solved().find(|section| section.platform.has_packages()).or_else(|| solved().next());
     let empty = LockSection::new(platform.clone());
     let solver = SectionSolver { session, lock, platform, guide: guide.unwrap_or(&empty) };
     match solver.solve().await {
-        Err(SoftwareError::Unsolvable(why)) => Ok(LockSection { unsolved: Some(why), ..empty }),
+        Err(SoftwareError::Unsolvable(why)) => Ok((LockSection { unsolved: Some(why), ..empty }, Vec::new())),
         other => other,
     }
 }
@@ -46,17 +65,18 @@ struct SectionSolver<'a, 'b> {
 }
 
 /// The Pythons that have wheels, the best first, or the reason why there is none.
-type PythonRanking = Result<Vec<(MinorVersion, Vec<LockedPackage>)>, WheelProblem>;
+type PythonRanking = Result<Vec<(MinorVersion, WheelSolution)>, WheelProblem>;
 
 impl SectionSolver<'_, '_> {
-    async fn solve(&self) -> Result<LockSection, SoftwareError> {
+    async fn solve(&self) -> Result<(LockSection, Vec<String>), SoftwareError> {
         let mut section = LockSection::new(self.platform.clone());
+        let mut solution = WheelSolution::default();
         let wants_wheels = !self.lock.pip.is_empty();
         if self.platform.has_packages() {
             let mut records = self.conda(&[]).await?;
             if wants_wheels {
-                wheels::install_tools(self.session).await?;
-                (records, section.wheels) = self.with_wheels(records).await?;
+                python_tools::install(self.session).await?;
+                (records, solution) = self.with_wheels(records).await?;
             }
             section.conda = records.iter().map(CondaRecord::locked).collect();
             let installer = conda::solve(self.session, Some(self.platform), &["micromamba".to_owned()], &[]).await?;
@@ -64,25 +84,92 @@ impl SectionSolver<'_, '_> {
         } else {
             section.provided.clone_from(&self.lock.conda);
             if wants_wheels {
-                let python = self.platform.python().ok_or_else(|| {
+                let lack = || {
                     SoftwareError::Unsolvable(
                         "wheels need python3, which the device lacks; install it there".to_owned(),
                     )
-                })?;
-                wheels::install_tools(self.session).await?;
-                let answer = wheels::solve(self.session, self.query(python, &[], &[])).await?;
+                };
+                let python = self.platform.python().ok_or_else(lack)?;
+                python_tools::install(self.session).await?;
+                solution = wheels::solve(self.session, self.query(python, &[], &[])).await??;
                 // A wheel would hide the project that the owner provides.
-                let is_provided = |wheel: &LockedPackage| self.lock.conda.iter().any(|it| name_of(it) == wheel.name);
-                section.wheels = answer?.into_iter().filter(|wheel| !is_provided(wheel)).collect();
+                solution.wheels.retain(|wheel| !self.lock.conda.iter().any(|it| name_of(it) == wheel.name));
             }
         }
-        if let Some(python) = section.python().filter(|_| !section.wheels.is_empty()) {
-            let pip = ["pip".to_owned()];
-            let preferred = self.guide.pip.as_slice();
-            let query = WheelQuery { requirements: &pip, constraints: &[], preferred, ..self.query(python, &[], &[]) };
-            section.pip = wheels::solve(self.session, query).await??.pop();
+
+        let projects = self.lock.files.iter().flat_map(|files| &files.projects);
+        section.projects =
+            projects.filter(|it| solution.projects.contains(&it.name)).filter_map(|it| it.build.clone()).collect();
+        section.wheels = solution.wheels;
+        if let Some(python) = section.python().filter(|_| !section.wheels.is_empty() || !section.projects.is_empty()) {
+            solution.notices.extend(self.avoid_cuda(&mut section, python).await?);
+            let backends: Vec<_> = section.projects.iter().flat_map(|build| build.requires.clone()).collect();
+            section.backends = self.tools(python, &backends, &self.guide.backends).await?;
+            section.pip = self.tools(python, &["pip".to_owned()], self.guide.pip.as_slice()).await?.pop();
         }
-        Ok(section)
+        Ok((section, solution.notices))
+    }
+
+    /// The wheels of tools that are installed apart from the others.
+    async fn tools(
+        &self,
+        python: MinorVersion,
+        requirements: &[String],
+        preferred: &[LockedPackage],
+    ) -> Result<Vec<LockedPackage>, SoftwareError> {
+        if requirements.is_empty() {
+            return Ok(Vec::new());
+        }
+        let query =
+            WheelQuery { requirements, constraints: &[], files: None, preferred, ..self.query(python, &[], &[]) };
+        Ok(wheels::solve(self.session, query).await??.wheels)
+    }
+
+    /// Replaces PyTorch with CUDA by the CPU build of conda-forge, unless the request is for a GPU. Returns a notice.
+    async fn avoid_cuda(
+        &self,
+        section: &mut LockSection,
+        python: MinorVersion,
+    ) -> Result<Option<String>, SoftwareError> {
+        let is_cuda = |name: &str| name != "nvidia-ml-py" && (name.starts_with("nvidia-") || name.starts_with("cuda-"));
+        let cuda: Vec<_> =
+            section.wheels.iter().filter(|wheel| is_cuda(&wheel.name)).map(|wheel| wheel.bytes).collect();
+        if self.lock.is_for_gpu || cuda.is_empty() {
+            return Ok(None);
+        }
+        let brings = format!("{} of CUDA", rc_node_base::units::show_size(cuda.iter().sum()));
+        let version_of =
+            |project: &str| Some(section.wheels.iter().find(|wheel| wheel.name == project)?.version.clone());
+        let Some(torch) = version_of("torch") else {
+            return Ok(Some(format!("the wheels include {brings}, also without a GPU")));
+        };
+
+        let same =
+            TORCH.iter().filter_map(|(project, package)| Some(format!("{package}=={}=cpu*", version_of(project)?)));
+        let mut choices = vec![Vec::from_iter(same)];
+        let projects = self.lock.files.iter().flat_map(|files| &files.projects).flat_map(|project| &project.requires);
+        let is_fixed = |spec: &String| TORCH.iter().any(|(project, _)| name_of(spec) == *project && spec != project);
+        if !self.lock.pip.iter().chain(&self.lock.constraints).chain(projects).any(is_fixed) {
+            choices.push(choices[0].iter().map(|spec| spec.replace("==", " <=").replace("=cpu", " cpu")).collect());
+        }
+
+        for specs in choices.into_iter().filter(|_| self.platform.has_packages()) {
+            let records = match self.conda(&[specs, vec![format!("python={python}")]].concat()).await {
+                Err(SoftwareError::Unsolvable(_)) => continue,
+                other => other?,
+            };
+            section.conda = records.iter().map(CondaRecord::locked).collect();
+            section.wheels.retain(|it| {
+                !is_cuda(&it.name) && it.name != "triton" && TORCH.iter().all(|(name, _)| it.name != *name)
+            });
+            let own = records.iter().find(|record| record.name == "pytorch").map_or("", |record| &record.version);
+            return Ok(Some(format!(
+                "the CPU build {own} of conda-forge replaces pip:torch {torch} and its {brings}; for that, add --with build:gpu"
+            )));
+        }
+        Err(SoftwareError::Unsolvable(format!(
+            "pip:torch {torch} brings {brings}, and no CPU build of that version fits; add --with pytorch-cpu, or --with build:gpu to take it all"
+        )))
     }
 
     /// Solves the conda requirements with some more. Keeps all of the guide's versions, or else those of the requested
@@ -116,6 +203,7 @@ impl SectionSolver<'_, '_> {
         WheelQuery {
             requirements: &self.lock.pip,
             constraints: &self.lock.constraints,
+            files: self.lock.files.as_ref(),
             platform: self.platform,
             python,
             pure_only: records.iter().any(is_free_threaded),
@@ -126,10 +214,7 @@ impl SectionSolver<'_, '_> {
 
     /// Adds wheels to conda's first solution, or to another one: with an older Python, or with the versions of its
     /// Python projects that the wheels need.
-    async fn with_wheels(
-        &self,
-        first: Vec<CondaRecord>,
-    ) -> Result<(Vec<CondaRecord>, Vec<LockedPackage>), SoftwareError> {
+    async fn with_wheels(&self, first: Vec<CondaRecord>) -> Result<(Vec<CondaRecord>, WheelSolution), SoftwareError> {
         let newest = first.iter().find(|record| record.name == "python");
         let newest = newest.and_then(|python| MinorVersion::at_start_of(&python.version));
         let newest = newest.ok_or_else(|| SoftwareError::Failed("micromamba chose no Python".to_owned()))?;
@@ -141,12 +226,13 @@ impl SectionSolver<'_, '_> {
             }
             let stand_ins = if keeps_versions { &brought[..] } else { &[] };
             let ranking = self.rank_pythons(self.query(newest, &first, stand_ins)).await?;
-            for (python, wheels) in ranking.map_err(|why| problem.get_or_insert(why)).unwrap_or_default() {
+            for (python, solution) in ranking.map_err(|why| problem.get_or_insert(why)).unwrap_or_default() {
                 if keeps_versions && python == newest {
-                    return Ok((first, wheels));
+                    return Ok((first, solution));
                 }
                 let changed = brought.iter().filter_map(|it| {
-                    let wheel = wheels.iter().find(|wheel| wheel.name == it.project && wheel.version != it.version)?;
+                    let wheel =
+                        solution.wheels.iter().find(|wheel| wheel.name == it.project && wheel.version != it.version)?;
                     Some(format!("{}<={}", it.package, wheel.version))
                 });
                 let more: Vec<_> = changed.chain([format!("python={python}")]).collect();
@@ -184,7 +270,9 @@ impl SectionSolver<'_, '_> {
                 Err(_) if !found.is_empty() => break,
                 Err(why @ WheelProblem::Unknown(_)) => return Ok(Err(why)),
                 // A conflict says more than the lack of a wheel for the newest Python.
-                Err(why @ WheelProblem::Conflict(_)) if matches!(problem, Some(WheelProblem::NoWheel(_))) => {
+                Err(why @ (WheelProblem::Conflict(_) | WheelProblem::Hash(_)))
+                    if matches!(problem, Some(WheelProblem::NoWheel(_))) =>
+                {
                     problem = Some(why);
                 }
                 Err(why) => drop(problem.get_or_insert(why)),
@@ -193,11 +281,11 @@ impl SectionSolver<'_, '_> {
                 break;
             }
         }
-        let all: Vec<LockedPackage> = found.iter().flat_map(|(_, wheels)| wheels.clone()).collect();
+        let all: Vec<LockedPackage> = found.iter().flat_map(|(_, solution)| solution.wheels.clone()).collect();
         let is_outdated = |wheel: &&LockedPackage| {
             all.iter().any(|other| other.name == wheel.name && release(&other.version) > release(&wheel.version))
         };
-        found.sort_by_cached_key(|(_, wheels)| wheels.iter().filter(is_outdated).count());
+        found.sort_by_cached_key(|(_, it)| (it.notices.len(), it.wheels.iter().filter(is_outdated).count()));
         Ok(problem.filter(|_| found.is_empty()).map_or(Ok(found), Err))
     }
 }

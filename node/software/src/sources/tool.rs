@@ -7,20 +7,22 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
 use super::cache::CacheLane;
-use super::settings::{ChannelSettings, IndexSettings, OwnerVariables};
-use crate::{ProgressSink, SoftwareError};
+use super::settings::{ChannelSettings, IndexSettings};
+use crate::{PackageSources, ProgressSink, SoftwareError};
 
 /// The solution for a thousand packages takes about 2 MB.
 const OUTPUT_BYTES_MAX: u64 = 32 << 20;
 
 /// All that one call needs to run tools.
 pub(super) struct ToolSession<'a> {
-    pub micromamba: PathBuf,
+    pub micromamba: Result<PathBuf, SoftwareError>,
     pub lane: CacheLane,
     pub channel: ChannelSettings,
     pub index: IndexSettings,
     pub progress: &'a ProgressSink<'a>,
-    variables: &'a OwnerVariables,
+    pub sources: &'a PackageSources,
+    /// See [`PackageSources::with_attachments`].
+    pub attachments: PathBuf,
 }
 
 /// The end of a tool.
@@ -32,15 +34,21 @@ pub(super) struct ToolOutput {
 
 impl<'a> ToolSession<'a> {
     pub async fn open(
-        micromamba: PathBuf,
-        cache_dir: &Path,
+        sources: &'a PackageSources,
         lane: &str,
-        variables: &'a OwnerVariables,
         progress: &'a ProgressSink<'a>,
     ) -> Result<Self, SoftwareError> {
-        let lane = CacheLane::enter(cache_dir, lane).await?;
+        let variables = &sources.variables;
+        let lane = CacheLane::enter(&sources.cache_dir, lane).await?;
+        let attachments = sources.attachments.clone().map_or_else(|| lane.scratch(), Ok)?;
         let (channel, index) = (ChannelSettings::read(&[], "", variables), IndexSettings::load(variables));
-        let mut session = Self { micromamba, lane, channel, index, progress, variables };
+        let mut session =
+            Self { micromamba: sources.micromamba(), lane, channel, index, progress, sources, attachments };
+        // One that the owner has named must be there.
+        if session.micromamba.is_err() && sources.micromamba.is_none() {
+            return Ok(session);
+        }
+
         // micromamba lists its files, but prints their values with the passwords masked.
         let listed = session.ask_settings(&["sources"], variables.locating_rc_files().collect()).await?;
         let paths = listed.lines().map(|line| variables.path(line.trim())).filter(|path| path.is_absolute());
@@ -51,26 +59,34 @@ impl<'a> ToolSession<'a> {
     }
 
     async fn ask_settings(&self, words: &[&str], variables: Vec<(&str, &str)>) -> Result<String, SoftwareError> {
-        let mut command = self.command(&self.micromamba);
+        let micromamba = self.micromamba.clone()?;
+        let mut command = self.command(&micromamba);
         command.arg("config").args(words).envs(variables);
         let output = self.run(command).await?;
         if output.succeeded {
             return Ok(output.stdout);
         }
         let why = super::failure::detail(output.stderr.trim().lines().last().unwrap_or("it printed no reason"));
-        Err(SoftwareError::Failed(format!("{} cannot read its settings: {why}", self.micromamba.display())))
+        Err(SoftwareError::Failed(format!("{} cannot read its settings: {why}", micromamba.display())))
     }
 
     /// A session in the lane for downloading, for one that resolves.
     pub async fn downloading(&self) -> Result<ToolSession<'a>, SoftwareError> {
         let lane = CacheLane::enter(&self.lane.cache_dir, CacheLane::DOWNLOADING).await?;
         let (channel, index) = (self.channel.clone(), self.index.clone());
-        Ok(Self { micromamba: self.micromamba.clone(), lane, channel, index, ..*self })
+        Ok(Self {
+            micromamba: self.micromamba.clone(),
+            lane,
+            channel,
+            index,
+            attachments: self.attachments.clone(),
+            ..*self
+        })
     }
 
     pub fn command(&self, program: &Path) -> Command {
         let (mut command, work) = (Command::new(program), self.lane.work());
-        command.env_clear().envs(self.variables.passed()).env("NO_COLOR", "1").env("LC_ALL", "C.UTF-8");
+        command.env_clear().envs(self.sources.variables.passed()).env("NO_COLOR", "1").env("LC_ALL", "C.UTF-8");
         command.env("HOME", &work).env("TMPDIR", &work).current_dir(&work);
         command
     }
@@ -93,7 +109,10 @@ impl<'a> ToolSession<'a> {
 }
 
 pub(super) fn write(path: &Path, text: &str) -> Result<(), SoftwareError> {
-    std::fs::write(path, text).map_err(SoftwareError::at(path))
+    path.parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::fs::write(path, text))
+        .map_err(SoftwareError::at(path))
 }
 
 async fn read(pipe: Option<impl AsyncRead + Unpin>) -> std::io::Result<String> {

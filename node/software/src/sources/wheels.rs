@@ -1,76 +1,25 @@
 //! The calls of uv, which chooses wheels, and of pip, which downloads them: uv keeps only their unpacked files, whose
-//! sums no other device could check. Both come from conda-forge.
+//! sums no other device could check.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use serde::Deserialize;
-use tokio::process::Command;
+use rc_node_base::pip_files::PipFiles;
 
-use super::cache::{self, AGE_MAX};
 use super::conda::{self, CondaRecord};
 use super::download::fetch_for_resolving;
 use super::failure::{self, WheelProblem};
-use super::settings::host_of;
+use super::pylock::{PylockFile, PylockPackage};
+use super::python_tools::{failed, pip, run, tool, uv};
 use super::tool::{ToolSession, write};
+use super::{builds, cache, projects};
 use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwarePlatform, SoftwareProgress, SoftwareStep};
 
-/// Since this version, uv lists only the wheels that fit the platform.
-const TOOLS: [&str; 3] = ["uv>=0.12", "python", "pip"];
-const TOOLS_DIR: &str = "tools";
-/// This file is written last.
-const TOOLS_MARKER: &str = "tools/complete";
-
-pub(super) fn has_tools(cache_dir: &Path) -> bool {
-    let installed = cache_dir.join(TOOLS_MARKER).metadata().and_then(|marker| marker.modified());
-    installed.is_ok_and(|time| time.elapsed().unwrap_or_default() < AGE_MAX)
-}
-
-/// Installs uv and pip unless they are there. The session must be in the lane for resolving.
-pub(super) async fn install_tools(session: &ToolSession<'_>) -> Result<(), SoftwareError> {
-    let cache_dir = &session.lane.cache_dir;
-    if has_tools(cache_dir) {
-        return Ok(());
-    }
-    (session.progress)(SoftwareProgress::new(SoftwareStep::Tools));
-    drop(std::fs::remove_file(cache_dir.join(TOOLS_MARKER)));
-    let records = conda::solve(session, None, &TOOLS.map(str::to_owned), &[]).await?;
-    let packages: Vec<_> = records.iter().map(CondaRecord::locked).collect();
-    // This also waits for a download that uses the old tools.
-    let files = fetch_for_resolving(session, &packages, SoftwareStep::Tools).await?;
-    cache::remove(cache_dir.join(TOOLS_DIR)).await;
-    conda::install(session, &files, &cache_dir.join(TOOLS_DIR)).await?;
-    (session.progress)(SoftwareProgress::new(SoftwareStep::Resolving));
-    write(&cache_dir.join(TOOLS_MARKER), "")
-}
-
-fn tool_path(session: &ToolSession<'_>, name: &str) -> PathBuf {
-    session.lane.cache_dir.join(TOOLS_DIR).join("bin").join(name)
-}
-
-fn tool(session: &ToolSession<'_>, name: &str) -> Command {
-    let mut command = session.command(&tool_path(session, name));
-    command.envs(session.index.variables.iter().cloned());
-    command
-}
-
-/// Runs a tool, and returns its output, or its errors if it fails.
-async fn run(session: &ToolSession<'_>, command: Command) -> Result<String, String> {
-    let output = session.run(command).await.map_err(|error| error.to_string())?;
-    if output.succeeded { Ok(output.stdout) } else { Err(output.stderr) }
-}
-
-fn failed(session: &ToolSession<'_>, name: &str, said: &str) -> SoftwareError {
-    let mirror = session.index.url.as_ref().map(|url| format!("the wheel index at {}", host_of(url)));
-    let source = mirror.unwrap_or_else(|| "PyPI".to_owned());
-    let error = failure::of_tool(name, said, &source, &session.lane.cache_dir);
-    if matches!(error, SoftwareError::Failed(_)) && !failure::is_wrong_sum(said) {
-        // A power cut may have damaged the tools, so the next call installs them again.
-        drop(std::fs::remove_file(session.lane.cache_dir.join(TOOLS_MARKER)));
-    }
-    error
-}
+/// Most releases of one project that are built for a solution. uv may try all of them.
+const RELEASES_MAX: usize = 3;
+/// Most projects that a notice names.
+const NAMED_MAX: usize = 4;
 
 /// A Python project that a conda package brings. An empty wheel stands in for it, so that uv checks its version and
 /// needs no wheel of the index.
@@ -115,6 +64,7 @@ pub(super) async fn stand_ins(
 pub(super) struct WheelQuery<'a> {
     pub requirements: &'a [String],
     pub constraints: &'a [String],
+    pub files: Option<&'a PipFiles>,
     pub platform: &'a SoftwarePlatform,
     pub python: MinorVersion,
     /// Whether the Python is one for which uv cannot choose binary wheels.
@@ -124,8 +74,25 @@ pub(super) struct WheelQuery<'a> {
     pub preferred: &'a [LockedPackage],
 }
 
+/// The answer of uv.
+#[derive(Clone, Default)]
+pub(super) struct WheelSolution {
+    pub wheels: Vec<LockedPackage>,
+    /// The names of the local projects in it.
+    pub projects: Vec<String>,
+    /// The reasons why it differs from pip's.
+    pub notices: Vec<String>,
+}
+
 /// The wheels, or the reason why there are none.
-pub(super) type WheelAnswer = Result<Vec<LockedPackage>, WheelProblem>;
+pub(super) type WheelAnswer = Result<WheelSolution, WheelProblem>;
+
+/// The end of one run of uv.
+enum UvOutcome {
+    Ended(WheelAnswer),
+    /// It has chosen these releases, by name and version, which have no fitting wheels.
+    Lacks(Vec<(String, String)>),
+}
 
 /// The name that uv has for a platform, if it knows the wheels of that platform.
 fn uv_platform(platform: &SoftwarePlatform, python: MinorVersion) -> Option<String> {
@@ -142,10 +109,63 @@ fn uv_platform(platform: &SoftwarePlatform, python: MinorVersion) -> Option<Stri
     })
 }
 
+/// Chooses as uv does, and builds the wheels that are missing. If one cannot be built, its project is limited to the
+/// releases that have wheels.
 pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> Result<WheelAnswer, SoftwareError> {
-    let dir = session.lane.scratch()?;
-    let stand_ins = query.stand_ins.iter().map(|it| format!("{} @ {}", it.project, it.url));
-    let constraints: Vec<_> = query.constraints.iter().cloned().chain(stand_ins).collect();
+    let mut built = Vec::new();
+    // For each such project, a sentence with the reason.
+    let mut limited = BTreeMap::<String, String>::new();
+    let answer = loop {
+        let releases = match run_uv(session, &query, &limited).await? {
+            UvOutcome::Ended(answer) => break answer,
+            UvOutcome::Lacks(releases) => releases,
+        };
+        if let Some((name, _)) = releases.iter().find(|(name, _)| limited.contains_key(name)) {
+            break Err(WheelProblem::NoWheel(name.clone()));
+        }
+        for (name, version) in releases {
+            let outcome = if built.iter().filter(|other| **other == name).count() < RELEASES_MAX {
+                builds::build_release(session, &name, &version).await?
+            } else {
+                Err("none of its builds fits".to_owned())
+            };
+            match outcome {
+                Ok(()) => built.push(name),
+                Err(why) => {
+                    _ = limited.insert(name.clone(), format!("{}, and {why}", query.lack(&format!("{name} {version}"))))
+                }
+            }
+        }
+    };
+
+    Ok(answer.map_err(|problem| explained(problem, &query, &limited)).map(|solution| {
+        let is_named = |name: &String| {
+            limited.contains_key(name) || query.requirements.iter().any(|it| conda::name_of(it) == name)
+        };
+        let named = solution.wheels.iter().filter(|wheel| is_named(&wheel.name)).take(NAMED_MAX);
+        let named = Vec::from_iter(named.map(|wheel| format!("{} {}", wheel.name, wheel.version))).join(", ");
+        WheelSolution {
+            notices: limited.values().map(|why| format!("{why}; so older releases are used ({named})")).collect(),
+            ..solution
+        }
+    }))
+}
+
+impl WheelQuery<'_> {
+    fn lack(&self, release: &str) -> String {
+        format!("pip:{release} has no wheel for Python {} on {}", self.python, self.platform.name())
+    }
+}
+
+/// Writes the files that uv reads.
+fn write_query(query: &WheelQuery<'_>, files: &PipFiles, dir: &Path) -> Result<(), SoftwareError> {
+    let stand_ins = query.stand_ins.iter().filter(|it| files.projects.iter().all(|own| own.name != it.project));
+    let mut constraints = query.constraints.to_vec();
+    constraints.extend(stand_ins.map(|it| format!("{} @ {}", it.project, it.url)));
+    for (number, project) in files.projects.iter().enumerate() {
+        constraints.push(projects::stand_in(project, dir, number)?);
+    }
+
     // uv keeps the versions that it finds in its output file.
     let mut preferred = "lock-version = \"1.0\"\ncreated-by = \"uv\"\npackages = [\n".to_owned();
     for wheel in query.preferred {
@@ -154,107 +174,106 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
     write(&dir.join("pylock.toml"), &(preferred + "]\n"))?;
     write(&dir.join("requirements.in"), &query.requirements.join("\n"))?;
     write(&dir.join("constraints.txt"), &constraints.join("\n"))?;
+    write(&dir.join("overrides.txt"), &files.overrides.join("\n"))
+}
+
+async fn run_uv(
+    session: &ToolSession<'_>,
+    query: &WheelQuery<'_>,
+    limited: &BTreeMap<String, String>,
+) -> Result<UvOutcome, SoftwareError> {
+    let (dir, no_files) = (session.lane.scratch()?, PipFiles::default());
+    let files = query.files.unwrap_or(&no_files);
+    write_query(query, files, &dir)?;
 
     let target = uv_platform(query.platform, query.python);
     let pure_only = query.pure_only || target.is_none();
-    let mut uv = tool(session, "uv");
-    uv.current_dir(&dir).args(["pip", "compile", "requirements.in", "--constraints", "constraints.txt"]);
-    uv.args(["--output-file", "pylock.toml", "--only-binary", ":all:", "--no-config", "--no-python-downloads"]);
-    uv.arg("--python").arg(tool_path(session, "python")).arg("--python-version").arg(query.python.to_string());
+    let mut uv = uv(session, &dir, &["pip", "compile", "requirements.in", "--no-sources"]).await?;
+    uv.args(["--constraints=constraints.txt", "--overrides=overrides.txt", "--output-file=pylock.toml"]);
+    uv.args(limited.keys().map(|name| format!("--only-binary={name}"))).args(files.is_complete.then_some("--no-deps"));
+    uv.args(files.exclude_newer.iter().map(|date| format!("--exclude-newer={date}")));
+    uv.arg("--find-links").arg(conda::file_url(&session.attachments)).arg(format!("--python-version={}", query.python));
     // For other platforms, the Linux with the fewest binary wheels gives the markers.
     uv.arg("--python-platform").arg(target.as_deref().unwrap_or("riscv64-unknown-linux"));
     // Without `--refresh`, an update would see the index of some minutes ago.
     uv.args((!session.lane.work().join("refreshed").exists()).then_some("--refresh"));
-    uv.env("UV_CACHE_DIR", session.lane.lists().join("uv")).env("UV_HTTP_RETRIES", "1");
-    uv.env("UV_HTTP_CONNECT_TIMEOUT", "5");
     if let ("macos", Some(version)) = (query.platform.system.as_str(), query.platform.version) {
         uv.env("MACOSX_DEPLOYMENT_TARGET", version.to_string());
     }
     write(&session.lane.work().join("refreshed"), "")?;
-    let problem = match run(session, uv).await {
-        Ok(stdout) => match read_solution(&stdout, pure_only)? {
-            Ok(wheels) => return Ok(Ok(wheels)),
-            Err(project) => WheelProblem::NoWheel(project),
-        },
-        Err(said) => failure::of_uv(&said).ok_or_else(|| failed(session, "uv", &said))?,
-    };
-    Ok(Err(explained(problem, &query)))
+
+    match run(session, uv).await {
+        Ok(stdout) => {
+            let unreadable = |why| SoftwareError::Failed(format!("cannot use the solution of uv: {why}"));
+            read_solution(&stdout, files, &session.attachments, pure_only).map_err(unreadable)
+        }
+        Err(said) if let Some(release) = failure::unbuilt_release(&said) => Ok(UvOutcome::Lacks(vec![release])),
+        Err(said) => Ok(UvOutcome::Ended(Err(failure::of_uv(&said).ok_or_else(|| failed(session, "uv", &said))?))),
+    }
 }
 
-/// Adds what uv cannot know: the place, and the origin of the stand-ins.
-fn explained(problem: WheelProblem, query: &WheelQuery<'_>) -> WheelProblem {
+/// Adds what uv cannot know: the place, why a project was not built, and the origin of the stand-ins.
+fn explained(problem: WheelProblem, query: &WheelQuery<'_>, limited: &BTreeMap<String, String>) -> WheelProblem {
     match problem {
         WheelProblem::NoWheel(project) => {
-            let lack = format!("pip:{project} has no wheel for Python {} on {}", query.python, query.platform.name());
-            WheelProblem::NoWheel(if query.platform.has_packages() {
-                format!("{lack}, and source packages are not built; conda-forge may have it: --with {project}")
+            let lack = limited.get(&project).cloned().unwrap_or_else(|| query.lack(&project));
+            let has_conda = query.platform.has_packages();
+            WheelProblem::NoWheel(if has_conda {
+                format!("{lack}; conda-forge may have it: --with {project}")
             } else {
                 lack
             })
+        }
+        // The requirement was satisfied until its project was limited.
+        WheelProblem::Conflict(_) if let Some(project) = limited.keys().next() => {
+            explained(WheelProblem::NoWheel(project.clone()), query, limited)
         }
         WheelProblem::Conflict(why) => {
             let is_cause = |it: &&StandIn| why.split("only ").skip(1).any(|rest| conda::name_of(rest) == it.project);
             WheelProblem::Conflict(match query.stand_ins.iter().find(is_cause) {
                 Some(it) => format!("{why}; {} {} comes from the conda package {}", it.project, it.version, it.package),
+                None if query.files.is_some() && !query.constraints.is_empty() => {
+                    format!("{why}; is the lock file out of date?")
+                }
                 None => why,
             })
         }
-        unknown @ WheelProblem::Unknown(_) => unknown,
+        other => other,
     }
 }
 
-#[derive(Deserialize)]
-struct PylockFile {
-    #[serde(default)]
-    packages: Vec<PylockPackage>,
-}
-
-#[derive(Deserialize)]
-struct PylockPackage {
-    name: String,
-    version: String,
-    /// A stand-in has an `archive` instead.
-    wheels: Option<Vec<PylockWheel>>,
-    archive: Option<serde::de::IgnoredAny>,
-}
-
-#[derive(Deserialize)]
-struct PylockWheel {
-    name: Option<String>,
-    #[serde(alias = "path")]
-    url: String,
-    #[serde(default)]
-    size: u64,
-    #[serde(default)]
-    hashes: std::collections::BTreeMap<String, String>,
-}
-
-/// One wheel for each project in the output of uv, or the name of a project that has none.
-pub(super) fn read_solution(
-    stdout: &str,
-    pure_only: bool,
-) -> Result<Result<Vec<LockedPackage>, String>, SoftwareError> {
-    let unreadable = |why: &str| SoftwareError::Failed(format!("cannot use the solution of uv: {why}"));
-    let solution: PylockFile = toml::from_str(stdout).map_err(|error| unreadable(error.message()))?;
-    let mut chosen = Vec::new();
-    for project in solution.packages.into_iter().filter(|project| project.archive.is_none()) {
-        let wheels = project.wheels.into_iter().flatten().map(|mut wheel| {
-            let last = wheel.url.split(['?', '#']).next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-            let file =
-                wheel.name.unwrap_or_else(|| percent_encoding::percent_decode_str(last).decode_utf8_lossy().into());
-            let (name, version) = (project.name.clone(), project.version.clone());
-            let sha256 = wheel.hashes.remove("sha256").unwrap_or_default();
-            LockedPackage { name, version, file, subdir: String::new(), sha256, bytes: wheel.size }
-        });
-        let is_pure = |wheel: &LockedPackage| wheel.file.ends_with("-none-any.whl");
-        // As pip does, this prefers compiled code, and code for this very Python.
-        let best = (wheels.filter(|wheel| !pure_only || is_pure(wheel)))
-            .max_by_key(|wheel| (!is_pure(wheel), !wheel.file.contains("-abi3-"), wheel.file.clone()));
-        let Some(best) = best else { return Ok(Err(project.name)) };
-        best.check(true).map_err(|why| unreadable(&why))?;
-        chosen.push(best);
+/// Chooses one wheel for each project in the output of uv. `built` is the directory of those that were built here.
+fn read_solution(stdout: &str, files: &PipFiles, built: &Path, pure_only: bool) -> Result<UvOutcome, String> {
+    let (mut solution, mut lacking) = (WheelSolution::default(), Vec::new());
+    for project in PylockFile::read(stdout)?.packages.into_iter().filter(|project| project.archive.is_none()) {
+        let wheels = project.locked_wheels(pure_only);
+        if project.directory.is_some() {
+            solution.projects.push(project.name);
+        } else if wheels.is_empty() {
+            lacking.push((project.name, project.version));
+        } else if let Some(mut best) = wheels.into_iter().rfind(|wheel| has_listed_hash(wheel, &project, files, built))
+        {
+            best.check(true)?;
+            best.bytes = built.join(&best.file).metadata().map_or(best.bytes, |about| about.len());
+            solution.wheels.push(best);
+        } else {
+            let PylockPackage { name, version, .. } = project;
+            let why =
+                format!("no fitting file of {name} {version} on the wheel index has a hash that the request lists");
+            return Ok(UvOutcome::Ended(Err(WheelProblem::Hash(why))));
+        }
     }
-    Ok(Ok(chosen))
+    Ok(if lacking.is_empty() { UvOutcome::Ended(Ok(solution)) } else { UvOutcome::Lacks(lacking) })
+}
+
+fn has_listed_hash(wheel: &LockedPackage, project: &PylockPackage, files: &PipFiles, built: &Path) -> bool {
+    let source = project.sdist.as_ref().filter(|_| built.join(&wheel.file).exists()).and_then(|sdist| sdist.sha256());
+    files.hashes.get(&wheel.name).map_or(!files.needs_hashes, |sums| sums.contains(source.unwrap_or(&wheel.sha256)))
+}
+
+pub(super) fn fuzz(text: &str) {
+    drop(read_solution(text, &PipFiles::default(), Path::new(""), false));
+    PylockFile::read(text).iter().flat_map(|file| &file.packages).for_each(|package| drop(package.pin(&[], &[])));
 }
 
 /// Downloads wheels to some place below `dir`.
@@ -274,10 +293,7 @@ pub(super) async fn download(
     }
     tags.extend(python.map(|version| format!("--python-version={version}")));
     write(&dir.join("wheels.txt"), &list)?;
-    let mut pip = tool(session, "python");
-    pip.current_dir(dir).env("TMPDIR", dir).env("PIP_CONFIG_FILE", "/dev/null");
-    pip.args(["-I", "-m", "pip", "download", "--requirement=wheels.txt", "--dest=wheels", "--only-binary=:all:"]);
-    pip.args(["--no-deps", "--ignore-requires-python", "--no-cache-dir", "--no-input", "--disable-pip-version-check"]);
-    pip.args(["--retries=1", "--timeout=15"]).args(tags);
+    let mut pip = pip(session, dir);
+    pip.args(["--requirement=wheels.txt", "--dest=wheels", "--no-deps", "--ignore-requires-python"]).args(tags);
     run(session, pip).await.map(drop).map_err(|said| failed(session, "pip", &said))
 }

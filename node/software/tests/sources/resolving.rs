@@ -70,14 +70,21 @@ async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
 #[tokio::test]
 async fn a_mistake_in_the_wheels_is_named() {
     rc_rig::needs!(PackageManagers);
-    let no_wheel = |project: &str, place: &str| {
-        let advice = format!("source packages are not built; conda-forge may have it: --with {project}");
-        format!("pip:{project} has no wheel for Python {place}, and {advice}")
+    let unbuilt = |project: &str| {
+        let why = "the device that downloads may not build it (--allow command,software)";
+        format!(
+            "pip:{project} 1.0 has no wheel for Python REAL on linux-x86_64, and {why}; conda-forge may have it: --with {project}"
+        )
     };
     let rows = [
         ("pip:puer", X86, "the wheel index has no project puer"),
-        ("pip:needssource", X86, &no_wheel("sourceonly", "NEXT on linux-x86_64")),
-        ("python>=NEXT pip:binary", X86, &no_wheel("binary", "NEXT on linux-x86_64")),
+        ("python=REAL pip:needssource", X86, &unbuilt("sourceonly")),
+        ("python=REAL pip:ownbackend", X86, &unbuilt("ownbackend")),
+        (
+            "python>=NEXT pip:binary",
+            X86,
+            "pip:binary has no wheel for Python NEXT on linux-x86_64; conda-forge may have it: --with binary",
+        ),
         ("pip:binary", "android-aarch64 python=REAL", "pip:binary has no wheel for Python REAL on android-aarch64"),
         (
             "python=REAL pip:app pip:pure<2",

@@ -149,6 +149,11 @@ async fn a_full_disk_costs_unused_environments_and_damages_none() {
     let lock_b = device.install(&b).await.unwrap();
     assert_ready(&device, &[&lock_b]);
 
+    let mut huge = pack_of(9000, "d");
+    huge.section.conda[0].bytes = 20 << 20;
+    no_room(device.install(&huge).await);
+    assert_ready(&device, &[&lock_b]);
+
     // This script ignores the failed write, as micromamba does.
     device.environments.set_needed([lock_b.id.clone()].into());
     no_room(device.install(&endless).await);

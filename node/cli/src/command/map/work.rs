@@ -327,6 +327,7 @@ impl FileCommand {
 
     /// Makes the directories of a payload relative to `here`, in which the command starts.
     fn place_directories(&self, payload: &mut CommandPayload<'_>, here: &str) {
+        payload.set_project_base(here);
         if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
             payload.checkpoint.set(format!("{here}/{dir}"));
         }

@@ -256,6 +256,7 @@ impl CommandSpec {
         }
 
         if self.here != Path::new("") {
+            payload.set_project_base(&BytePath(path_bytes(&self.here)).to_string());
             let directories = named_directories(payload, &sent, &self.here);
             payload.set_details(&InputDetails { results_in: self.results_in(), directories, ..payload.details() });
         }

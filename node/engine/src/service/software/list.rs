@@ -12,7 +12,7 @@ use rc_node_model::api::{
     SoftwareDeviceView, SoftwareInstallView, SoftwareList, SoftwarePackageView, SoftwarePlatformView, SoftwareView,
 };
 use rc_node_model::problem::ApiProblem;
-use rc_node_software::LockSection;
+use rc_node_software::{LockSection, SoftwareLock};
 use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -40,6 +40,7 @@ impl SoftwareSurvey {
         if let Ok(Ok(loaded)) = timeout(LOAD_TIME_MAX, RequestedLock::load(node.blobs(), &stored.reference())).await {
             view.with = loaded.with.entries();
             view.platforms = loaded.lock.sections.iter().map(platform).collect();
+            view.notices = loaded.lock.notices.into_iter().collect();
         }
         view.id.clone_from(id);
         view.current = self.catalog.current(&stored.name).is_some_and(|current| current.record.id == *id);
@@ -95,7 +96,8 @@ impl<N: NodeApi> ClusterService<N> {
             let mut device = SoftwareDeviceView::default();
             (device.device, device.device_id) = (peer.name, peer.id.to_string());
             device.has_packages = status.platform.as_ref().is_some_and(|platform| platform.has_packages());
-            device.platform = status.platform.map(String::from).unwrap_or_default();
+            device.platform =
+                status.platform.map(|it| it.for_lock(&SoftwareLock::default()).into()).unwrap_or_default();
             device.cannot_download = status.cannot_download;
             list.devices.push(device);
         }

@@ -4,7 +4,7 @@ use crate::MinorVersion;
 
 /// Whether every release of a minor version meets the part of a conda requirement after the name, such as
 /// `>=3.10,<3.13`. A platform does not name the release.
-pub(super) fn admits(versions: &str, own: MinorVersion) -> bool {
+pub(crate) fn admits(versions: &str, own: MinorVersion) -> bool {
     let all_hold = |clauses: &str| clauses.split(',').all(|clause| holds(clause.trim(), own) == Some(true));
     versions.is_empty() || versions.split('|').any(all_hold)
 }
