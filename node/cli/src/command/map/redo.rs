@@ -66,6 +66,8 @@ pub(super) struct LocalRedo {
     /// The commands under way, and those among them that wait for their results.
     pub(super) under_way: Cell<usize>,
     fetching: Cell<usize>,
+    /// Those that have left their slot, too, and whose results are being written.
+    writing: Cell<usize>,
     /// By the id of the device.
     queues: RefCell<BTreeMap<String, Rc<ResultQueue>>>,
     has_worked_here: Cell<bool>,
@@ -98,7 +100,12 @@ impl LocalRedo {
         let is_here = |run: &&TaskRun| self.peer(|peer| peer.id == run.device, |peer| Some(peer.me)) == Some(true);
         self.has_worked_here.update(|has| has || run.iter().any(is_here));
         let may_repeat = !self.peers.borrow().is_empty() && files.stored_blobs().next().is_some();
-        let Some(run) = run.filter(|run| may_repeat && !is_here(run)) else { return Some(fetch.await) };
+        let Some(run) = run.filter(|run| may_repeat && !is_here(run)) else {
+            self.writing.update(|count| count + 1);
+            let fetched = fetch.await;
+            self.writing.update(|count| count - 1);
+            return Some(fetched);
+        };
 
         let queue = Rc::clone(self.queues.borrow_mut().entry(run.device.clone()).or_default());
         let in_turn = async {
@@ -125,13 +132,14 @@ impl LocalRedo {
     fn seconds_here(&self, run: &TaskRun) -> Option<f64> {
         let (slots, speed) = self.here(|here| here.max_concurrent_tasks.zip(here.speed))?;
         let there = self.peer(|peer| peer.id == run.device, |peer| peer.speed)?;
-        let is_idle = self.under_way.get().saturating_sub(self.fetching.get()) < slots as usize;
+        let is_idle = self.under_way.get().saturating_sub(self.fetching.get() + self.writing.get()) < slots as usize;
         (is_idle && self.has_worked_here.get()).then(|| run.seconds * f64::from(there) / f64::from(speed))
     }
 
     async fn is_sooner_here(&self, run: &TaskRun, queue: &ResultQueue) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            // A slot stands idle until the next look.
+            tokio::time::sleep(LOOK_EVERY / 5).await;
             if queue
                 .seconds_until(&run.task)
                 .zip(self.seconds_here(run))
