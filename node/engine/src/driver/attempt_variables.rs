@@ -58,7 +58,7 @@ fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
 /// The members share their caches, and each guest has its own.
 fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let device = start.spec.required_permissions.contains(CACHE_CAPABILITY).then(|| acceptor(start, view))??;
-    Some(if view.members().has_left(device) { device.to_string() } else { String::new() })
+    Some(if view.members().may_serve(device) { String::new() } else { device.to_string() })
 }
 
 fn is_local_map(start: &StartAttempt, view: SchedulerView<'_>) -> bool {

@@ -53,6 +53,7 @@ fn both_forms_are_read() {
         umask: None,
         software: SoftwareRequest::default(),
         warm: None,
+        caches: Vec::new(),
         secrets: Vec::new(),
         terminal: None,
         checkpoint: None,
