@@ -106,6 +106,9 @@ class Executor(BaseExecutor):
         self._packer = JobPacker(client or Client(), options)
         self._client = self._packer.client
         self._own = None if client else self._client
+        if "://" in str(data) and not fields.get("idempotency_key"):
+            # All calls share one check of each URL.
+            fields["labels"] = {**(fields.get("labels") or {}), "job_began": str(time.time_ns() // 10**6)}
         self._python, self._fields, self._most = python, fields, max_workers
         self._most_calls = min(max_tasks_per_child or _CALLS_MAX, _CALLS_MAX)
         self._seconds = _WARM_SECONDS if warm else _SECONDS
