@@ -1,4 +1,4 @@
-"""Projects and files of packages, once with rc-node and once with uv. projects.rs gives it the program and the sources."""
+"""Projects and files of packages, with rc-node and with uv. projects.rs gives it the program and the sources."""
 
 import os
 import shutil
@@ -11,8 +11,8 @@ from pathlib import Path
 PYTHON = f"3.{sys.version_info.minor}"
 BACKEND = '[build-system]\nrequires = ["backend"]\nbuild-backend = "backend"\n'
 PROJECT = {
-    "pyproject.toml": """project = { name = "own", version = "3", requires-python = ">=3.8", dependencies = ["pure", "part"], \
-optional-dependencies.More = ["extra"] }
+    "pyproject.toml": """project = { name = "own", version = "3", requires-python = ">=3.8", \
+dependencies = ["pure", "part"], optional-dependencies.More = ["extra"] }
 dependency-groups = { dev = [{ include-group = "math" }], math = ["arrays"], old = ["oldscience", "unbuilt"] }
 tool.uv = { workspace.members = ["parts/*"], sources.part.workspace = true }
 """
@@ -47,7 +47,8 @@ class Checkout(unittest.TestCase):
             (self.top / "own" / name).write_text(text)
 
     def sh(self, line, code=0):
-        done = subprocess.run(line, shell=True, cwd=self.top / "own", env=self.env, input="", text=True, capture_output=True)
+        here = self.top / "own"
+        done = subprocess.run(line, shell=True, cwd=here, env=self.env, input="", text=True, capture_output=True)
         self.assertEqual(done.returncode, code, done)
         return done
 

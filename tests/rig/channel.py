@@ -163,9 +163,10 @@ def build_channel():
             conda("py-arrays", version, members, [f"python 3.{minor}.*"], build=f"py3{minor}")
     bundled = [os.path.dirname(ensurepip.__file__) + "/_bundled", "/usr/share/python-wheels"]
     path = next(path for directory in bundled for path in glob.glob(directory + "/pip-*.whl"))
-    with open(path, "rb") as real, zipfile.ZipFile(path) as archive:
+    with zipfile.ZipFile(path) as archive:
         text = archive.read(next(name for name in archive.namelist() if name.endswith("-info/METADATA")))
-        data = real.read()
+        # uv refuses the end of Debian's archive.
+        data = zipped({name: archive.read(name) for name in archive.namelist()})
     publish("pip", os.path.basename(path), data, text)
     members = {f"{site}/pip.whl": data, f"{site}/pip.pth": "pip.whl\n"}
     conda("pip", os.path.basename(path).split("-")[1], members, ["python"], ["noarch"])

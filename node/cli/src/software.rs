@@ -17,7 +17,9 @@ use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
 use rc_node_model::compat;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
-use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, ProjectChoice, SoftwareRequest};
+use rc_node_model::software_request::{
+    GPU_BUILD, InvalidSoftware, ListedSoftware, PIP_FILES, ProjectChoice, SoftwareRequest,
+};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -31,12 +33,22 @@ fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), HELP)
 }
 
-/// The data directory of the node that this process talks to.
-static DATA_DIR: OnceLock<PathBuf> = OnceLock::new();
+/// The facts that all requests of this process share.
+struct SoftwareContext {
+    /// The place for lock files and their like.
+    data_dir: PathBuf,
+    is_for_gpu: bool,
+}
 
-/// Names the place for lock files and their like. Call it before any file of packages is read.
-pub(super) fn use_data_dir(dir: &Path) {
-    DATA_DIR.get_or_init(|| dir.to_owned());
+static CONTEXT: OnceLock<SoftwareContext> = OnceLock::new();
+
+/// Call it before any file of packages is read.
+pub(super) fn set_context(data_dir: &Path, is_for_gpu: bool) {
+    CONTEXT.get_or_init(|| SoftwareContext { data_dir: data_dir.to_owned(), is_for_gpu });
+}
+
+fn is_for_gpu() -> bool {
+    CONTEXT.get().is_some_and(|context| context.is_for_gpu)
 }
 
 /// Prints each notice once.
@@ -50,7 +62,7 @@ fn tell(notices: &[String]) {
 fn entries(listed: ListedSoftware) -> Result<Vec<String>, CliError> {
     tell(&listed.notices);
     // Without a data directory, the verb fails for that reason.
-    let Some(dir) = DATA_DIR.get() else { return Ok(listed.entries) };
+    let Some(SoftwareContext { data_dir: dir, .. }) = CONTEXT.get() else { return Ok(listed.entries) };
     listed.stored_in(dir).map_err(|error| CliError::file("store the list of packages in", dir.display(), &error))
 }
 
@@ -159,7 +171,10 @@ pub(super) async fn resolve(client: &ApiClient, with: &[String]) -> Result<Optio
     if with.is_empty() {
         return Ok(None);
     }
-    let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
+    // The node adds this to a task for a GPU. Without it, PyTorch would be replaced or refused.
+    let has_wheels = with.iter().any(|entry| entry.starts_with("pip:") || entry.starts_with(PIP_FILES));
+    let with = with.iter().cloned().chain((has_wheels && is_for_gpu()).then(|| GPU_BUILD.to_owned())).collect();
+    let body = serde_json::to_vec(&SoftwareResolveRequest { with }).expect("it has only strings");
     let answer = async { Ok(client.another().call(RESOLVE_SOFTWARE.call().body(body)).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
     let view = progress::resolving_until(client.another(), answer, std::future::pending()).await?;
@@ -194,7 +209,8 @@ pub(super) async fn tell_notices(client: &ApiClient, requests: BTreeSet<Software
         let views: Vec<_> = views.collect();
         for request in requests {
             let find = |request: SoftwareRequest| views.iter().find(|view| view.with == request.entries());
-            find(request.clone()).or_else(|| find(request.for_gpu())).into_iter().for_each(|view| tell(&view.notices));
+            let for_gpu = find(request.clone().for_gpu()).filter(|_| is_for_gpu());
+            for_gpu.or_else(|| find(request)).into_iter().for_each(|view| tell(&view.notices));
         }
     }
 }

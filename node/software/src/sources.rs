@@ -248,7 +248,7 @@ fn micromamba_advice() -> String {
     };
     let url = format!("https://github.com/mamba-org/micromamba-releases/releases/latest/download/micromamba-{subdir}");
     format!(
-        "name it with --micromamba, or run there: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
+        "install it there, unless --micromamba is to name another one: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
     )
 }
 

@@ -2,27 +2,34 @@
 //! asks the node for the cluster's names and joins the parts of such a name again.
 
 use super::CliVerb;
-use crate::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb};
+use crate::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb, TaskFlags};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::rejoined;
 use rc_node_model::routes::PEERS;
 
+/// The flags of the tasks that a verb submits.
+pub(super) fn task_flags(verb: &mut CliVerb) -> Option<&mut TaskFlags> {
+    Some(match verb {
+        CliVerb::Submit(args) | CliVerb::Plan(args) => &mut args.task,
+        CliVerb::Exec(args) => &mut args.task,
+        CliVerb::Map(args) => &mut args.each.task,
+        CliVerb::Watch(args) => &mut args.each.task,
+        CliVerb::Batch(args) => match &mut args.verb {
+            BatchVerb::Submit(args) => &mut args.task,
+            _ => return None,
+        },
+        CliVerb::Schedule(args) => match &mut args.verb {
+            ScheduleVerb::Add(args) => &mut args.task,
+            _ => return None,
+        },
+        CliVerb::Serve(args) => &mut args.added()?.task,
+        _ => return None,
+    })
+}
+
 /// The lists of names in a verb's flags that have several parts.
 pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
     let mut lists = match verb {
-        CliVerb::Submit(args) | CliVerb::Plan(args) => args.task.requirements.name_lists(),
-        CliVerb::Exec(args) => args.task.requirements.name_lists(),
-        CliVerb::Map(args) => args.each.task.requirements.name_lists(),
-        CliVerb::Watch(args) => args.each.task.requirements.name_lists(),
-        CliVerb::Batch(args) => match &mut args.verb {
-            BatchVerb::Submit(args) => args.task.requirements.name_lists(),
-            _ => Vec::new(),
-        },
-        CliVerb::Schedule(args) => match &mut args.verb {
-            ScheduleVerb::Add(args) => args.task.requirements.name_lists(),
-            _ => Vec::new(),
-        },
-        CliVerb::Serve(args) => args.added().map(|args| args.task.requirements.name_lists()).unwrap_or_default(),
         CliVerb::Sched(args) => match &mut args.verb {
             SchedVerb::Simulate(args) => vec![&mut args.without],
         },
@@ -31,7 +38,7 @@ pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
             Some(PeersVerb::Revoke { keep, .. }) => vec![keep],
             _ => Vec::new(),
         },
-        _ => Vec::new(),
+        other => task_flags(other).map(|task| task.requirements.name_lists()).unwrap_or_default(),
     };
     lists.retain(|list| list.len() > 1);
     lists

@@ -226,6 +226,12 @@ pub struct RequirementsRequest {
 }
 
 impl RequirementsRequest {
+    /// Whether the flags ask for a GPU.
+    #[doc(hidden)]
+    pub const fn has_gpu_flag(&self) -> bool {
+        self.requires_gpu || self.gpu_maker.is_some()
+    }
+
     /// Whether the request names a timeout.
     pub const fn has_timeout(&self) -> bool {
         self.timeout_seconds.is_some()

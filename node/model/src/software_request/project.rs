@@ -351,6 +351,11 @@ pub(super) fn of_project(
             super::files::export_advice(&path)
         ));
     }
+    if choice.is_whole && file.get("tool.poetry.group").or(file.get("tool.poetry.dev-dependencies")).is_some() {
+        listed
+            .notices
+            .push("the groups of Poetry are left out; give `poetry export --all-groups` to --with @FILE".to_owned());
+    }
     Ok(listed)
 }
 

@@ -74,7 +74,8 @@ def write_scripts(packages: Path, scripts: Path) -> None:
 
     scripts.mkdir()
     for name, text in texts.items():
-        (scripts / name).write_bytes(b"#!" + os.fsencode(sys.executable) + text[8:] if text[:8] == b"#!python" else text)
+        python = b"#!" + os.fsencode(sys.executable)
+        (scripts / name).write_bytes(python + text[8:] if text[:8] == b"#!python" else text)
         (scripts / name).chmod(0o755)
 
 

@@ -20,7 +20,8 @@ def get(url: str, accept: str) -> requests.Response:
     login = requests.utils.get_auth_from_url(index)
     auth = login if any(login) and place.hostname == urlsplit(index).hostname else None
     headers = {"Accept": accept, "Accept-Encoding": "identity"}
-    answer = requests.get(url, headers=headers, auth=auth, verify=verify, cert=os.getenv("PIP_CLIENT_CERT"), timeout=15, stream=True)
+    cert = os.getenv("PIP_CLIENT_CERT")
+    answer = requests.get(url, headers=headers, auth=auth, verify=verify, cert=cert, timeout=15, stream=True)
     answer.raise_for_status()
     return answer
 
