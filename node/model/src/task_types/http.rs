@@ -117,9 +117,7 @@ impl DataUrl {
                 _ if part.len() < 32
                     && !["sha", "md5", "secret"].iter().any(|word| part.to_lowercase().starts_with(word)) => {}
                 _ => {
-                    return Err(TaskError::invalid(
-                        "after #, write sha256= with 64 hexadecimal digits, or secret=NAME",
-                    ));
+                    return Err(TaskError::invalid("write #sha256= with 64 hexadecimal digits, or #secret=NAME"));
                 }
             }
         }

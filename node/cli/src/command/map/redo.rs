@@ -66,7 +66,7 @@ pub(super) struct LocalRedo {
     /// The commands under way, and those among them that wait for their results.
     pub(super) under_way: Cell<usize>,
     fetching: Cell<usize>,
-    /// Those that have left their slot, too, and whose results are being written.
+    /// The commands that have left their slot, too, and whose results are being written.
     writing: Cell<usize>,
     /// By the id of the device.
     queues: RefCell<BTreeMap<String, Rc<ResultQueue>>>,
