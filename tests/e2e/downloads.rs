@@ -325,5 +325,7 @@ pub fn beside_release(old: &std::path::Path) {
     });
     let ids: Vec<_> = (0..6).map(|n| submit(&trio.nodes[n % 2 * 2], &server.url("/large"), &[])).collect();
     ids.iter().for_each(|id| assert_read(&trio.nodes[1], id));
-    assert_eq!(server.count("/large"), 1);
+    // A download of version 0.2.0 has no ETag, so only a second one shows whether it is current.
+    let downloads = if trio.nodes[1].log().contains("downloaded the data of a task") { 1..=2 } else { 1..=1 };
+    assert!(downloads.contains(&server.count("/large")), "{}", server.count("/large"));
 }

@@ -37,7 +37,7 @@ END
 
 check() {
     mkdir local
-    cp -r Makefile src tests local
+    cp -r Makefile pyproject.toml src tests local
     make -C local
     [ "$(build/calc 84 36)" = "$(local/build/calc 84 36)" ]
     (cd local && PYTHONPATH=src pytest-3 -q --junitxml all.xml)
