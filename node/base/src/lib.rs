@@ -27,6 +27,7 @@ pub mod text;
 pub mod time_of_day;
 pub mod time_zone;
 pub mod timestamp;
+pub mod tunnel;
 pub mod units;
 pub mod usage;
 pub mod windows_names;
