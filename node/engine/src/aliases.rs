@@ -8,7 +8,7 @@ use rc_node_base::names::{composed, is_same};
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::mentions;
-use rc_node_model::catalog::is_system_task;
+use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
@@ -41,8 +41,9 @@ fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<>
         (AliasKind::BatchKey, batch_key.map(str::to_owned)),
         (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
     ];
-    let is_users = !is_system_task(&spec.task_type);
-    all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| is_users)?)))
+    let (is_users, is_job) = (!is_system_task(&spec.task_type), spec.task_type == MAP_JOB_KEPT_AS);
+    let counts = move |kind| is_users || (is_job && kind == AliasKind::BatchName);
+    all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| counts(kind))?)))
 }
 
 /// Among a million aliases, two have the same hash with a chance of one in 36 million.

@@ -93,6 +93,7 @@ pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve
     for rule in ports {
         runners.spawn(services::keep_port(handle.detached(), rule));
     }
+    runners.spawn(service.clone().watch_map_processes());
     runners.spawn(service.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));

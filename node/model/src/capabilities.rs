@@ -21,11 +21,15 @@ pub const PROJECTS_CAPABILITY: &str = "projects";
 /// The capability of a device that keeps the directories of `--cache`.
 pub const CACHE_CAPABILITY: &str = "cache";
 
+/// The capability of a device that runs the [agents](crate::map_job) for its granted files.
+pub const MAP_CAPABILITY: &str = "map";
+
 /// Fields of a command's payload, each with the capability that it requires.
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
     ("cache", CACHE_CAPABILITY),
     ("checkpoint", CHECKPOINT_CAPABILITY),
+    ("map", MAP_CAPABILITY),
     ("secrets", SECRETS_CAPABILITY),
     ("terminal", "terminal"),
 ];
@@ -40,9 +44,10 @@ pub fn all() -> impl Iterator<Item = &'static str> {
     ])
 }
 
-/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints or terminals.
+/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints, agents or terminals.
 pub fn own() -> impl Iterator<Item = &'static str> {
-    all().filter(|capability| cfg!(unix) || ![CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, "terminal"].contains(capability))
+    let only_unix = [CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, MAP_CAPABILITY, "terminal"];
+    all().filter(move |capability| cfg!(unix) || !only_unix.contains(capability))
 }
 
 /// Whether the payload of a command is a line or a script for a POSIX shell.

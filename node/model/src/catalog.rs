@@ -43,7 +43,10 @@ pub const LARGE_BATCH_KEPT_AS: &str = "large_batch";
 /// The type of the open tasks that store the parts of large batches until those are submitted.
 pub const BATCH_PART_KEPT_AS: &str = "large_batch_part";
 
-/// The types of all tasks that only store something: the kinds of entries, and the nameless tasks of large batches.
+/// The type of the tasks that store the [job of a `map`](crate::map_job).
+pub const MAP_JOB_KEPT_AS: &str = "map_job";
+
+/// The types of all tasks that only store something: the kinds of entries, and the tasks of large batches and of jobs.
 const HIDDEN_TASK_TYPES: &[&str] = &[
     ModuleKind::TASK_TYPE,
     TemplateKind::TASK_TYPE,
@@ -54,6 +57,7 @@ const HIDDEN_TASK_TYPES: &[&str] = &[
     SECRET_KEPT_AS,
     LARGE_BATCH_KEPT_AS,
     BATCH_PART_KEPT_AS,
+    MAP_JOB_KEPT_AS,
 ];
 
 /// Whether tasks of this type only store something and never run.

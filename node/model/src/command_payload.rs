@@ -50,6 +50,9 @@ pub struct CommandPayload<'a> {
     /// Whether small files of `out` come back inside the result.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub inline_out: LazyField<'a, bool>,
+    /// The work of an agent, which runs in place of `argv`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub map: LazyField<'a, crate::map_job::AgentRequest>,
     /// Patterns of the files to store after the command has ended.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out: LazyField<'a, Vec<String>>,

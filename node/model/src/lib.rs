@@ -23,6 +23,7 @@ pub mod inline_files;
 pub mod interpolate;
 mod lazy_field;
 pub mod log_event;
+pub mod map_job;
 pub mod member_role;
 pub mod number_literals;
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod blobs;
 mod cluster;
 mod examine;
 mod legacy;
+mod maps;
 mod members;
 mod monitoring;
 mod notify;
@@ -21,6 +22,7 @@ pub use blobs::*;
 pub use cluster::*;
 pub use examine::*;
 pub use legacy::*;
+pub use maps::*;
 pub use members::*;
 pub use monitoring::*;
 pub use notify::*;
@@ -41,6 +43,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         cluster::descriptions,
         examine::descriptions,
         legacy::descriptions,
+        maps::descriptions,
         members::descriptions,
         monitoring::descriptions,
         notify::descriptions,

@@ -106,7 +106,10 @@ impl Notification {
         let late_ms = Some(now_ms.saturating_sub(self.at_ms)).filter(|late_ms| *late_ms >= LATE_MS);
         let ago = late_ms.map(|late_ms| format!("{} ago", show_estimate(Duration::from_millis(late_ms))));
         let mut text = printable(&report.cause);
-        for (label, value) in [("job", &report.job), ("device", &report.device), ("time", &ago), ("see", &report.hint)]
+        let [command, progress] =
+            ["command", "progress"].map(|name| Some(report.fields.get(name)?.as_str()?.to_owned()));
+        let job = [("job", &report.job), ("command", &command), ("progress", &progress)];
+        for (label, value) in job.into_iter().chain([("device", &report.device), ("time", &ago), ("see", &report.hint)])
         {
             text.extend(value.iter().map(|value| format!("\n{label}: {}", one_line(value))));
         }

@@ -3,7 +3,9 @@
 use crate::notifier::Notifier;
 use crate::trouble::{TASK_FAILED, TroubleReport, short_name};
 use rc_node_model::api::{DeviceNames, ScheduleTrouble, input};
+use rc_node_model::capabilities::MAP_CAPABILITY;
 use rc_node_model::conventions::{MAP_LABEL, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, WATCHED_TIME};
+use rc_node_model::map_job::{JOB_LABEL, job_of_agent};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::trace::TaskTrace;
@@ -30,6 +32,8 @@ pub struct TaskJob {
     pub schedule: Option<String>,
     /// The label of a `map`, which itself says when it has succeeded.
     pub(crate) map: Option<String>,
+    /// The job of that `map`, or of this agent.
+    pub map_job: Option<BatchId>,
     /// The value of the label `notify`.
     wish: Option<String>,
 }
@@ -51,8 +55,10 @@ impl TaskJob {
         let schedule = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/")?.split_once('/'));
         let schedule = schedule.map(|(id, _)| id.to_owned());
         let key = schedule.as_deref().map_or_else(|| run.clone(), Self::key_of_schedule);
+        let is_agent = spec.required_permissions.contains(MAP_CAPABILITY);
+        let map_job = labels.get(JOB_LABEL).and_then(|id| id.parse().ok()).or(is_agent.then(|| job_of_agent(task)));
         let map = map.filter(|_| batch.is_none());
-        Self { key, run, batch, schedule, map, wish }
+        Self { key, run, batch, schedule, map, map_job, wish }
     }
 
     /// The key for the failures of a schedule's runs.
@@ -101,7 +107,8 @@ pub fn failure_report(
     let message = task.error.as_ref().map_or("", |(_, message)| message);
     let cause = if message.is_empty() { class } else { message };
     let cause = if own == group { cause.to_owned() } else { format!("{own}: {cause}") };
-    let hint = job.batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node batch show {batch}"));
+    let batch = job.map_job.or(job.batch);
+    let hint = batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node batch show {batch}"));
     let report = TroubleReport { device, output: output.lines(), ..TroubleReport::new(TASK_FAILED, &title, &cause) };
     report
         .job(&group)
@@ -109,7 +116,7 @@ pub fn failure_report(
         .field("task_id", id)
         .field("task_name", name)
         .field("trace_id", TaskTrace::of(task.id, spec).id.to_string())
-        .field("batch_id", job.batch.map(|batch| batch.to_string()))
+        .field("batch_id", batch.map(|batch| batch.to_string()))
         .field("schedule", schedule)
         .field("device_id", task.device.map(|device| device.to_string()))
         .field("error", json!({"class": class, "message": message}))

@@ -181,6 +181,12 @@ impl Sandbox {
         if self.tier == SandboxTier::Namespaces { super::mounted_at(path) } else { path.to_owned() }
     }
 
+    /// The node's own program.
+    #[doc(hidden)]
+    pub fn program(&self) -> &Path {
+        &self.config.program
+    }
+
     /// The directory in which work directories are created.
     pub fn work_root(&self) -> &Path {
         &self.config.work_root

@@ -133,7 +133,7 @@ pub use shared::{GroupLimits, SandboxConfig, TreeUsage};
 #[cfg(unix)]
 pub use sys::own_usage;
 #[cfg(unix)]
-pub use sys::{detach_from_terminal, ignores};
+pub use sys::{detach_from_terminal, ignores, make_pipe};
 #[cfg(unix)]
 pub use user::{TaskUser, may_use_device, task_user};
 #[cfg(windows)]

@@ -65,3 +65,13 @@ pub(super) fn convert(usage: &libc::rusage) -> ResourceUsage {
         memory_bytes_max: u64::try_from(usage.ru_maxrss).ok().map(|rss| rss * unit),
     }
 }
+
+/// Makes a named pipe that only its owner can open. rustix has no such call for macOS.
+///
+/// # Errors
+/// The system refuses.
+pub fn make_pipe(path: &std::path::Path) -> std::io::Result<()> {
+    let path = std::ffi::CString::new(path.as_os_str().as_encoded_bytes())?;
+    // SAFETY: the path ends with a NUL character and outlives the call.
+    if unsafe { libc::mkfifo(path.as_ptr(), 0o600) } == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
+}

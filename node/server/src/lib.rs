@@ -19,7 +19,7 @@ mod state;
 mod token;
 
 pub use middleware::ApiService;
-pub use routes::{socket_service, tcp_service};
-pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
+pub use routes::{agent_service, socket_service, tcp_service};
+pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket, serve_tunnels};
 pub use state::AppState;
 pub use token::{ApiToken, TokenError};

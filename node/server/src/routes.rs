@@ -14,6 +14,7 @@ mod health;
 mod invitations;
 mod legacy;
 mod logs;
+mod maps;
 mod members;
 mod metrics;
 mod name;
@@ -72,6 +73,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         invitations::register,
         legacy::register,
         logs::register,
+        maps::register,
         members::register,
         metrics::register,
         name::register,
@@ -102,6 +104,13 @@ pub fn socket_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
             .merge(table.take(RouteClass::Open).layer(middleware::from_fn(in_time))),
         app,
     )
+}
+
+/// The routes for the agents of `map`, which run in a sandbox.
+pub fn agent_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
+    let mut table = table().only(maps::is_for_agents);
+    let all = common(&mut table).merge(table.take(RouteClass::Owner));
+    finish(all.layer(middleware::from_fn_with_state(app.clone(), maps::limit_agent::<N>)), app)
 }
 
 /// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.

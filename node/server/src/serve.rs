@@ -10,4 +10,4 @@ mod socket;
 pub use certificate::TlsCertificate;
 pub(super) use connection::FromLoopback;
 pub use http::{HttpServer, serve_http, serve_https};
-pub use socket::{SocketServer, serve_socket};
+pub use socket::{SocketServer, serve_socket, serve_tunnels};

@@ -121,6 +121,12 @@ impl NodeHandle {
         &self.services.stores
     }
 
+    /// The connections of the agents that run here.
+    #[doc(hidden)]
+    pub const fn tunnels(&self) -> &rc_node_base::tunnel::TunnelHub {
+        &self.services.commands.tunnels
+    }
+
     /// The kept work directories and the terminals.
     pub(crate) const fn commands(&self) -> &crate::service::examine::CommandAccess {
         &self.services.commands

@@ -9,7 +9,7 @@ use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{
-    CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
+    AGENTS_DIR, CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
 };
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::directory::FileStatus;
@@ -148,7 +148,9 @@ fn sweep(data_dir: &Path) {
 fn leave_former_roots(data_dir: &Path, work_root: &Path) {
     let real = work_root.canonicalize().ok();
     for former in work_roots::all(data_dir).iter().filter(|root| root.exists() && root.canonicalize().ok() != real) {
-        let _ = std::fs::rename(former.join(KEPT_DIR), work_root.join(KEPT_DIR));
+        for dir in [KEPT_DIR, AGENTS_DIR] {
+            let _ = std::fs::rename(former.join(dir), work_root.join(dir));
+        }
         if let Err(error) = removal::remove_path(former) {
             tracing::warn!(%error, "cannot remove the files of earlier commands");
         }

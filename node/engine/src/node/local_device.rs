@@ -9,6 +9,7 @@ use crate::driver::{
     SampleSignal, SamplingTask, first_capacity, watch_capacity,
 };
 use crate::software::{LocalEnvironments, SoftwareOffer};
+use rc_node_base::tunnel::TunnelHub;
 use rc_node_base::{boxed, clock};
 use rc_node_checkpoint::CheckpointService;
 use rc_node_config::NodeConfig;
@@ -45,6 +46,7 @@ pub(crate) struct LocalDevice {
     pub(crate) environments: Option<LocalEnvironments>,
     pub(crate) kept: KeptDirs,
     pub(crate) terminals: TerminalHub,
+    pub(crate) tunnels: TunnelHub,
     pub(crate) warm: WarmState,
     /// Shared with the handler of commands, and filled when the network runs.
     pub(crate) checkpoints: Arc<OnceLock<CheckpointService>>,
@@ -90,6 +92,7 @@ impl LocalDevice {
         let gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
         let kept = command::kept_dirs(config).await?;
         let (terminals, replicas) = (TerminalHub::default(), ReplicaHub::default());
+        let tunnels = TunnelHub::default();
         let warm = WarmState::default();
         let pool = rc_node_runner::handlers::command::WarmPool::new(warm.clone());
         #[cfg(unix)]
@@ -104,6 +107,8 @@ impl LocalDevice {
             let handler = command::handler(config, shelter, environments.clone()).with_secrets(Arc::clone(&secrets));
             #[cfg(unix)]
             let handler = handler.with_terminals(terminals.clone()).with_checkpoints(Arc::clone(&checkpoints));
+            #[cfg(unix)]
+            let handler = handler.with_tunnels(tunnels.clone());
             let handler = handler.with_kept_dirs(kept.clone()).with_replicas(replicas.clone());
             handler.with_hardware(hardware).with_warm_pool(pool)
         });
@@ -152,6 +157,7 @@ impl LocalDevice {
             environments,
             kept,
             terminals,
+            tunnels,
             warm,
             checkpoints,
             monitor,

@@ -205,6 +205,7 @@ async fn start_services(
             network: Arc::clone(&shared),
             kept: device.kept.clone(),
             terminals: device.terminals.clone(),
+            tunnels: device.tunnels.clone(),
         },
         forwarder: ServiceForwarder::new(id, Arc::clone(&shared), device.monitor.replicas.clone()),
         blobs,

@@ -4,6 +4,8 @@ mod accept;
 mod large;
 mod legacy;
 mod lines;
+mod map_locks;
+mod maps;
 mod parts;
 mod release;
 mod state;
@@ -18,11 +20,13 @@ use super::concurrently::each;
 use super::submit::SubmitOptions;
 use super::task_list::open_statuses;
 use crate::node::api::NodeApi;
+use maps::MapJob;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,
     batch_wall_ms, input, is_bad_end, is_long, shorten,
 };
+use rc_node_model::map_job::job_of_batch;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
 use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
@@ -48,7 +52,8 @@ impl<N: NodeApi> ClusterService<N> {
     /// The newest batches and flows.
     #[doc(hidden)]
     pub async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
-        views(self, query, |_| true).await
+        // The commands that a `map` has detached are part of its job.
+        views(self, query, |view| view.name.as_deref().and_then(job_of_batch).is_none()).await
     }
 
     /// The progress of the batch that `id` means, and some of its tasks.
@@ -61,37 +66,20 @@ impl<N: NodeApi> ClusterService<N> {
         let which = statuses_meant(query.tasks.as_deref().unwrap_or("failed"))?;
         let filter = TaskFilter { which: &which, from: query.from.unwrap_or(0), limit };
         let looked = async { BatchState::of(self, self.resolve_batch(id).await?, filter).await };
-        let BatchState { found, mut view, wanted, .. } = match looked.await {
+        let state = match looked.await {
             Ok(looked) => looked,
             Err(none) if &*none.code == ErrorCode::NoBatch.word() => {
                 return legacy::view(self, id, &which, limit).await?.ok_or(none);
             }
             Err(error) => return Err(error),
         };
+        if let Some(job) = MapJob::of(self, &state).await? {
+            return Ok(job.view(self, state.view, filter).await);
+        }
+
+        let BatchState { found, mut view, wanted, .. } = state;
         let status_at = |index: u32| found.statuses.get(index as usize).copied().flatten();
-        let names = self.names().await;
-        let described = each(wanted.into_iter(), |(index, task)| {
-            let (service, names, status) = (self.clone(), names.clone(), status_at(index));
-            async move {
-                let mut row = BatchTaskView {
-                    index,
-                    task_id: task.to_string(),
-                    status: status.map_or("unknown", Status::word).to_owned(),
-                    name: None,
-                    input: None,
-                    device: None,
-                    error: None,
-                };
-                // If the details cannot be read, the task's status is still shown.
-                if let Ok(report) = service.node().task(task).await {
-                    let task = TaskView::new(&report, &names);
-                    (row.name, row.device, row.error) = (task.name, task.device, task.error);
-                    row.input = input(report.spec.as_ref(), &report.payload, limit);
-                }
-                row
-            }
-        });
-        view.tasks = described.await;
+        view.tasks = rows_of(self, wanted, limit, status_at).await;
         let other = match &view.tasks[..] {
             [only] if only.input.as_deref().is_some_and(is_long) => input_of_another(self, &found, only.index).await,
             _ => None,
@@ -103,37 +91,104 @@ impl<N: NodeApi> ClusterService<N> {
     /// Cancels the tasks that have not ended, of the batch that `id` means.
     #[doc(hidden)]
     pub async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
-        cancel_all(self, self.resolve_own_batch(id).await?).await
+        let batch = self.resolve_own_batch(id).await?;
+        match as_map_job(self, batch).await? {
+            (Some(job), view) => Ok(job.cancel(self, view).await),
+            _ => cancel_all(self, batch).await,
+        }
     }
 
-    /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order,
-    /// so that dependent tasks find the tasks before them open again.
+    /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended.
     #[doc(hidden)]
     pub async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
         let batch = self.resolve_own_batch(id).await?;
-        let cancelled = query.cancelled.then_some(Status::Cancelled);
-        let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
-        let state = BatchState::of(self, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
-        let mut tasks = state.in_order(self).await;
-        let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
-        tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
-        let answers =
-            each(tasks.into_iter(), |(task, counts)| async move { (counts, self.reopen_task(task).await) }).await;
-        if let Some((first, manifest)) = state.manifest.filter(|_| answers.iter().any(|(_, answer)| answer.is_ok()))
-            && self.node().reopen(first).await.is_ok()
-        {
-            // Devices notice a new task, but not a retried one.
-            self.node().submit(vec![manifest.task()], None).await?;
+        match as_map_job(self, batch).await? {
+            (Some(job), view) => job.retry(self, view, query.cancelled).await,
+            _ => Ok(retry_all(self, batch, query.cancelled).await?.0),
         }
-        let (more, all) = (state.view.more, state.view.failed + if query.cancelled { state.view.cancelled } else { 0 });
-        let mut done = done_to(state.view, answers);
-        if more {
-            done.refused = all.saturating_sub(done.tasks);
-            done.why =
-                Some(format!("at most {RETRIED_MAX} tasks are retried at once; repeat this when they have ended"));
-        }
-        Ok(done)
     }
+}
+
+/// Retries in order, so that dependent tasks find the tasks before them open again. Also returns the size of the batch.
+async fn retry_all<N: NodeApi>(
+    service: &ClusterService<N>,
+    batch: BatchId,
+    with_cancelled: bool,
+) -> Result<(BatchDone, usize), ApiProblem> {
+    let cancelled = with_cancelled.then_some(Status::Cancelled);
+    let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
+    let state = BatchState::of(service, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
+    let mut tasks = state.in_order(service).await;
+    let parts = state.unsubmitted.iter().filter(|part| with_cancelled && !part.is_waiting);
+    tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
+
+    let answers =
+        each(tasks.into_iter(), |(task, counts)| async move { (counts, service.reopen_task(task).await) }).await;
+    if let Some((first, manifest)) = state.manifest.filter(|_| answers.iter().any(|(_, answer)| answer.is_ok()))
+        && service.node().reopen(first).await.is_ok()
+    {
+        // Devices notice a new task, but not a retried one.
+        service.node().submit(vec![manifest.task()], None).await?;
+    }
+
+    let BatchView { more, total, failed, cancelled, .. } = state.view;
+    let mut done = done_to(state.view, answers);
+    if more {
+        done.refused = (failed + if with_cancelled { cancelled } else { 0 }).saturating_sub(done.tasks);
+        done.why = Some(format!("at most {RETRIED_MAX} tasks are retried at once; repeat this when they have ended"));
+    }
+    Ok((done, total))
+}
+
+/// Describes tasks, each with its index. `count` limits the length of their commands. Where `status_at` has no status,
+/// that of the task's record counts.
+async fn rows_of<N: NodeApi>(
+    service: &ClusterService<N>,
+    tasks: Vec<(u32, TaskId)>,
+    count: usize,
+    status_at: impl Fn(u32) -> Option<Status>,
+) -> Vec<BatchTaskView> {
+    let names = service.names().await;
+    let described = each(tasks.into_iter(), |(index, task)| {
+        let (service, names, status) = (service.clone(), names.clone(), status_at(index));
+        async move {
+            // If the details cannot be read, the task's status is still shown.
+            let report = service.node().task(task).await.ok();
+            let status = status.or(report.as_ref().map(|report| report.status));
+            let mut row = BatchTaskView {
+                index,
+                task_id: task.to_string(),
+                status: status.map_or("unknown", Status::word).to_owned(),
+                name: None,
+                input: None,
+                device: None,
+                error: None,
+            };
+            if let Some(report) = report {
+                let task = TaskView::new(&report, &names);
+                (row.name, row.device, row.error) = (task.name, task.device, task.error);
+                row.input = input(report.spec.as_ref(), &report.payload, count);
+            }
+            row
+        }
+    });
+    described.await
+}
+
+/// The counts of a batch, and the job of `map` if it is one.
+async fn as_map_job<N: NodeApi>(
+    service: &ClusterService<N>,
+    batch: BatchId,
+) -> Result<(Option<MapJob>, BatchView), ApiProblem> {
+    let filter = TaskFilter::first(0, &[]);
+    let state = BatchState::of(service, batch, filter).await?;
+    Ok(match MapJob::of(service, &state).await? {
+        Some(job) => {
+            let view = job.view(service, state.view, filter).await;
+            (Some(job), view)
+        }
+        None => (None, state.view),
+    })
 }
 
 /// The statuses that a word for some tasks of a batch stands for.
@@ -204,7 +259,7 @@ pub(super) async fn batch_status<N: NodeApi>(
     service: &ClusterService<N>,
     batch: BatchId,
 ) -> Result<BatchView, ApiProblem> {
-    Ok(BatchState::of(service, batch, TaskFilter::first(0, &[])).await?.view)
+    Ok(as_map_job(service, batch).await?.1)
 }
 
 /// Cancels the tasks of a batch that have not ended.

@@ -31,6 +31,7 @@ pub(crate) struct CommandAccess {
     pub(crate) network: Arc<dyn PeerNetwork>,
     pub(crate) kept: KeptDirs,
     pub(crate) terminals: TerminalHub,
+    pub(crate) tunnels: rc_node_base::tunnel::TunnelHub,
 }
 
 impl std::fmt::Debug for CommandAccess {

@@ -5,9 +5,10 @@ use super::batches::batch_status;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use rc_node_base::clock;
-use rc_node_model::api::{BatchHead, is_bad_end};
+use rc_node_model::api::{BatchHead, BatchView, is_bad_end};
 use rc_node_model::catalog::ScheduleKind;
 use rc_node_model::log_event::LogEvent;
+use rc_node_model::map_job::summary;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_notify::{OfflineWatch, OutputTail, StoreWatch, TaskEnd, TaskJob, TroubleReport, failure_report};
@@ -102,8 +103,21 @@ impl ClusterService<NodeHandle> {
 
     async fn describe(&self, task: &TaskReport, job: &TaskJob) -> TroubleReport {
         let (group, output) = (timeout(DETAIL_TIME_MAX, self.job_name(job)), timeout(DETAIL_TIME_MAX, self.tail(task)));
-        let (group, output) = tokio::join!(group, output);
-        failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await)
+        let (group, output, map) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.map_state(job)));
+        let report = failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await);
+        match map {
+            Ok(Some((command, progress))) => report.field("command", command).field("progress", progress),
+            _ => report,
+        }
+    }
+
+    /// The command line of a `map`, and how far it is, once it has said that.
+    async fn map_state(&self, job: &TaskJob) -> Option<(String, Option<String>)> {
+        let view = batch_status(self, job.map_job?).await.ok()?;
+        let state = self.show_map_job(&view.batch_id).await.ok()?;
+        // The report with this failure may still be to come.
+        let view = BatchView { failed: view.failed.max(1), ..view };
+        Some((view.description.clone()?, (state.progress.number > 0).then(|| summary(&view, &state.devices))))
     }
 
     /// The name of a schedule, a batch or a flow.
@@ -114,8 +128,10 @@ impl ClusterService<NodeHandle> {
                 return Some(schedule.name);
             }
         }
-        let (found, _) = self.node().batch(job.batch?, Vec::new()).await.ok()?;
-        BatchHead::of(&self.node().task(found.tasks.first()?.1).await.ok()?.spec?).name
+        let (found, _) = self.node().batch(job.map_job.or(job.batch)?, Vec::new()).await.ok()?;
+        let head = BatchHead::of(&self.node().task(found.tasks.first()?.1).await.ok()?.spec?);
+        // The commands that a `map` has detached have no other name.
+        head.name.or(head.description.filter(|_| job.map_job.is_some() && job.batch.is_some()))
     }
 
     /// The end of the output of the last attempt.

@@ -1,5 +1,7 @@
 //! A text by which people recognise a task: its command line, or the beginning of its payload.
 
+use crate::conventions::MAP_LABEL;
+use crate::task_metadata::TaskMetadata;
 use crate::task_types::built_in;
 use rc_node_base::pairs::OrderedFields;
 use rc_scheduler::{TaskSpec, shell_word};
@@ -22,6 +24,18 @@ pub(super) fn command_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
 }
 
 fn whole_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
+    let line = payload_line(spec, payload)?;
+    // The script that `map` has written would tell its user little.
+    let metadata =
+        if line.contains('\n') { TaskMetadata::mentioning(spec, b"\"map\"") } else { TaskMetadata::default() };
+    let label = metadata.labels.read().and_then(|mut labels| labels.remove(MAP_LABEL));
+    Some(match label.as_deref().and_then(|label| label.rsplit_once(" #")).zip(metadata.name.read()) {
+        Some(((typed, _), file)) => format!("{typed} ({file})"),
+        None => line,
+    })
+}
+
+fn payload_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
     let fields = built_in(&spec.task_type).map(|known| known.line).filter(|fields| !fields.is_empty())?;
     let OrderedFields(payload) = serde_json::from_slice(payload).ok()?;
     let value = |field: &&str| payload.iter().rfind(|(name, _)| name == field).map(|(_, value)| value.get());

@@ -207,7 +207,7 @@ pub struct RequirementsRequest {
     #[arg(long, visible_alias = "exclude-device", value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Never run on these devices: names or ids, separated by commas")]
     #[cfg_attr(test, schemars(length(max = DEVICES_MAX)))]
-    pub(crate) exclude_devices: Vec<String>,
+    pub exclude_devices: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     #[arg(long, visible_alias = "only-device", value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Run only on these devices: names or ids, separated by commas")]

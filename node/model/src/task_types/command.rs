@@ -17,6 +17,7 @@ use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
 use super::secrets::secrets_of;
 use crate::inline_files::decoded;
+use crate::map_job::AgentRequest;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
 use crate::secrets::SecretUse;
 use crate::software_request::SoftwareRequest;
@@ -24,7 +25,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-const FIELDS: [&str; 20] = [
+const FIELDS: [&str; 21] = [
     "command",
     "shell",
     "argv",
@@ -45,6 +46,7 @@ const FIELDS: [&str; 20] = [
     "checkpoint",
     "checkpoint_every",
     "cache",
+    "map",
 ];
 
 pub(super) const CHECK: PayloadCheck =
@@ -113,6 +115,8 @@ pub struct CheckedCommand {
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
     pub terminal: Option<String>,
+    /// The work of an agent, which runs in place of `argv`.
+    pub agent: Option<AgentRequest>,
 }
 
 /// Data for the standard input.
@@ -205,6 +209,7 @@ impl CheckedCommand {
         let stdin = input(&fields, &inline)?;
         let command = Self {
             caches: Vec::new(),
+            agent: agent(&fields)?,
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, &env, stdin.is_some())?,
             checkpoint: checkpoint(&fields, &data)?,
@@ -229,6 +234,15 @@ impl CheckedCommand {
         };
         Ok(Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command })
     }
+}
+
+/// An agent talks to its node, so nothing of the submitter's may run in its place: no variable, no file, no software.
+fn agent(fields: &PayloadFields<'_>) -> Result<Option<AgentRequest>, TaskError> {
+    let Some(request) = fields.value("map") else { return Ok(None) };
+    if let Some(other) = FIELDS.iter().find(|name| !["argv", "map"].contains(name) && fields.value(name).is_some()) {
+        return Err(TaskError::invalid(format!("`map` cannot be combined with `{other}`")));
+    }
+    AgentRequest::read(request).map(Some).map_err(|error| TaskError::invalid(error.to_string()))
 }
 
 fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -> Result<Option<String>, TaskError> {

@@ -17,6 +17,8 @@
 #[path = "command/windows/absent.rs"]
 mod absent;
 #[cfg(unix)]
+mod agent;
+#[cfg(unix)]
 mod caches;
 #[cfg(unix)]
 mod checkpoint;
@@ -89,7 +91,7 @@ use supervise::supervise;
 pub use warm::WarmPool;
 use watch::UsageLimits;
 use workdir::WorkDir;
-pub use workdir::sweep_work_root;
+pub use workdir::{AGENTS_DIR, sweep_work_root};
 #[cfg(windows)]
 use {absent as caches, absent as checkpoint, absent as terminal, absent as warm};
 #[cfg(unix)]
@@ -127,6 +129,8 @@ pub struct CommandHandler {
     kept: KeptDirs,
     #[cfg(unix)]
     terminals: rc_node_terminal::TerminalHub,
+    #[cfg(unix)]
+    tunnels: rc_node_base::tunnel::TunnelHub,
     replicas: rc_node_serve::ReplicaHub,
     path: OsString,
     #[cfg(unix)]
@@ -172,6 +176,8 @@ impl CommandHandler {
             kept: KeptDirs::default(),
             #[cfg(unix)]
             terminals: rc_node_terminal::TerminalHub::default(),
+            #[cfg(unix)]
+            tunnels: rc_node_base::tunnel::TunnelHub::default(),
             replicas: rc_node_serve::ReplicaHub::default(),
             #[cfg(unix)]
             checkpoints: Arc::default(),
@@ -358,7 +364,7 @@ impl TaskHandler for CommandHandler {
         let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
         let dir = WorkDir::create(&self.work_root, user, TaskDirs::nested).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
-        let may_keep = payload.secrets.is_empty() && payload.terminal.is_none();
+        let may_keep = payload.secrets.is_empty() && payload.terminal.is_none() && payload.agent.is_none();
         let placements = data.placements(&self.shelter);
         let mut inputs =
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
@@ -395,6 +401,7 @@ impl CommandHandler {
         let terminal = if let ProgramAccess::Terminal(it) = access { Some(it) } else { None };
         let mut hold = self.hold(ctx, dirs)?;
         hold.read.extend(data.granted().chain(environment.granted()));
+        hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
         let group = self.group(ctx)?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;
@@ -458,6 +465,8 @@ impl CommandHandler {
         data: &TaskData,
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
+        #[cfg(unix)]
+        let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
         let (runs_once, mut checkpoints) = (session.is_some(), self.restore(ctx, &payload, &inputs).await?);
         let kills = memory::SystemKills::now();

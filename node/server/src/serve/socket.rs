@@ -4,12 +4,15 @@ use super::connection::{ACCEPT_PAUSE, ListenerContext};
 use crate::middleware::ApiService;
 use rc_node_base::boxed;
 use rc_node_base::local::LocalListener;
+use rc_node_base::tunnel::TunnelHub;
 use rc_node_engine::node::api::NodeApi;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+const TUNNEL_CONNECTIONS_MAX: usize = 4_096;
 
 /// A running server; its socket is removed when it is dropped.
 #[derive(Debug)]
@@ -62,4 +65,16 @@ pub async fn serve_socket<N: NodeApi>(
         }
     });
     Ok(SocketServer { path: path.to_owned(), task })
+}
+
+/// Serves the connections of this hub until the future is dropped.
+pub async fn serve_tunnels<N: NodeApi>(hub: TunnelHub, api: ApiService<N>, stopped: watch::Receiver<bool>) {
+    let Some(mut streams) = hub.connections() else { return };
+    drop(hub);
+    // A stream of a tunnel takes no file descriptor.
+    let connections = ListenerContext::new(api, stopped, TUNNEL_CONNECTIONS_MAX);
+    while let Some(stream) = streams.recv().await {
+        let Some(slot) = connections.enter().await else { return };
+        boxed::spawn(connections.clone().serve(stream, slot));
+    }
 }

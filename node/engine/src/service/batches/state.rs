@@ -40,6 +40,8 @@ pub(in crate::service) struct BatchState {
     pub(in crate::service) wanted: Vec<(u32, TaskId)>,
     /// The barriers with one of its statuses.
     pub(in crate::service) barriers: Vec<TaskId>,
+    /// The task at its first place.
+    pub(super) first: Option<TaskReport>,
     /// The manifest of a large batch, with the task that has it.
     pub(super) manifest: Option<(TaskId, LargeBatchManifest)>,
     pub(super) unsubmitted: Vec<UnsubmittedPart>,
@@ -214,7 +216,7 @@ impl BatchState {
         let matches = |index: u32| found.statuses[index as usize].is_some_and(|status| filter.which.contains(&status));
         let wanted = found.tasks.iter().copied().filter(|(index, _)| *index >= filter.from && matches(*index));
         let wanted = wanted.take(filter.limit).collect();
-        Ok(Self { found, view, wanted, barriers, manifest, unsubmitted })
+        Ok(Self { found, view, wanted, barriers, first, manifest, unsubmitted })
     }
 
     /// The wanted tasks with their barriers, each after those that it waits for. A task counts as 1, a barrier as 0.

@@ -53,6 +53,11 @@ pub(super) async fn conclude(
         ended.whole.store(&mut result.output).await;
     }
     ended.whole.add_lengths(ctx, &mut result.output);
+    // The output of an agent is that of other commands, so it says nothing about this device.
+    if payload.agent.is_some() && matches!(ended.why, CommandEndCause::Exited) && (1..128).contains(&code) {
+        let last_line = result.output.stderr.lines().next_back().unwrap_or_default();
+        return Err(TaskError::task(last_line.trim_start_matches("rc-node: ")).with_result(result.to_value()));
+    }
     if matches!(ended.why, CommandEndCause::Exited)
         && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
         && let Err(error) =

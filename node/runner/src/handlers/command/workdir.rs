@@ -17,6 +17,9 @@ use rc_scheduler::TaskId;
 use serde::Deserialize;
 use serde_json::Value;
 
+/// The directory in the work root in which agents keep their journals.
+pub const AGENTS_DIR: &str = "agents";
+
 impl super::CommandHandler {
     /// Keeps the work directories of failed commands in this store.
     #[must_use]
@@ -125,7 +128,8 @@ pub fn sweep_work_root(root: &Path) -> io::Result<()> {
         entries => entries?,
     };
     let is_left = |e: &std::fs::DirEntry| {
-        e.file_type().is_ok_and(|t| t.is_dir()) && e.file_name() != KEPT_DIR && e.file_name() != CACHES_DIR
+        e.file_type().is_ok_and(|t| t.is_dir())
+            && [KEPT_DIR, CACHES_DIR, AGENTS_DIR].iter().all(|name| e.file_name() != *name)
     };
     entries.flatten().filter(is_left).for_each(|e| clear(&e.path()));
     Ok(())

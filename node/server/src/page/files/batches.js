@@ -14,6 +14,7 @@ import {
   notice,
   part,
   place,
+  prose,
   search,
   seconds,
   state,
@@ -55,10 +56,12 @@ export function batches(body, query, signal) {
           batch.name ?? batch.description?.slice(0, NAME_CHARS_MAX) ?? batch.batch_id.slice(0, 10),
         ),
         batch.kind === "flow" && el("small", {}, t("flow")),
+        batch.kind === "map" && el("small", {}, "map"),
       ],
     ],
     [t("Progress"), progress],
     [t("Tasks"), counts],
+    [t("Time left"), (batch) => batch.eta_seconds > 0 && seconds(batch.eta_seconds)],
     [t("Submitted"), (batch) => ago(batch.submitted_at)],
   ])
   const none = el("div")
@@ -157,6 +160,42 @@ function results({ parameters, fields, rows }) {
   return table(columns.filter(Boolean), rows)
 }
 
+// The files of a `map` that each device did, and where the results go.
+function shares({ device, devices, progress }, name) {
+  const rows = Object.entries(devices).sort((one, other) => other[1] - one[1])
+  return [
+    device &&
+      el(
+        "p",
+        {},
+        progress.detached
+          ? prose(t("`rc-node attach {0}` on {1} writes the results.", name, device))
+          : t("The files and the results are on {0}.", device),
+      ),
+    rows.length > 0 &&
+      table(
+        [
+          [t("Device"), ([name]) => name],
+          [t("Files done"), ([, files]) => `${files}`],
+        ],
+        rows,
+      ),
+  ]
+}
+
+// A `map` lists its files, not its tasks: some have failed before they had one.
+const mapFiles = (tasks) =>
+  tasks.length > 0 &&
+  table(
+    [
+      [t("File"), (task) => (task.task_id ? link({ view: "task", id: task.task_id }, task.name ?? "map") : task.name)],
+      [t("State"), (task) => state(task.status)],
+      [t("Device"), (task) => task.device],
+      [t("Output"), (task) => task.error && el("pre", { class: "failed" }, visible(task.error.message))],
+    ],
+    tasks,
+  )
+
 // Reads all results, and lets `make` turn them into a file.
 async function saveAll(batch, ending, make, signal) {
   const tasks = await allTasks(batch.batch_id, signal)
@@ -211,15 +250,16 @@ export function batch(body, query, signal) {
   const update = async () => {
     found = await get(`/v1/batches/${id}?tasks=${which}&limit=${limit}`, signal)
     id = found.batch_id
+    const isMap = found.kind === "map"
     const isOver = found.completed + found.failed + found.cancelled + found.forgotten >= found.total
     fill(
       head,
       heading(
         "h1",
-        found.name ?? (found.kind === "flow" ? t("Flow") : t("Batch")),
+        found.name ?? (isMap ? "map" : found.kind === "flow" ? t("Flow") : t("Batch")),
         found.failed > 0 && button(t("Retry what failed"), () => ask("POST", `/v1/batches/${id}/retry-failed`)),
         !isOver && button(t("Cancel"), () => ask("DELETE", `/v1/batches/${id}`), { class: "danger" }),
-        downloads,
+        !isMap && downloads,
       ),
     )
     fill(
@@ -234,15 +274,17 @@ export function batch(body, query, signal) {
       ),
       found.description && el("p", {}, found.description),
     )
+    if (isMap) fill(picture, shares(await get(`/v1/maps/${id}`, signal), found.name ?? id))
     fill(
       choices,
-      heading("h2", t("Results"), found.failed > 0 && [choice("all", t("all")), choice("failed", t("failed"))]),
+      (!isMap || found.tasks) && heading("h2", t("Results"), found.failed > 0 && [choice("all", t("all")), choice("failed", t("failed"))]),
     )
     if (found.kind === "flow" && found.total <= BOXES_MAX)
       fill(picture, graph((await get(`/v1/flows/${id}`, signal)).tasks))
     const known = rows
-    rows = await rowsOf(found.tasks ?? [], { known, signal })
-    if (rows.length !== known.length || rows.some((row, at) => row !== known[at]))
+    rows = isMap ? (found.tasks ?? []) : await rowsOf(found.tasks ?? [], { known, signal })
+    if (isMap) fill(content, mapFiles(rows))
+    else if (rows.length !== known.length || rows.some((row, at) => row !== known[at]))
       fill(content, results(tabulate(rows)))
     fill(
       rest,

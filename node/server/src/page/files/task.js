@@ -189,7 +189,9 @@ async function follow(id, output, signal) {
   await lines(response, write)
 }
 
-const commandOf = ({ payload }) => {
+const commandOf = ({ payload, extra }) => {
+  // The script that `map` has written stays in the payload.
+  if (payload?.command && typeof extra?.labels?.map === "string") return extra.labels.map.replace(/ #\w+$/, "")
   const line = Array.isArray(payload?.argv)
     ? payload.argv.map(String).map(quoted).join(" ")
     : (payload?.command ?? payload?.expression)

@@ -1,0 +1,98 @@
+//! Prepares a command with the field `map`: the node's own program, which reads and writes granted files for other
+//! devices. It runs in the sandbox of every command, so it reaches no file that a command could not.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+
+use rc_node_base::tunnel::TunnelHub;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::map_job::{AGENT_FILES, AGENT_KIND, AgentStart};
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
+use rc_node_sandbox::TaskUser;
+use rustix::fs::{AtFlags, CWD, linkat};
+use tokio::net::unix::pipe;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::CommandHandler;
+use super::workdir::AGENTS_DIR;
+
+/// The path without links, as far as it exists.
+fn resolved(path: &Path) -> Option<PathBuf> {
+    let existing = path.ancestors().find(|above| above.symlink_metadata().is_ok() || above.ends_with(".."))?;
+    Some(existing.canonicalize().ok()?.iter().chain(path.iter().skip(existing.iter().count())).collect())
+}
+
+fn give(path: &Path, user: Option<TaskUser>) -> io::Result<()> {
+    user.map_or(Ok(()), |user| chown(path, Some(user.uid), Some(user.gid)))
+}
+
+/// Puts the program where the sandbox shows it, whatever the modes of its own directory are.
+fn provide(program: &Path, at: &Path) -> io::Result<()> {
+    let is_open = program.metadata()?.permissions().mode() & 0o005 == 0o005;
+    if is_open && linkat(CWD, program, CWD, at, AtFlags::SYMLINK_FOLLOW).is_ok() {
+        return Ok(());
+    }
+    fs::copy(program, at)?;
+    fs::set_permissions(at, fs::Permissions::from_mode(0o555))
+}
+
+/// Opens both ends, so that neither side waits for the other.
+fn named_pipe(path: &Path, user: Option<TaskUser>) -> io::Result<fs::File> {
+    rc_node_sandbox::make_pipe(path)?;
+    give(path, user)?;
+    fs::File::options().read(true).write(true).open(path)
+}
+
+impl CommandHandler {
+    /// Passes the connections of agents to this hub.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_tunnels(mut self, tunnels: TunnelHub) -> Self {
+        self.tunnels = tunnels;
+        self
+    }
+
+    /// Turns the command into the start of an agent, if it asks for one. The node answers the agent until the result
+    /// is dropped.
+    pub(super) async fn prepare_agent(
+        &self,
+        ctx: &TaskContext,
+        payload: &mut CheckedCommand,
+        work: &Path,
+    ) -> Result<Option<AbortOnDropHandle<()>>, TaskError> {
+        let Some(request) = &payload.agent else { return Ok(None) };
+        let granted = self.grants.paths.clone();
+        let real = |path: &String| {
+            let is_granted = |real: &PathBuf| granted.iter().any(|own| real.starts_with(own));
+            let why = format!("{path} is outside the paths that the device's owner allows (--allowed-path)");
+            resolved(path.as_ref()).filter(is_granted).ok_or_else(|| TaskError::new(ErrorClass::PermissionDenied, why))
+        };
+        if ctx.limits().sandbox.allow_filesystem != Some(true) {
+            return Err(TaskError::invalid("`map` needs `sandbox.allow_filesystem`"));
+        }
+        let paths = request.paths.iter().map(real).collect::<Result<_, _>>()?;
+        let (may_write, state_dir) = (ctx.limits().sandbox.writes, self.work_root.join(AGENTS_DIR));
+        let start = AgentStart { work: request.work.clone(), paths, granted, may_write, state_dir: state_dir.clone() };
+        let start = serde_json::to_vec(&start).map_err(|error| TaskError::invalid(error.to_string()))?;
+
+        let [at, from_node, to_node] = AGENT_FILES.map(|name| work.join(name));
+        let (program, user) = (self.shelter.program().to_owned(), self.shelter.other_user());
+        let prepare = move || {
+            fs::DirBuilder::new().mode(0o700).recursive(true).create(&state_dir)?;
+            give(&state_dir, user)?;
+            provide(&program, &at)?;
+            let reader = pipe::Receiver::from_file(named_pipe(&to_node, user)?)?;
+            Ok(tokio::io::join(reader, pipe::Sender::from_file(named_pipe(&from_node, user)?)?))
+        };
+        let pipes = tokio::task::spawn_blocking(prepare).await.map_err(io::Error::other).flatten();
+        let pipes = pipes
+            .map_err(|error| TaskError::new(ErrorClass::ResourceExhausted, format!("cannot start `map`: {error}")))?;
+
+        payload.argv = vec![format!("./{}", AGENT_FILES[0]), "__worker".to_owned(), AGENT_KIND.to_owned()];
+        payload.stdin = Some(CommandStdin::Bytes(start));
+        Ok(Some(AbortOnDropHandle::new(rc_node_base::boxed::spawn(self.tunnels.clone().accept(Box::new(pipes))))))
+    }
+}
