@@ -8,8 +8,8 @@ use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
 use rc_node_server::{
-    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, serve_https, serve_socket, socket_service,
-    tcp_service,
+    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, agent_service, serve_https, serve_socket,
+    serve_tunnels, socket_service, tcp_service,
 };
 use rc_p2p::StartError;
 use std::io::Read;
@@ -18,6 +18,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 /// Time limit for announcing the shutdown to the other devices.
 const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
@@ -29,6 +30,12 @@ pub fn main() -> ExitCode {
     #[cfg(windows)]
     let main = || rc_node_sandbox::windows::run_main(main);
     main()
+}
+
+/// Runs the agent that the node has started as a command.
+#[cfg(unix)]
+pub(crate) fn run_agent() -> ExitCode {
+    rc_node_cli::run_agent(&DaemonLauncher)
 }
 
 #[derive(Debug)]
@@ -69,6 +76,8 @@ struct NodeDaemon {
     http: Option<HttpServer>,
     notices: Vec<String>,
     socket: Option<SocketServer>,
+    /// The server for agents, which stops when this is dropped.
+    _tunnels: JoinSet<()>,
 }
 
 impl NodeDaemon {
@@ -84,7 +93,9 @@ impl NodeDaemon {
         }
         let (app, stopped) = AppState::new(handle.clone());
         tokio::spawn(app.clone().record_series());
-        let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: None };
+        let mut tunnels = JoinSet::new();
+        tunnels.spawn(serve_tunnels(handle.tunnels().clone(), agent_service(app.clone()), stopped.clone()));
+        let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: None, _tunnels: tunnels };
         // The socket comes last, so that a node that answers has started for good.
         let opened = async {
             daemon.open_http(settings, app.clone()).await?;

@@ -29,6 +29,8 @@ pub fn worker_main(kind: &str) -> ExitCode {
         handlers::wasm::WORKER_KIND => handlers::wasm::serve_worker(),
         #[cfg(unix)]
         sandbox::SPAWNER_KIND => sandbox::serve_spawner(),
+        #[cfg(unix)]
+        rc_node_model::map_job::AGENT_KIND => daemon::run_agent(),
         _ => ExitCode::from(2),
     };
     #[cfg(windows)]

@@ -11,6 +11,7 @@ mod mcp;
 mod owner;
 mod schedule;
 mod service;
+pub(super) mod stored;
 mod task;
 mod verbs;
 

@@ -176,7 +176,7 @@ it starts when a device becomes available.")]
     Submit(Box<SubmitArgs>),
     /// Run a command on the best device, print its output, and exit with its code
     Exec(Box<ExecArgs>),
-    /// Show a running command's output so far and what follows, and exit with its code
+    /// Show a running command or map, and exit with its code; write the results of a detached map
     Attach(AttachArgs),
     /// Run a shell command for each of many files, spread over the devices; the results come back
     Map(Box<MapArgs>),
@@ -365,6 +365,11 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Completions { shell }) => completions::completions(shell),
         Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir),
     }
+}
+
+#[cfg(unix)]
+pub(super) fn run_agent(launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
+    block(map::agent::agent(launcher))
 }
 
 /// Runs a verb on the current thread, which is enough for a client.

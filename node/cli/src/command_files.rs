@@ -33,7 +33,7 @@ pub(crate) struct CommandFiles {
 }
 
 /// `NAME=VALUE`; for `NAME` alone, with the value that it has here.
-fn variable(text: &str) -> Result<String, CliError> {
+pub(crate) fn variable(text: &str) -> Result<String, CliError> {
     if text.contains('=') {
         return Ok(text.to_owned());
     }

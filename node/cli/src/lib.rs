@@ -52,6 +52,18 @@ pub fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
         Some(page) => manual::print(page),
         None => parse().and_then(|cli| command::dispatch(cli, launcher)),
     };
+    exit_code(done)
+}
+
+/// Runs the agent for a request with `DEVICE:/path`.
+#[cfg(unix)]
+#[doc(hidden)]
+#[must_use]
+pub fn run_agent(launcher: &'static dyn NodeLauncher) -> ExitCode {
+    exit_code(command::run_agent(launcher))
+}
+
+fn exit_code(done: Result<u8, CliError>) -> ExitCode {
     match done {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
@@ -109,7 +121,7 @@ fn grammar() -> Command {
             ["wait", "ack", "script", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
         })
         .mut_subcommand("map", |map| {
-            map.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
+            map.mut_arg("name", |arg| arg.help("A name to recognise the job by, as in `rc-node attach NAME`")).mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
         })
         .mut_subcommand("watch", |watch| {
             watch.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))

@@ -24,6 +24,9 @@ pub(super) struct PrintedLog {
     outlet: OutputWriter,
     attempts: u32,
     command: bool,
+    /// For an agent, whose attempts repeat the standard output of earlier ones: the bytes that are printed, and the
+    /// bytes of this attempt.
+    agent_output: Option<(usize, usize)>,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -71,6 +74,20 @@ impl PrintedLog {
         Self { command: true, ..Self::default() }
     }
 
+    /// For the agent of a `map`.
+    pub(super) fn of_agent() -> Self {
+        Self { agent_output: Some((0, 0)), ..Self::default() }
+    }
+
+    /// The part of the standard output that was not printed for an earlier attempt.
+    fn unseen<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+        let Some((printed, read)) = &mut self.agent_output else { return bytes };
+        let seen = printed.saturating_sub(*read).min(bytes.len());
+        *read += bytes.len();
+        *printed = (*printed).max(*read);
+        &bytes[seen..]
+    }
+
     /// Waits until everything is written, or nothing can be.
     pub(super) async fn written(&mut self) {
         self.outlet.until_written().await;
@@ -105,13 +122,15 @@ impl PrintedLog {
                 self.output |= !bytes.is_empty();
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream == "stdout" {
-                    self.out(&bytes);
+                    let unseen = self.unseen(&bytes);
+                    self.out(unseen);
                 } else {
                     self.err(&bytes);
                 }
             }
             LogView::Attempt { device, .. } => {
                 self.attempts += 1;
+                self.agent_output = self.agent_output.map(|(printed, _)| (printed, 0));
                 if let Some(failed) = self.failed.take() {
                     notice(progress, &failed);
                 }

@@ -122,6 +122,12 @@ impl RawObject {
         self.set_some(key, (!object.0.is_empty()).then_some(&object.0))
     }
 
+    pub(super) fn add_label(&mut self, name: &str, value: &str) -> Result<(), CliError> {
+        let mut labels = self.take("labels")?;
+        labels.set(name, value)?;
+        self.put("labels", labels)
+    }
+
     /// Applies the flags, which override existing fields.
     pub(super) fn apply(&mut self, flags: &TaskFlags) -> Result<(), CliError> {
         let mut given = Self::of(&flags::request(flags)?)?;

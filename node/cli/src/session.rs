@@ -69,6 +69,13 @@ impl NodePaths {
         Ok(Self { node, config, by_flag: global.data_dir.is_some(), needs_software: false, launcher })
     }
 
+    /// The places of an agent, whose clients use a tunnel.
+    #[cfg(unix)]
+    pub(super) fn of_agent(data_dir: PathBuf, launcher: &'static dyn NodeLauncher) -> Self {
+        let node = LocalNode { data_dir, socket: PathBuf::new(), user: &StderrDialog };
+        Self { node, config: None, by_flag: false, needs_software: false, launcher }
+    }
+
     /// The same for a verb whose commands may name software.
     pub(super) fn with_software(self, needs_software: bool) -> Self {
         Self { needs_software, ..self }

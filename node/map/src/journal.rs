@@ -71,6 +71,8 @@ pub struct KnownFile {
     pub unprinted: Option<String>,
     /// [The group](ShortHash::of_group) that it was in.
     pub group: Option<ShortHash>,
+    /// See [`JournalEntry::sent_as`].
+    sent_as: Option<ShortHash>,
 }
 
 /// The last writer of a result.
@@ -210,7 +212,8 @@ impl MapJournal {
         // Only now is it known which files are results.
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
-            let Some(entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
+            let Some(mut entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
+            entry.sent_as = entry.sent_as.filter(|_| self.lost_result(&entry).is_none());
             let is_done = entry.state == FileState::Done;
             let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
             entry.others.iter().for_each(|other| self.groups.entry(other.file).or_default().push(entry.file));
@@ -333,7 +336,8 @@ impl MapJournal {
         let group = ShortHash::of_group(entry.members().map(|member| member.file));
         for GroupMember { file, stamp, is_changed, content } in entry.members() {
             let (verdict, unprinted) = (verdict.clone(), entry.unprinted.clone());
-            self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted, group });
+            let sent_as = entry.sent_as;
+            self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted, group, sent_as });
         }
     }
 
@@ -359,6 +363,22 @@ impl MapJournal {
     /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
     pub fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
+    }
+
+    /// The file with this path, whatever has happened to it since, if its entry is about this command of an earlier
+    /// process.
+    pub fn collected(&self, path: ShortHash, sent_as: ShortHash) -> Option<&KnownFile> {
+        self.files.get(&path).filter(|known| known.sent_as == Some(sent_as))
+    }
+
+    /// Whether a file is the result of the command for another one.
+    pub fn is_result(&self, path: ShortHash) -> bool {
+        self.owner(path).is_some_and(|owner| !self.is_result_of(owner, path)) && !self.files.contains_key(&path)
+    }
+
+    /// Ends the earlier runs now, if this one [begins anew](Self::begin_anew).
+    pub fn settle(&mut self) -> Result<(), MapError> {
+        self.append(b"")
     }
 
     /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.

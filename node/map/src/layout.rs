@@ -1,6 +1,10 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
+mod stored;
+
+pub use stored::StoredLayout;
+
 use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
 use crate::file_system::{self, file_name, path_bytes};
 use crate::replacement::replaced_for_group;
@@ -141,7 +145,7 @@ fn is_below(path: &Path) -> bool {
 
 /// The path without `.`; where it leads upwards or is absolute, also without links, which the other device does not
 /// have.
-fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
     if !is_below(path) {
         // The command may create the last directories.
         let whole = here.join(path);

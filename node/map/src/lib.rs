@@ -5,13 +5,16 @@
 
 mod error;
 pub mod file_system;
+pub mod grant;
 pub mod groups;
 pub mod journal;
 pub mod layout;
+pub mod mirror;
 pub mod presence;
 pub mod replacement;
 pub mod template;
 pub mod turns;
+pub mod walk;
 pub mod watch;
 
 pub use error::MapError;

@@ -25,7 +25,7 @@ const TESTS: [&str; 3] = ["test", "[", "[["];
 const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
 /// The things that a command can do with a file that it names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum FileAccess {
     /// It may be read, changed or removed.
     Any,

@@ -1,14 +1,17 @@
 //! The flags of `map` and `watch`.
 
+use super::stored::{file_name, file_names};
 use super::verbs::duration;
 use super::{BackupFlag, CommandFlags, TaskFlags};
 use clap::Args;
+use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The flags that both have.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct EachFileFlags {
     /// Remove a file here, too, if the command has removed or moved it
     #[arg(long)]
@@ -21,23 +24,47 @@ pub(crate) struct EachFileFlags {
     pub(crate) task: TaskFlags,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 #[command(after_help = "\
 Examples:
   rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
   rc-node map --resume 'convert {} -resize 800x small-{/}' photos/*.jpg
   rc-node map -N 50 'python3 label.py {}' photos/*.jpg
+  rc-node map -r Music --include '*.flac' --to Opus --with ffmpeg 'ffmpeg -i {} {.}.opus'
+  rc-node map --detach --name films --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
+  rc-node map --detach -r nas:/srv/photos --to nas:/srv/small --with imagemagick 'magick {} {.}.webp'
   find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
 for its directory, {/.} for its name without extension, and {#} for its number.
 Each file goes to the device that works on it, with the other files that the command names, and what the command writes \
 comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
 also from a command that failed.
+DEVICE:/path names files that the owner of that device has granted with `--allow command,read_files,write_files \
+--allowed-path`; that device sends them and writes the results. `rc-node batch ls` lists each map as one job. To run one \
+every night: rc-node schedule add NAME @daily -- rc-node map --resume -r nas:/srv/photos …
 Exits with the number of commands that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(crate) struct MapArgs {
     /// Skip the files that earlier runs of this command in this directory have done, unless they, --in, --env or --with have changed or a result is gone
     #[arg(long)]
     pub(crate) resume: bool,
+    /// Take the files below this directory, except hidden ones and those in a NAS's own folders; may be repeated
+    #[arg(short, long, value_name = "DIR|DEVICE:/DIR")]
+    #[serde(with = "file_names")]
+    pub(crate) recursive: Vec<OsString>,
+    /// With -r, take only files that match, e.g. '*.jpg' or '*.{jpg,png}'; a pattern with / is a path from DIR; may be repeated
+    #[arg(long, value_name = "GLOB", requires = "recursive")]
+    pub(crate) include: Vec<String>,
+    /// With -r, leave out files and subdirectories that match, e.g. '*.part'; may be repeated
+    #[arg(long, value_name = "GLOB", requires = "recursive")]
+    pub(crate) exclude: Vec<String>,
+    /// Write the results to this directory, with the paths that they have below that of -r, or below the current one
+    #[arg(long, value_name = "DIR|DEVICE:/DIR")]
+    #[serde(with = "file_name")]
+    pub(crate) to: Option<OsString>,
+    /// Leave the job to the other devices, and print its id; `rc-node attach` shows it and writes the results
+    #[arg(short, long)]
+    pub(crate) detach: bool,
     /// Give at most N files to one command, as GNU parallel does: a word with {} is repeated for each, and {1}, {2.} or {-1} stand for one of them
     #[arg(short = 'N', long, value_name = "N")]
     pub(crate) max_replace_args: Option<u16>,
@@ -55,8 +82,9 @@ pub(crate) struct MapArgs {
     /// The shell command, in which {} stands for the file; with --script, its arguments
     #[arg(value_name = "CMD")]
     pub(crate) command: String,
-    /// The files, or directories that --in '{}' sends [default: the lines of standard input]
-    #[arg(value_name = "FILE")]
+    /// The files, or directories that --in '{}' sends [default: without -r, the lines of standard input]
+    #[arg(value_name = "FILE|DEVICE:/FILE")]
+    #[serde(with = "file_names")]
     pub(crate) names: Vec<OsString>,
 }
 

@@ -27,6 +27,7 @@ pub(crate) enum ScheduleVerb {
 Examples:
   rc-node schedule add nightly '0 2 * * *' --in report.sh -- sh report.sh
   rc-node schedule add weekly @weekly --zone Europe/Berlin --template count --set size=9
+  rc-node schedule add small @daily -- rc-node map -r nas:/srv/photos --to nas:/srv/small 'cwebp {} -o {.}.webp'
   rc-node schedule add update '30 3 * * sun' --all --in update.sh --dry-run -- sh update.sh
 WHEN is a cron expression (minute, hour, day, month, weekday), @hourly, @daily, @weekly, @monthly, \
 @yearly, 'every 15m' or 'at 2026-12-24 18:00'.")]

@@ -1,10 +1,12 @@
 //! Flags that describe a task's requirements, sandbox and retries. Each fills the request field of the same name.
 
+use super::stored::{file_name, file_names};
 use clap::Args;
 use rc_node_base::switch::parse_switch;
 use rc_node_base::units;
 use rc_node_model::request::requirements::RequirementsRequest;
 use rc_node_model::trace::TraceContext;
+use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,34 +24,42 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 }
 
 /// Flags for the software, files, input and environment of a command.
-#[derive(Args, Debug, Default, Clone)]
+#[derive(Args, Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct CommandFlags {
     /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
     #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
     /// Send the current directory, and install its Python project with the locked packages, as `uv run` does
     #[arg(long, conflicts_with = "script", help_heading = "Software")]
+    #[serde(skip)]
     pub(crate) project: bool,
     /// Also install this extra of the project; may be repeated
     #[arg(long = "extra", value_name = "NAME", requires = "project", help_heading = "Software")]
+    #[serde(skip)]
     pub(crate) extras: Vec<String>,
     /// Also install this dependency group of the project; may be repeated
     #[arg(long = "group", value_name = "NAME", requires = "project", help_heading = "Software")]
+    #[serde(skip)]
     pub(crate) groups: Vec<String>,
     /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
     #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
+    #[serde(skip)]
     pub(crate) script: Option<PathBuf>,
     /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out .git, and what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
+    #[serde(with = "file_names")]
     pub(crate) ins: Vec<OsString>,
     /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content, and URL#secret=NAME sends a token; may be repeated
     #[arg(long, value_name = "FILE|DIR|URL[:NAME]", help_heading = "Files of a command")]
+    #[serde(with = "file_names")]
     pub(crate) data: Vec<OsString>,
     /// Fetch the files that the command leaves and whose paths match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
     #[arg(long = "out", value_name = "GLOB", help_heading = "Files of a command")]
     pub(crate) outs: Vec<String>,
     /// Use this file as the command's standard input; - is rc-node's own standard input
     #[arg(long, value_name = "FILE|-", help_heading = "Files of a command")]
+    #[serde(with = "file_name")]
     pub(crate) stdin: Option<OsString>,
     /// The command's working directory, relative to the one that --in and --out refer to
     #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
@@ -78,7 +88,8 @@ pub(crate) struct CommandFlags {
 }
 
 /// The flag of all verbs that write the files of commands.
-#[derive(Args, Debug, Default, Clone, Copy)]
+#[derive(Args, Debug, Default, Clone, Copy, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct BackupFlag {
     /// Keep no copies in .rc-node-backup of files that results replace, or that --delete removes
     #[arg(long, help_heading = "Files of a command")]
@@ -100,7 +111,8 @@ impl CommandFlags {
     }
 }
 
-#[derive(Args, Debug, Default, Clone)]
+#[derive(Args, Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct TaskFlags {
     /// The priority: urgent, high, normal, low or background
     #[arg(long, value_name = "WORD")]
@@ -119,6 +131,7 @@ pub(crate) struct TaskFlags {
     pub(crate) idempotency_key: Option<String>,
     /// Make the task part of this trace, given as W3C trace context [env: RC_TRACEPARENT]
     #[arg(long, value_name = "00-TRACE-SPAN-FLAGS")]
+    #[serde(skip)]
     pub(crate) traceparent: Option<TraceContext>,
     /// Stop each attempt after this long, e.g. 90s [default: never, or 1h for some task types]
     #[arg(long, visible_alias = "timeout-seconds", value_name = "DURATION", value_parser = duration)]

@@ -252,7 +252,7 @@ Examples:
   rc-node attach 01kakz              on any device
 On a terminal, Ctrl-C asks whether to cancel the command; otherwise it leaves it running.")]
 pub(crate) struct AttachArgs {
-    /// The task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+    /// The task or the map: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
     #[arg(value_name = "ID", value_parser = id)]
     pub(crate) id: String,
 }

@@ -25,8 +25,9 @@ use files::fetch;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
 use rc_node_model::endpoint::{ApiCall, ApiEndpoint};
+use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, RETRY_BATCH, RetryQuery,
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, MAP_JOB, RETRY_BATCH, RetryQuery,
     SUBMIT_BATCH, SubmitQuery,
 };
 use rc_node_model::trace::TraceContext;
@@ -297,16 +298,23 @@ async fn print<W: std::io::Write>(
         ProgressReporter::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
     }
     if output.format() == OutputFormat::Id {
-        let ids: String = view.tasks.iter().map(|task| format!("{}\n", task.task_id)).collect();
+        let ids: String = view
+            .tasks
+            .iter()
+            .filter(|task| !task.task_id.is_empty())
+            .map(|task| format!("{}\n", task.task_id))
+            .collect();
         return output.text(&ids);
     }
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
-    let tally = if is_for_people && view.completed + view.failed > 0 {
+    let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
+    let tally = if is_for_people && view.completed + view.failed > 0 && job.is_none() {
         usage::tally(session, view).await
     } else {
         JobTally::default()
     };
-    output.one(&usage::BatchSummary(view, &tally))?;
+    let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
+    output.one(&usage::BatchSummary { view, device: device.flatten(), devices, tally: &tally })?;
     if is_for_people && !view.tasks.is_empty() {
         output.text("\n")?;
         output.list(&view.tasks)?;

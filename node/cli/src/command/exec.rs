@@ -1,7 +1,8 @@
 //! `exec`: runs a command on the best device as if it ran here, with its output and its exit code.
 
-mod choice;
+pub(super) mod choice;
 mod each;
+mod granted;
 pub(crate) mod hints;
 #[cfg(unix)]
 mod terminal;
@@ -22,7 +23,8 @@ use crate::request::{self, RawObject, RequestBody};
 use crate::session::{NodePaths, NodeSession};
 use crate::system;
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState, fits_nowhere};
-use choice::{InterruptChoice, ask};
+use choice::{InterruptChoice, ask, is_asked};
+use granted::GrantedInputs;
 use rc_node_model::api::{AcceptedView, ResultView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::removal::files_removed;
@@ -56,15 +58,16 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
     if args.input {
         args.files.stdin = Some(STDIN.into());
     }
+    let mut granted = GrantedInputs::take(&mut args);
     let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
     naming.may_save_above = !args.detach && !args.all;
     let mut files = CommandFiles::open(&args.files, naming)?;
 
     // Check the request before starting or uploading anything.
-    request::of_object(&task(&args, &files)?)?;
+    request::of_object(&task(&args, &files, &granted)?)?;
     files.list(place)?;
     if args.files.dry_run {
-        return print_preview(&files.preview(&command(&args)));
+        return print_preview(&(files.preview(&command(&args)) + &granted.describe()));
     }
     if args.detach {
         warn_ahead(&files.spec, &files.stager, &command(&args));
@@ -82,7 +85,8 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         files.allow_inline(&mut session.client, is_attended(&args)).await?;
         transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place))
             .await?;
-        let mut task = task(&args, &files)?;
+        granted.store(&mut session).await?;
+        let mut task = task(&args, &files, &granted)?;
         let own = OwnCommand { args: &args, spec: &files.spec, began };
         if args.all {
             // It covers the command on all devices.
@@ -130,13 +134,14 @@ const fn is_attended(args: &ExecArgs) -> bool {
     !args.detach && args.later.is_none() && args.task.idempotency_key.is_none()
 }
 
-fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
+fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Result<RawObject, CliError> {
     let mut payload = command(args);
     files.fill(&mut payload, args.task.idempotency_key.is_some());
+    granted.fill(&mut payload);
     payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
     let mut task = awaited_command(&payload);
     task.retry.max_retries = args.terminal.then_some(0);
-    task.keep_files = (is_attended(args) && !files.spec.is_empty()).then_some(false);
+    task.keep_files = (is_attended(args) && !(files.spec.is_empty() && granted.is_empty())).then_some(false);
     task.labels.extend(crate::watched::label().filter(|_| is_attended(args)));
     if args.all {
         // Each task is called by this and its device: `df-attic`.
@@ -336,12 +341,6 @@ fn still_running(id: &str) -> String {
     format!("rc-node: the command continues; to see it again: rc-node attach {id}")
 }
 
-/// Whether a signal came from a person who can answer a question.
-fn is_asked(interrupt: &InterruptListener) -> bool {
-    let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-    is_terminal && interrupt.code() == ExitKind::Interrupted.code()
-}
-
 /// Waits for the command's end, or until the user has had enough of it.
 async fn until_end(
     client: &mut ApiClient,
@@ -412,7 +411,7 @@ async fn cancel(session: &NodeSession, id: &str) {
 }
 
 /// Prints output that was not printed yet, and returns the exit code.
-async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Result<u8, CliError> {
+pub(super) async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Result<u8, CliError> {
     let left = command_output(view);
     let code = left.as_ref().and_then(|left| left.return_code);
     let is_broken_off = seen.status.is_none() && seen.broken.is_none();

@@ -149,6 +149,10 @@ impl CommandOutput {
         self.stdout.blob.into_iter().chain(self.stderr.blob)
     }
 
+    pub(super) fn stdout(&self) -> &[u8] {
+        &self.stdout.bytes
+    }
+
     /// Standard output and standard error.
     pub(super) fn into_streams(self) -> (Vec<u8>, Vec<u8>) {
         (self.stdout.bytes, self.stderr.bytes)

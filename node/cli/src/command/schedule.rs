@@ -1,5 +1,7 @@
 //! `schedule`: stores what runs at certain times, and shows what has run.
 
+use super::map::remote::RemoteMap;
+use super::map::typed_line;
 use super::{flow, submit, template};
 use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
 use crate::command_files::CommandFiles;
@@ -11,6 +13,7 @@ use crate::request::{self, RawObject};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
 use crate::watch::{NoFitReason, fits_nowhere};
+use clap::Parser;
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
@@ -24,6 +27,7 @@ use rc_node_model::routes::{
 use rc_node_model::schedule::{DueTimes, canonical, own_zone, show_here};
 use rc_scheduler::shell_word;
 use serde_json::value::RawValue;
+use std::path::Path;
 use std::time::Duration;
 
 /// Runs that are shown before a schedule is accepted.
@@ -177,6 +181,12 @@ async fn work(
         let hint = "give a command after --, or --type, --file, --flow or --template";
         return Err(CliError::usage("the schedule has nothing to run", hint));
     }
+    if let Some(mut map) = scheduled_map(place, args).await? {
+        let mut task = map.task(place, session).await?;
+        task.apply(&args.task)?;
+        return Ok((Some(raw(request::of_object(&task)?.bytes)?), None));
+    }
+
     let submit = as_submit(args);
     let input = SubmitInput::read(place, &submit).await?;
     let (mut files, _) = listed(place, &submit, &input)?;
@@ -195,6 +205,35 @@ async fn work(
     Ok((Some(raw(task)?), None))
 }
 
+/// The command, if it is `rc-node map`. As an ordinary command it could not reach the node.
+async fn scheduled_map(place: &NodePaths, args: &ScheduleAddArgs) -> Result<Option<RemoteMap>, CliError> {
+    let [program, verb, ..] = &args.argv[..] else { return Ok(None) };
+    if verb != "map" || Path::new(program).file_stem().is_none_or(|name| name != "rc-node") {
+        return Ok(None);
+    }
+    if args.all || args.files.is_given() {
+        return Err(CliError::usage(
+            "this schedule runs a map, and takes no flags for commands",
+            "write them after `map`",
+        ));
+    }
+
+    let parsed = super::CliArgs::try_parse_from(&args.argv).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let Some(mut verb) = parsed.verb else { return Ok(None) };
+    super::software::expand_flags(&mut verb)?;
+    super::name_lists::rejoin(place, super::name_lists::of(&mut verb)).await;
+    let super::CliVerb::Map(mut map) = verb else { return Ok(None) };
+    // Each run does what is new.
+    (map.resume, map.detach) = (true, true);
+    map.each.task.name.get_or_insert_with(|| args.schedule.clone());
+
+    let hint = "write the files as DEVICE:/path, also those of this device; `rc-node help map-jobs` has an example";
+    let remote = RemoteMap::of(&map, &typed_line(args.argv.iter().cloned()))?;
+    remote
+        .map(Some)
+        .ok_or_else(|| CliError::usage("a schedule reaches only files that a device's owner has granted", hint))
+}
+
 /// Checks a task and lists its files. Returns them with the text of `--dry-run`.
 fn listed(place: &NodePaths, submit: &SubmitArgs, input: &SubmitInput) -> Result<(CommandFiles, String), CliError> {
     let mut files = request::files_of(submit, input)?;
@@ -210,7 +249,7 @@ async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, Cl
         let (_, plan, files) = flow::read(file, &args.set)?;
         return files.preview(place, &plan, args.files.yes);
     }
-    if args.argv.is_empty() {
+    if args.argv.is_empty() || scheduled_map(place, args).await?.is_some() {
         return Ok(String::new());
     }
     let submit = as_submit(args);

@@ -9,4 +9,4 @@ pub use blobs::post_duplex;
 pub(crate) use blobs::upload_as;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
 pub use blobs::{bytes_moved, get_stream, post_pieces};
-pub use connection::{ApiClient, ApiResponse, ClientError};
+pub use connection::{ApiClient, ApiResponse, ClientError, use_tunnel};

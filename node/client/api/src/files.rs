@@ -7,6 +7,7 @@
 mod arrival;
 mod database;
 mod decision;
+mod device_path;
 mod fetch;
 mod links;
 mod naming;
@@ -20,6 +21,7 @@ mod writer;
 
 pub use arrival::{FetchedContent, FetchedFile, OverwriteBasis};
 pub use database::fuzz_database_log;
+pub use device_path::DevicePath;
 pub use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
 pub use links::write_link;
 pub use naming::{InputNaming, NamedInput, input_name, path_and_name};

@@ -202,6 +202,9 @@ pub struct JournalEntry {
     /// The task, if it has output that has to be printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unprinted: Option<String>,
+    /// Stands for the command, if an earlier process has sent it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_as: Option<ShortHash>,
     /// The names of its results may not be on the disk, unless a later line confirms this mark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<SyncMark>,

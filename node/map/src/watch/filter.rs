@@ -6,6 +6,20 @@ use fast_glob::glob_match;
 use rc_node_base::names::composed;
 use std::path::Path;
 
+/// The thumbnails, waste bins and snapshots of Synology, QNAP, Windows and file systems, unless they are hidden anyway.
+const SYSTEM_DIRS: [&str; 10] = [
+    "@eaDir",
+    "@tmp",
+    "@sharebin",
+    "#recycle",
+    "#snapshot",
+    "@Recycle",
+    "@Recently-Snapshot",
+    "$RECYCLE.BIN",
+    "System Volume Information",
+    "lost+found",
+];
+
 /// `--recursive`, `--include` and `--exclude`.
 #[derive(Clone, Debug, Default)]
 pub struct NameFilter {
@@ -59,15 +73,15 @@ impl NameFilter {
     }
 
     /// Whether a file in a directory that it [enters](Self::enters) counts.
-    pub(super) fn takes(&self, file: &Path) -> bool {
+    pub(crate) fn takes(&self, file: &Path) -> bool {
         let matches = |pattern: &String| path_matches(pattern, file);
         (self.includes.is_empty() || self.includes.iter().any(matches)) && !self.excludes.iter().any(matches)
     }
 
     /// Whether a subdirectory is watched.
-    pub(super) fn enters(&self, dir: &Path) -> bool {
+    pub(crate) fn enters(&self, dir: &Path) -> bool {
         let matches = |pattern: &String| path_matches(pattern.strip_suffix("/**").unwrap_or(pattern), dir);
-        self.is_recursive && !self.excludes.iter().any(matches)
+        self.is_recursive && !SYSTEM_DIRS.iter().any(|name| dir.ends_with(name)) && !self.excludes.iter().any(matches)
     }
 }
 

@@ -12,10 +12,12 @@ use crate::session::NodeSession;
 use crate::width::clip;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, FORGOTTEN, WAITING};
+use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::routes::{BATCH, BATCH_TASKS_SHOWN_MAX, BatchQuery, NOT_LIVE, RESULT, TASK};
 use rc_node_model::states::BatchCount;
 use rc_node_sweep::{ResultFormat, ResultTable, TaskResult};
 use rc_scheduler::Status;
+use serde_json::Value;
 use serde_json::value::RawValue;
 use std::io::{self, BufWriter};
 
@@ -163,10 +165,10 @@ async fn read_all(mut client: ApiClient, tasks: &[BatchTaskView]) -> Vec<(usize,
 async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult) -> Result<(), CliError> {
     let id = &task.task_id;
     let detail = client.call(TASK.of(id).query(&NOT_LIVE)).await?;
-    *row = TaskResult::of_task(
-        detail.extra.as_deref().map_or("", RawValue::get),
-        detail.payload.as_deref().map_or("", RawValue::get),
-    );
+    let extra = detail.extra.as_deref().map_or("", RawValue::get);
+    // The name says more than the script that `map` has written.
+    let is_of_map = serde_json::from_str::<Value>(extra).is_ok_and(|extra| extra["labels"][JOB_LABEL].is_string());
+    *row = TaskResult::of_task(extra, detail.payload.as_deref().filter(|_| !is_of_map).map_or("", RawValue::get));
     let view = client.call(RESULT.of(id)).await?;
     (row.status, row.device) = (view.status.clone(), view.device.clone().unwrap_or_default());
     row.error = view.error.as_ref().map(error_line).unwrap_or_default();

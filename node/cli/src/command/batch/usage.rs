@@ -7,10 +7,12 @@ use crate::output::{DetailCard, OutputStyle, StyledCell, uses};
 use crate::session::NodeSession;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail};
+use rc_node_model::map_job::device_shares;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use rc_node_model::task_data::input_sizes;
 use rc_scheduler::TaskSpec;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Each task costs a request, so these first ones stand for all.
 const READ_MAX: u32 = 500;
@@ -55,24 +57,34 @@ fn run_of(task: TaskDetail) -> Option<(TaskRun, f64)> {
     Some((run, input_sizes(&spec, payload).values().map(|bytes| *bytes as f64).sum()))
 }
 
-/// A batch with the usage of its tasks.
+/// A batch with the usage of its tasks, or a `map` with its devices.
 #[derive(Serialize)]
-#[serde(transparent)]
-pub(super) struct BatchSummary<'a>(pub(super) &'a BatchView, #[serde(skip)] pub(super) &'a JobTally);
+pub(super) struct BatchSummary<'a> {
+    #[serde(flatten)]
+    pub(super) view: &'a BatchView,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) device: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) devices: Option<BTreeMap<String, u32>>,
+    #[serde(skip)]
+    pub(super) tally: &'a JobTally,
+}
 
 impl DetailCard for BatchSummary<'_> {
     fn id(&self) -> String {
-        self.0.batch_id.clone()
+        self.view.batch_id.clone()
     }
 
     fn lines(&self, is_wide: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
-        let sample = if self.0.total > READ_MAX as usize {
+        let sample = if self.view.total > READ_MAX as usize {
             format!(" (judged by the first {READ_MAX} tasks)")
         } else {
             String::new()
         };
-        let mut lines = self.0.lines(is_wide, style);
-        lines.extend(self.1.usage().map(|usage| ("resources", StyledCell::new(uses(&usage) + &sample))));
+        let mut lines = self.view.lines(is_wide, style);
+        lines.push(("files on", StyledCell::some(self.device.as_ref())));
+        lines.push(("done by", StyledCell::some(self.devices.as_ref().map(device_shares))));
+        lines.extend(self.tally.usage().map(|usage| ("resources", StyledCell::new(uses(&usage) + &sample))));
         lines
     }
 }

@@ -1,12 +1,14 @@
 //! Asks what Ctrl-C means for a command that runs on another device.
 
+use crate::error::ExitKind;
 use crate::interrupt::InterruptListener;
 use crate::progress::ProgressReporter;
+use std::io::IsTerminal;
 use tokio::sync::oneshot;
 
 /// The answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum InterruptChoice {
+pub(in crate::command) enum InterruptChoice {
     /// End the command.
     Cancel,
     /// Leave it running, and end this program.
@@ -24,8 +26,17 @@ fn read(line: &str) -> InterruptChoice {
     }
 }
 
+/// Whether a signal came from a person who can answer a question.
+pub(in crate::command) fn is_asked(interrupt: &InterruptListener) -> bool {
+    let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+    is_terminal && interrupt.code() == ExitKind::Interrupted.code()
+}
+
 /// Waits for an answer on the terminal. A second Ctrl-C cancels the command.
-pub(super) async fn ask(interrupt: &mut InterruptListener, progress: &mut ProgressReporter) -> InterruptChoice {
+pub(in crate::command) async fn ask(
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> InterruptChoice {
     let keys = "press Ctrl-C again to cancel the command, Enter to keep watching it, or d and Enter to leave it in the background";
     progress.notice(&format!("\nrc-node: {keys}"));
     let (tell, line) = oneshot::channel();

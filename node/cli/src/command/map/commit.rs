@@ -14,11 +14,12 @@ use super::uploads::FileSnapshot;
 use super::work::MapContext;
 use crate::error::CliError;
 use crate::files::{
-    ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, SentFile, backup_notice, not_requested,
+    ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, SentFile, backup_notice, device_path, not_requested,
 };
 use crate::notices::{NoticeKind, PendingNotice};
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
+use rc_node_client::FilesError;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -151,6 +152,29 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
+    /// Notes that an earlier process has sent the command. `is_adopted`: these are the results of that run.
+    pub(super) fn mark_as_sent(&mut self, is_adopted: bool) {
+        self.entry.sent_as = Some(self.work.sent_as(self.number));
+        if let Some(settings) = self.work.command.sent_settings.as_ref().filter(|_| is_adopted) {
+            self.entry.settings.clone_from(settings);
+        }
+    }
+
+    /// The place here of what the command has written to a path, if that may be changed.
+    fn target(&self, path: &Path) -> Result<PathBuf, FilesError> {
+        let target = self.work.command.target(self.layout, path);
+        let refusal =
+            |why| FilesError::file("write", self.layout.shown(&target).display(), &std::io::Error::other(why));
+        self.work.command.check_write(&target).map_err(refusal)?;
+        Ok(target)
+    }
+
+    /// How the command line uses the file that a result was on the device.
+    fn access_to(&self, arrival: &FetchedFile) -> Option<FileAccess> {
+        let given = self.given_at(&self.layout.back(&device_path(&arrival.name).ok()?)?)?;
+        given.is_in_place().then_some(given.named.access)
+    }
+
     /// The entry for the journal once the output is printed.
     pub(super) fn printed_entry(&self) -> JournalEntry {
         let members = self.members.iter().map(|member| GroupMember { file: member.file, ..GroupMember::default() });
@@ -241,8 +265,7 @@ impl<'a> ResultCommit<'a> {
         let (path, watches) = (&arrival.path, self.work.command.watches);
         let unseen = ResultDecision::Write(OverwriteBasis::Unseen);
         let given = self.given_at(path).filter(|given| given.is_in_place());
-        let access = given.map(|given| given.named.access);
-        if access == Some(FileAccess::Appends) {
+        if self.access_to(arrival) == Some(FileAccess::Appends) {
             return ResultDecision::Write(OverwriteBasis::Appended);
         }
         let now = self.work.snapshot(path);
@@ -259,8 +282,12 @@ impl<'a> ResultCommit<'a> {
             Some(owner) if owner.number > self.number => return ResultDecision::Overtaken,
             _ => {}
         }
-        let Some(given) = given else { return unseen };
         let is_ours = owner.is_some_and(|owner| Some(owner.stamp) == now.0);
+        let Some(given) = given else {
+            // With `--to`, the result for a changed file takes the place of its earlier one.
+            let is_outdated = is_ours && self.work.command.mirror.is_some();
+            return if is_outdated { ResultDecision::Write(OverwriteBasis::Truncated) } else { unseen };
+        };
         match &given.sent {
             _ if now.0.is_none() && !is_own => unseen,
             Some(sent) if now == given.before => ResultDecision::Write(OverwriteBasis::Seen(sent)),
@@ -376,8 +403,8 @@ impl<'a> ResultCommit<'a> {
             let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
             self.note_matches(&path);
             if !skips && self.wants(&path) {
+                let (is_seen, path) = (self.has_directory(&path), self.target(&path)?);
                 self.entry.made.push(journal_path(&self.work.command.here, &path));
-                let is_seen = self.has_directory(&path);
                 all.push(ArrivedDirectory::new(path, attributes, is_seen));
             }
         }
@@ -419,7 +446,9 @@ impl<'a> ResultCommit<'a> {
                 let is_at_risk = self.unseen.is_some()
                     || self.is_earlier_result(&path)
                     || is_packed_link
-                    || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
+                    || (matches!(basis, OverwriteBasis::Truncated)
+                        && self.given_at(&path).is_some()
+                        && self.may_use_unnamed_files());
                 let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
                 let adds = matches!(basis, OverwriteBasis::Appended)
                     || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));

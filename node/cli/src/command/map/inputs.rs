@@ -1,17 +1,20 @@
 //! Stores the directories of `--in` and the files and directories of `--data`: once, and not for each command.
 
+use super::journal::journal_path;
 use super::layout::PlacedInput;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, NodeBlobs, SendOptions};
-use crate::system::file_name;
+use crate::system::{file_name, path_bytes};
+use rc_node_base::file_details::BytePath;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_tree::{BlobSink, InputVersion, TreeEntry, TreeSelection, find_entries};
 use rc_scheduler::BlobHash;
+use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::Metadata;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tokio::sync::Mutex;
 
@@ -34,6 +37,34 @@ pub(super) struct StoredInput {
     round: u64,
 }
 
+/// A stored input in the file of a job.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SentInput {
+    /// For `--in`, the path that its copy stands for.
+    place: Option<BytePath>,
+    source: BytePath,
+    entry: CommandFile,
+    /// For a directory, the paths that were left out; its blobs have the rest. For a file, its state.
+    left_out: Option<Vec<BytePath>>,
+    version: Option<serde_json::Value>,
+}
+
+impl StoredInput {
+    pub(super) fn as_sent(&self, here: &Path, place: Option<&PathBuf>) -> SentInput {
+        let left_out = match &self.selection {
+            TreeSelection::Sources(paths) => Some(paths.iter().map(|path| BytePath(path_bytes(path))).collect()),
+            TreeSelection::Data => None,
+        };
+        SentInput {
+            place: place.map(|place| journal_path(here, place)),
+            source: journal_path(here, &self.source),
+            entry: self.entry.clone(),
+            left_out,
+            version: self.entry.directory.is_none().then(|| serde_json::json!(&*self.version)),
+        }
+    }
+}
+
 /// The stored inputs of a run.
 #[derive(Debug)]
 pub(super) struct InputCache {
@@ -41,6 +72,8 @@ pub(super) struct InputCache {
     /// The most recently used one is last. The lock lets one command store what all of them need.
     known: Mutex<VecDeque<Rc<StoredInput>>>,
     round: Cell<u64>,
+    /// The inputs of an earlier process, the newest last.
+    restored: Mutex<VecDeque<Rc<StoredInput>>>,
 }
 
 fn open(input: &PlacedInput, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
@@ -49,7 +82,47 @@ fn open(input: &PlacedInput, place: &NodePaths, options: SendOptions) -> Result<
 
 impl InputCache {
     pub(super) fn new(options: SendOptions) -> Self {
-        Self { options, known: Mutex::default(), round: Cell::new(0) }
+        Self { options, known: Mutex::default(), round: Cell::new(0), restored: Mutex::default() }
+    }
+
+    /// The length of the inputs that are stored.
+    pub(super) async fn bytes(&self) -> u64 {
+        self.known.lock().await.iter().filter_map(|stored| stored.entry.bytes).sum()
+    }
+
+    /// An input as an earlier process has stored it, and its place if it is one of `--in`.
+    pub(super) async fn restore(
+        &self,
+        node: &NodePaths,
+        here: &Path,
+        sent: SentInput,
+    ) -> Result<(Option<PathBuf>, Rc<StoredInput>), CliError> {
+        let full = |path: BytePath| PathBuf::from_iter(here.join(file_name(path.0)).components());
+        let (place, source) = (sent.place.map(full), full(sent.source));
+        let mut restored = self.restored.lock().await;
+        if let Some(known) = restored.iter().find(|known| known.source == source && known.entry.blob == sent.entry.blob)
+        {
+            return Ok((place, Rc::clone(known)));
+        }
+
+        let paths = |paths: Vec<BytePath>| paths.into_iter().map(|path| file_name(path.0).into()).collect();
+        let selection = sent.left_out.map(paths).map_or(TreeSelection::Data, TreeSelection::Sources);
+        let (entries, version) = match sent.version.and_then(|version| serde_json::from_value(version).ok()) {
+            Some(version) => (Vec::new(), version),
+            None => {
+                let entries = find_entries(&NodeBlobs(node), hash_of(&sent.entry)?, |_| true).await?;
+                let version = InputVersion::of_directory(&source, &selection, &entries);
+                (entries, version)
+            }
+        };
+
+        let (listed, version) = (by_path(entries), Rc::new(version));
+        let stored = Rc::new(StoredInput { source, selection, entry: sent.entry, listed, version, round: 0 });
+        restored.push_back(Rc::clone(&stored));
+        if restored.len() > IDLE_MAX {
+            restored.pop_front();
+        }
+        Ok((place, stored))
     }
 
     /// Has each input read again before its next use.
@@ -116,9 +189,13 @@ impl InputCache {
         let version = older
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
-        let listed = entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect();
+        let listed = by_path(entries);
         Ok(Rc::new(StoredInput { source: source.clone(), selection: selection.clone(), entry, listed, version, round }))
     }
+}
+
+fn by_path(entries: Vec<TreeEntry>) -> BTreeMap<PathBuf, TreeEntry> {
+    entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect()
 }
 
 fn hash_of(entry: &CommandFile) -> Result<BlobHash, CliError> {

@@ -1,11 +1,13 @@
 //! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results written.
 
+mod handover;
 mod sending;
 
 use super::commit::{CommitOutcome, GivenFile, ResultCommit};
 use super::journal::JournalEntry;
 use super::layout::JobLayout;
 use super::presence::DirectoryMarks;
+use super::sent::SentCommand;
 use super::shown;
 use super::submitter::{SubmitFailure, SubmittedTask};
 use super::template::FileAccess;
@@ -21,6 +23,7 @@ use crate::notices::{NoticeKind, PendingNotice};
 use crate::progress::ProgressReporter;
 use crate::system::{has_other_names, path_bytes};
 use crate::watch::end_of;
+use futures_util::future::OptionFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
 use rc_scheduler::Status;
@@ -30,6 +33,7 @@ use std::fs::{self, Metadata};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
 
 /// How often the command runs again, because its results were lost with their device or build on an older file.
 const AGAIN_MAX: u32 = 3;
@@ -45,11 +49,13 @@ pub(super) struct JobFailure {
     pub(super) why: String,
     /// The last lines that the command wrote about it.
     pub(super) lines: String,
+    /// A retry of its task may mend it.
+    pub(super) has_failed_task: bool,
 }
 
 impl JobFailure {
     pub(super) const fn new(why: String) -> Self {
-        Self { why, lines: String::new() }
+        Self { why, lines: String::new(), has_failed_task: false }
     }
 
     /// The failure as text; `name` is the file.
@@ -73,6 +79,15 @@ pub(super) struct JobOutcome {
     pub(super) is_postponed: bool,
     /// Its run, and the length of its results.
     pub(super) run: Option<(TaskRun, u64)>,
+    /// The name of the device that ran it.
+    pub(super) device: Option<String>,
+    /// It was left to the cluster: with its task, or else with a `request` for the batch.
+    pub(super) is_detached: bool,
+    pub(super) request: Option<Vec<u8>>,
+    /// The command, if a later `attach` may have to write its results.
+    pub(super) sent: Option<Box<SentCommand>>,
+    /// It was detached, and then cancelled.
+    pub(super) is_cancelled: bool,
 }
 
 impl JobOutcome {
@@ -106,6 +121,8 @@ enum RunEnd {
     Again(String),
     /// It is done sooner here than its results arrive.
     AgainHere,
+    /// Its task was cancelled, and it goes into the batch of detached commands.
+    AgainDetached,
     /// No device has the task or its results any more.
     Lost(String),
 }
@@ -115,8 +132,12 @@ struct MapJob<'a> {
     work: &'a MapContext,
     client: &'a mut ApiClient,
     number: u64,
-    /// The files, for people.
+    /// The files as they were typed, and for people.
+    names: &'a [OsString],
     name: String,
+    /// An earlier process has sent it, and this is still the run of that process.
+    was_sent: bool,
+    is_adopted: bool,
     layout: JobLayout,
     marks: DirectoryMarks,
     turn: CommitTurn<'a>,
@@ -130,29 +151,38 @@ struct MapJob<'a> {
 }
 
 impl MapContext {
-    /// Runs the command for these files. Poll these futures first in the order of their numbers. An error concerns all files.
+    /// Runs the command for these files, unless it was `sent` before. Poll these futures first in the order of their
+    /// numbers. An error concerns all files.
     pub(super) async fn run(
         &self,
         client: &mut ApiClient,
         number: u64,
         names: &[OsString],
+        mut sent: Option<Box<SentCommand>>,
     ) -> Result<JobOutcome, CliError> {
         let command = &self.command;
         let typed = &names[..names.len().min(command.template.group_size())];
-        let layout = match JobLayout::new(&command.here, typed, number, &command.template, &command.file_flags) {
+        let mut layout = match JobLayout::new(&command.here, typed, number, &command.template, &command.file_flags) {
             Ok(layout) => layout,
             Err(error) => return Ok(JobOutcome::failed(reason(&error))),
         };
+        sent.iter().for_each(|sent| layout.restore(&sent.layout));
+
         let ordered = layout.named.iter().filter(|named| command.keeps_order || named.access != FileAccess::Appends);
         let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
-        let (turn, inputs) = (self.turns.enter(number, ordered.cloned().collect()), JobInputs::default());
+        let targets = ordered.clone().filter(|_| command.mirror.is_some()).map(|path| command.target(&layout, path));
+        let (turn, inputs) =
+            (self.turns.enter(number, ordered.cloned().chain(targets).collect()), JobInputs::default());
         let (name, given, notices) = (shown(names), Vec::new(), Vec::new());
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
         let mut job = MapJob {
             work: self,
             client,
             number,
+            names,
             name,
+            was_sent: sent.is_some(),
+            is_adopted: false,
             layout,
             marks,
             turn,
@@ -162,11 +192,17 @@ impl MapContext {
             inline_bytes: 0,
             notices,
         };
-        job.note_differences(typed);
+        if sent.is_none() {
+            job.note_differences(typed);
+        }
+
         let (mut again, mut runs_here) = (0, false);
         let mut finished = loop {
             job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
-            let end = job.run_once(runs_here).await;
+            let end = match sent.take() {
+                Some(sent) => Box::pin(job.adopt(*sent)).await,
+                None => job.run_once(runs_here).await,
+            };
             self.tasks.borrow_mut().remove(&number);
             self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
             self.uploads.put_back(job.client, job.held.drain(..)).await;
@@ -174,6 +210,7 @@ impl MapContext {
             match end? {
                 RunEnd::Finished(finished) => break *finished,
                 RunEnd::AgainHere => runs_here = true,
+                RunEnd::AgainDetached => {}
                 // With its key, `watch` would only get the same task again.
                 RunEnd::Lost(why) if self.command.watches => break JobOutcome::failed(why),
                 RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break JobOutcome::failed(why),
@@ -231,18 +268,24 @@ impl MapJob<'_> {
 
     async fn run_once(&mut self, runs_here: bool) -> Result<RunEnd, CliError> {
         let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
-        let body = match self.give_all().await? {
-            Ok(files) => work.command.request(
-                &self.layout,
-                &self.name,
-                &JobFiles { device: work.redo.device(runs_here), ..files },
-            ),
+        let is_detached = work.hand_over.has_begun();
+        let files = match self.give_all(is_detached).await? {
+            Ok(_) if is_detached != work.hand_over.has_begun() => return Ok(RunEnd::AgainDetached),
+            Ok(files) if is_detached => JobFiles { is_detached, following: 0, ..files },
+            Ok(files) => JobFiles { device: work.redo.device(runs_here), ..files },
             Err(why) => return failed(why),
         };
-        let body = match body {
+        let body = match work.command.request(&self.layout, &self.name, &files) {
+            Ok(body) if is_detached => return Ok(self.detached(None, Some(body))),
             Ok(body) => body,
             Err(error) => return failed(error.in_one_line()),
         };
+        drop(files);
+
+        if let Some(task) = work.earlier_tasks.take(self.client, &body).await {
+            work.tasks.borrow_mut().insert(self.number, task.clone());
+            return self.see_through(&task, None).await;
+        }
         let SubmittedTask { id: task, end } = loop {
             let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.clone()).await {
                 Ok(task) => break task,
@@ -257,11 +300,34 @@ impl MapJob<'_> {
             work.wait_for_node(self.client, error).await?;
         };
         work.tasks.borrow_mut().insert(self.number, task.clone());
-        let mut streamed = end.await.ok();
+        work.earlier_tasks.add(&body, &task);
+        self.see_through(&task, Some(end)).await
+    }
+
+    /// Waits for the end of the task, which may be `streamed`, and writes its results.
+    async fn see_through(
+        &mut self,
+        task: &str,
+        mut streamed: Option<oneshot::Receiver<ResultView>>,
+    ) -> Result<RunEnd, CliError> {
+        let work = self.work;
         loop {
-            let view = match streamed.take() {
-                Some(view) => Ok(view),
-                None => end_of(self.client, &task).await,
+            let end = async {
+                match OptionFuture::from(streamed.take()).await {
+                    Some(Ok(view)) => Ok(view),
+                    _ => end_of(self.client, task).await,
+                }
+            };
+            let view = tokio::select! {
+                view = end => view,
+                () = work.hand_over.begun() => {
+                    // Its request is still under way.
+                    *self.client = work.client();
+                    match Box::pin(self.hand_over(task)).await? {
+                        Some(end) => return Ok(end),
+                        None => end_of(self.client, task).await,
+                    }
+                }
             };
             let ended = match view {
                 Ok(view) => self.finish(&view).await,
@@ -297,7 +363,7 @@ impl MapJob<'_> {
             // A program that could not start has written nothing itself.
             let repeats = |line: &str| view.error.as_ref().is_some_and(|error| error.message == line);
             let is_repeated = lines.trim().strip_prefix("rc-node: ").is_some_and(repeats);
-            JobFailure { why: why(view), lines: if is_repeated { String::new() } else { lines } }
+            JobFailure { why: why(view), lines: if is_repeated { String::new() } else { lines }, has_failed_task: true }
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.note_copies(view, &left);
@@ -309,6 +375,9 @@ impl MapJob<'_> {
             (&self.given, &self.inputs),
             failure.is_none(),
         );
+        if self.was_sent {
+            commit.mark_as_sent(self.is_adopted);
+        }
         let away = self.marks.away();
         let times = [view.started_at.as_ref(), view.finished_at.as_ref()];
         let run =
@@ -323,7 +392,10 @@ impl MapJob<'_> {
             Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
             _ => {}
         }
-        work.uploads.put_back(self.client, self.held.drain(..)).await;
+        // A retry needs the files, which give way when their room is needed.
+        let may_be_retried = failure.is_some() && work.command.job.is_some() && work.command.grant.is_none();
+        let as_sent = may_be_retried.then(|| self.as_sent(Some(&task)));
+        work.uploads.put_back(self.client, self.held.drain(..).filter(|_| !may_be_retried)).await;
         // Files that come back as they were sent are released already, or had no blob.
         let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
         let streams = command_output(view).into_iter().flat_map(CommandOutput::blobs);
@@ -344,6 +416,8 @@ impl MapJob<'_> {
             }
         };
         let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
+        // An earlier command may be waiting for the end of this one.
+        work.tasks.borrow_mut().remove(&self.number);
         self.turn.wait_for(|path| written.contains(path)).await;
         if commit.touches(&self.marks.away(), &arrivals, &left) {
             return postponed();
@@ -381,7 +455,9 @@ impl MapJob<'_> {
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
         let run = run.map(|run| (run, super::redo::result_bytes(&left)));
-        let outcome = JobOutcome { task, output, failure, notices, when_printed, is_postponed: false, run };
+        let (device, sent) = (view.device.clone(), as_sent);
+        let outcome =
+            JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };
         Ok(RunEnd::Finished(Box::new(outcome)))
     }
 }

@@ -1,33 +1,79 @@
-//! The names of the files: those of the command line, or as many as standard input has.
+//! The names of the files: those of the command line and of its directories, or as many as standard input has.
 
+use super::sent::SentCommand;
+use super::work::FileCommand;
+use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
 use crate::replacement::is_in;
-use crate::system::file_name;
-use rc_node_base::text::decode;
+use crate::session::NodePaths;
+use crate::system::{FileId, file_id, file_name};
+use rc_node_base::text::{decode, strip_os_error_code};
+use rc_node_map::grant::FileGrant;
+use rc_node_map::walk::{FileWalk, WalkedEntry};
+use rc_node_map::watch::NameFilter;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::mpsc;
 
 /// Names that are read before they are needed, so that their number is known early.
 const AHEAD: usize = 100_000;
+/// The same for commands that were sent earlier, which take more memory.
+const SENT_AHEAD: usize = 64;
+
+/// The next thing to work on.
+#[derive(Debug)]
+pub(super) enum ListedWork {
+    /// A file that the user has named.
+    Named(OsString),
+    /// A file that a walk has found.
+    Found(OsString),
+    /// A directory that cannot be walked, and why.
+    Failed(OsString, String),
+    /// A walk has left something out.
+    Notice(String),
+    Sent(Box<SentCommand>),
+}
 
 /// The number of names so far, and whether there are no more.
 #[derive(Debug, Default)]
-pub(super) struct NameCount {
+struct NameCount {
     names: AtomicUsize,
     complete: AtomicBool,
 }
 
 /// A source of names.
 #[derive(Debug)]
-pub(super) enum NameSource {
-    /// The names on the command line.
-    Typed { names: std::vec::IntoIter<OsString>, total: usize },
-    /// The names on standard input.
-    Read { names: mpsc::Receiver<io::Result<OsString>>, count: Arc<NameCount> },
+pub(super) struct NameSource {
+    typed: std::vec::IntoIter<OsString>,
+    /// The names that follow.
+    read: Option<mpsc::Receiver<Result<ListedWork, CliError>>>,
+    count: Arc<NameCount>,
+}
+
+/// The files and directories that rc-node itself writes. Its messages may be redirected into the directory that it reads.
+pub(super) fn own_files(place: &NodePaths, to: Option<&Path>) -> Vec<FileId> {
+    let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
+    own.into_iter().chain(to).filter_map(|path| file_id(&path.metadata().ok()?)).collect()
+}
+
+fn listed(entry: WalkedEntry, grant: Option<&FileGrant>) -> ListedWork {
+    let plain = |path: PathBuf| {
+        path.strip_prefix(".").ok().filter(|rest| *rest != Path::new("")).unwrap_or(&path).as_os_str().to_owned()
+    };
+    let is_granted = |path: &Path| grant.is_none_or(|grant| !path.is_symlink() || grant.check_read(path).is_ok());
+    match entry {
+        WalkedEntry::File(path) if is_granted(&path) => ListedWork::Found(plain(path)),
+        WalkedEntry::File(path) | WalkedEntry::Link(path) => {
+            let to = if grant.is_some() { "a granted file" } else { "a file" };
+            ListedWork::Notice(format!("left out: {}, a link that does not lead to {to}", plain(path).display()))
+        }
+        WalkedEntry::Unreadable(path, error) => {
+            ListedWork::Failed(plain(path), strip_os_error_code(&error).to_lowercase())
+        }
+    }
 }
 
 /// The lines of a list, or with `null`, strings that end with a NUL character. A list in UTF-16 is read as a whole.
@@ -59,65 +105,102 @@ fn meant(line: Vec<u8>) -> OsString {
 }
 
 impl NameSource {
-    /// `typed`, or without any, the lines of standard input; with `null`, strings that end with a NUL character.
-    pub(super) fn open(typed: Vec<OsString>, null: bool) -> Result<Self, CliError> {
-        if !typed.is_empty() {
-            // GNU parallel takes a command of several words, and the files after `:::`.
-            let is_its = |name: &&OsString| name.to_str().is_some_and(|name| name.starts_with(":::") || is_in(name));
-            if let Some(word) = typed.iter().filter(is_its).find(|name| !Path::new(name).exists()) {
-                let hint = "put the command in quotes, and the files right after it: rc-node map 'cp {} {}.bak' *.txt";
-                return Err(CliError::usage(format!("{} is not a file", word.display()), hint));
-            }
-            #[cfg(windows)]
-            let typed: Vec<_> = typed.into_iter().flat_map(crate::system::expanded).collect();
-            let total = typed.len();
-            return Ok(Self::Typed { names: typed.into_iter(), total });
+    /// The names on the command line.
+    pub(super) fn typed(typed: Vec<OsString>) -> Result<Self, CliError> {
+        // GNU parallel takes a command of several words, and the files after `:::`.
+        let is_its = |name: &&OsString| name.to_str().is_some_and(|name| name.starts_with(":::") || is_in(name));
+        if let Some(word) = typed.iter().filter(is_its).find(|name| !Path::new(name).exists()) {
+            let hint = "put the command in quotes, and the files right after it: rc-node map 'cp {} {}.bak' *.txt";
+            return Err(CliError::usage(format!("{} is not a file", word.display()), hint));
         }
-        let stdin = io::stdin();
-        if stdin.is_terminal() {
-            let hint = "e.g. rc-node map 'wc -l {}' *.txt, or find . -print0 | rc-node map -0 'wc -l {}'";
+
+        #[cfg(windows)]
+        let typed: Vec<_> = typed.into_iter().flat_map(crate::system::expanded).collect();
+        let count = NameCount { names: typed.len().into(), complete: true.into() };
+        Ok(Self { typed: typed.into_iter(), read: None, count: Arc::new(count) })
+    }
+
+    /// The files and directories of the flags, or without any, the list on standard input.
+    pub(super) fn of(place: &NodePaths, args: &MapArgs, command: &FileCommand) -> Result<Self, CliError> {
+        let source = Self::typed(args.names.clone())?;
+        if !args.recursive.is_empty() {
+            for dir in &args.recursive {
+                std::fs::read_dir(dir).map_err(|error| CliError::file("read", dir.display(), &error))?;
+            }
+            let filter = NameFilter::new(true, &args.include, &args.exclude)?;
+            if !args.each.files.dry_run {
+                // The walk knows it by its id.
+                command.create_destination()?;
+            }
+            let own = own_files(place, args.to.as_ref().map(Path::new));
+            let grant = command.grant.clone();
+            let walks = args
+                .recursive
+                .clone()
+                .into_iter()
+                .flat_map(move |dir| FileWalk::new(dir.into(), filter.clone(), own.clone()));
+            return Ok(source.followed_by(move || walks.map(move |entry| Ok(listed(entry, grant.as_ref())))));
+        }
+        if !args.names.is_empty() {
+            return Ok(source);
+        }
+
+        if io::stdin().is_terminal() {
+            let hint = "e.g. rc-node map 'wc -l {}' *.txt, rc-node map -r DIR 'wc -l {}', or find . -print0 | rc-node map -0 'wc -l {}'";
             return Err(CliError::usage("no files are given", hint));
         }
-        let (tell, names) = mpsc::channel(AHEAD);
-        let count = Arc::new(NameCount::default());
-        let counted = Arc::clone(&count);
-        // Ends with the process, if standard input does not end before.
+        let null = args.null;
+        let unread = |error| CliError { exit: ExitKind::Failed, ..CliError::file("read", "standard input", &error) };
+        let name = move |line: io::Result<Vec<u8>>| line.map(if null { file_name } else { meant }).map_err(unread);
+        let names =
+            move || lines(io::stdin(), null).map(name).filter(|name| !name.as_ref().is_ok_and(|name| name.is_empty()));
+        Ok(source.followed_by(move || names().map(|name| name.map(ListedWork::Named))))
+    }
+
+    /// Adds the names that a thread reads. It ends with the process, if they do not end before.
+    fn followed_by<I: Iterator<Item = Result<ListedWork, CliError>>>(
+        self,
+        names: impl FnOnce() -> I + Send + 'static,
+    ) -> Self {
+        let (tell, read) = mpsc::channel(AHEAD);
+        let count = Arc::clone(&self.count);
+        count.complete.store(false, Ordering::Relaxed);
         std::thread::spawn(move || {
-            for name in lines(stdin, null) {
-                let name = name.map(|name| if null { file_name(name) } else { meant(name) });
-                if name.as_ref().is_ok_and(|name| name.is_empty()) {
-                    continue;
-                }
-                counted.names.fetch_add(1, Ordering::Relaxed);
-                let failed = name.is_err();
-                if tell.blocking_send(name).is_err() || failed {
+            for listed in names() {
+                count.names.fetch_add(usize::from(!matches!(listed, Ok(ListedWork::Notice(_)))), Ordering::Relaxed);
+                let has_failed = listed.is_err();
+                if tell.blocking_send(listed).is_err() || has_failed {
                     return;
                 }
             }
-            counted.complete.store(true, Ordering::Relaxed);
+            count.complete.store(true, Ordering::Relaxed);
         });
-        Ok(Self::Read { names, count })
+        Self { read: Some(read), ..self }
     }
 
-    /// The next name; `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<OsString>, CliError> {
-        match self {
-            Self::Typed { names, .. } => Ok(names.next()),
-            Self::Read { names, .. } => names.recv().await.transpose().map_err(|error| CliError {
-                exit: ExitKind::Failed,
-                ..CliError::file("read", "standard input", &error)
-            }),
+    /// A source of commands that have so many files, and the way to fill it.
+    pub(super) fn of_sent(files: usize) -> (Self, mpsc::Sender<Result<ListedWork, CliError>>) {
+        let (tell, read) = mpsc::channel(SENT_AHEAD);
+        let count = Arc::new(NameCount { names: files.into(), complete: true.into() });
+        (Self { typed: Vec::new().into_iter(), read: Some(read), count }, tell)
+    }
+
+    /// `None` at the end.
+    pub(super) async fn next(&mut self) -> Result<Option<ListedWork>, CliError> {
+        match (self.typed.next(), &mut self.read) {
+            (None, Some(read)) => read.recv().await.transpose(),
+            (name, _) => Ok(name.map(ListedWork::Named)),
         }
+    }
+
+    /// Takes back the last name, which is none of the job's files.
+    pub(super) fn uncount(&self) {
+        self.count.names.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// The number of names so far, and whether there are no more.
     pub(super) fn total(&self) -> (usize, bool) {
-        match self {
-            Self::Typed { total, .. } => (*total, true),
-            Self::Read { count, .. } => {
-                let complete = count.complete.load(Ordering::Relaxed);
-                (count.names.load(Ordering::Relaxed), complete)
-            }
-        }
+        let complete = self.count.complete.load(Ordering::Relaxed);
+        (self.count.names.load(Ordering::Relaxed), complete)
     }
 }

@@ -1,7 +1,7 @@
 //! `--dry-run` of `map` and `watch`: shows each command with the files that would go along. Needs no node.
 
 use super::layout::JobLayout;
-use super::names::NameSource;
+use super::names::{ListedWork, NameSource};
 use super::template::FileAccess;
 use super::work::FileCommand;
 use crate::command_files::print_preview;
@@ -25,7 +25,8 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
         number += 1;
         print_preview(&describe(place, command, number, &files, &mut known)?)
     };
-    while let Some(name) = names.next().await? {
+    while let Some(listed) = names.next().await? {
+        let (ListedWork::Named(name) | ListedWork::Found(name)) = listed else { continue };
         group.push(name, &command.template, &command.here).map(&mut show).transpose()?;
     }
     group.take().map_or(Ok(ExitKind::Ok.code()), show)
@@ -44,6 +45,12 @@ fn describe(
     let layout = layout.map_err(|error| CliError::file("read", super::shown(files), &error))?;
     let mut text = format!("{}\n", command.template.for_group(layout.words.len()).shown(&layout.words, number));
 
+    if let (Some(_), Some(file)) = (&command.mirror, layout.files().next()) {
+        text += &format!(
+            "  results beside it: in {}\n",
+            layout.shown(command.target(&layout, file).parent().unwrap_or(file)).display()
+        );
+    }
     for named in layout.named.iter().filter(|named| named.access == FileAccess::Any && !layout.is_data(&named.path)) {
         let name = layout.shown(&named.path).display().to_string();
         match named.source.as_ref().unwrap_or(&named.path).metadata() {

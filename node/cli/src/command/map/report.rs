@@ -3,6 +3,7 @@
 use super::job::JobOutcome;
 use super::journal::JournalEntry;
 use super::shown;
+use super::work::task_name;
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
@@ -11,10 +12,12 @@ use crate::notices::{NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
 use rc_node_base::units::show_duration;
+use rc_node_model::map_job::{LISTED_COMMANDS_MAX, ListedCommand, MapProgress};
 use rc_node_model::routes::RESULT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::io::Stdout;
+use std::fs::File;
+use std::io::{Stdout, Write};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,6 +27,9 @@ const HELD_BYTES_MAX: usize = 16 << 20;
 const NAMED_MAX: usize = 20;
 /// The largest number of failed commands that the exit code gives.
 const COUNTED_MAX: usize = 100;
+
+/// The length of the reason for a failure in the report of the job.
+const WHY_CHARS_MAX: usize = 160;
 
 /// Output that waits for that of earlier files.
 enum HeldOutput {
@@ -58,6 +64,17 @@ pub(super) struct MapReport {
     failed_commands: BTreeSet<u64>,
     /// The tasks of earlier runs whose output this one prints.
     pub(super) recovered: BTreeSet<String>,
+    /// The files that were left to the cluster, and those whose commands were cancelled there.
+    detached: usize,
+    cancelled: usize,
+    /// For the job: the first failed commands, those that run on elsewhere, and the files that each device did.
+    listed: Vec<ListedCommand>,
+    left_running: Vec<ListedCommand>,
+    devices: BTreeMap<String, u32>,
+    /// The progress of the detached commands, which `attach` shows while it waits for them.
+    pub(super) job_bar: Option<String>,
+    /// A copy of the standard output, for a later attempt of an agent.
+    copy: Option<File>,
 }
 
 impl MapReport {
@@ -80,6 +97,13 @@ impl MapReport {
             named: Vec::new(),
             failed_commands: BTreeSet::new(),
             recovered: BTreeSet::new(),
+            detached: 0,
+            cancelled: 0,
+            listed: Vec::new(),
+            left_running: Vec::new(),
+            devices: BTreeMap::new(),
+            job_bar: None,
+            copy: None,
         }
     }
 
@@ -93,21 +117,74 @@ impl MapReport {
         if !self.progress.is_terminal() {
             return;
         }
-        let (ended, seconds) = (self.ended(), self.began.elapsed().as_secs_f64());
-        let left = total.saturating_sub(ended + self.skipped);
+        if let Some(bar) = &self.job_bar {
+            return self.progress.tell(bar, "");
+        }
+        if self.detached > 0 {
+            return self.progress.tell(&format!("storing the files: {} of {total}", self.handled()), "");
+        }
+
         let mut text = blocks(self.completed + self.skipped, self.failed, total);
-        text.push_str(&format!(" {} of {total}{}", ended + self.skipped, if is_final { "" } else { " or more" }));
+        text.push_str(&format!(" {} of {total}{}", self.handled(), if is_final { "" } else { " or more" }));
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
         }
-        if ended > 0 {
-            text.push_str(&format!(", {}", pace(ended, seconds)));
-            let time = Duration::from_secs_f64((seconds / ended as f64 * left as f64).min(1e9));
-            if is_final && left > 0 {
-                text.push_str(&format!(", {} left", show_duration(time)));
-            }
+        if self.ended() > 0 {
+            text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));
+        }
+        if let Some(time) = self.time_left(total).filter(|_| is_final) {
+            text.push_str(&format!(", {} left", show_duration(time)));
         }
         self.progress.tell(&text, "");
+    }
+
+    /// The files for which this run has nothing more to do.
+    const fn handled(&self) -> usize {
+        self.ended() + self.skipped + self.detached + self.cancelled
+    }
+
+    fn time_left(&self, total: usize) -> Option<Duration> {
+        let left = total.saturating_sub(self.handled());
+        let seconds = self.began.elapsed().as_secs_f64() / self.ended() as f64 * left as f64;
+        (self.ended() > 0 && left > 0).then(|| Duration::from_secs_f64(seconds.min(1e9)))
+    }
+
+    /// The report for the cluster, while the commands of so many files are `running`.
+    pub(super) fn job_progress(&self, total: usize, running: usize) -> MapProgress {
+        let count = |files: usize| u32::try_from(files).unwrap_or(u32::MAX);
+        MapProgress {
+            total: count(total),
+            completed: count(self.completed + self.skipped),
+            failed: count(self.failed),
+            running: count(running),
+            eta_seconds: self.time_left(total).map(|time| time.as_secs_f64().round()),
+            devices: self.devices.clone(),
+            // The node leaves out the last ones if they do not fit.
+            commands: self.left_running.iter().chain(&self.listed).cloned().collect(),
+            ..MapProgress::default()
+        }
+    }
+
+    pub(super) const fn has_detached(&self) -> bool {
+        self.detached > 0
+    }
+
+    /// The tasks that were left running, with the numbers of their commands: the job does not go on after all.
+    pub(super) fn take_back_detached(&mut self) -> impl Iterator<Item = (u64, String)> {
+        self.left_running.drain(..).filter_map(|listed| Some((u64::from(listed.index) + 1, listed.task_id?)))
+    }
+
+    /// Prints what is in this file, and from now on adds the standard output to it.
+    #[cfg(unix)]
+    pub(super) fn repeat_and_copy_output(&mut self, mut file: File) -> Result<(), CliError> {
+        std::io::copy(&mut file, &mut std::io::stdout())
+            .map_err(|error| CliError::output("standard output", &error))?;
+        self.copy = Some(file);
+        Ok(())
+    }
+
+    pub(super) fn print_line(&mut self, line: &str) -> Result<(), CliError> {
+        self.output.text(&format!("{line}\n"))
     }
 
     /// Prints a notice, unless there were too many of its kind.
@@ -142,23 +219,43 @@ impl MapReport {
         names: &[OsString],
         finished: JobOutcome,
     ) -> Result<Vec<JournalEntry>, CliError> {
-        let JobOutcome { task, output, failure, notices, when_printed: done, run, .. } = finished;
+        let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
         if let Some((run, bytes)) = run {
             self.tally.add(run, 1.0);
             self.tally.bytes = self.tally.bytes.saturating_add(bytes);
         }
         notices.into_iter().for_each(|notice| self.notice(notice));
+
+        let listed = |task_id, error| ListedCommand {
+            index: u32::try_from(number.saturating_sub(1)).unwrap_or(u32::MAX),
+            name: task_name(&shown(names)).unwrap_or_default(),
+            files: names.len() as u32,
+            task_id,
+            error,
+        };
+        if (failure.is_some() || finished.is_cancelled) && self.failed_commands.len() <= COUNTED_MAX {
+            // One more stands for all larger numbers.
+            self.failed_commands.insert(number);
+        }
         match failure {
-            None => self.completed += names.len(),
+            None if finished.is_cancelled => self.cancelled += names.len(),
+            None if finished.is_detached => {
+                self.detached += names.len();
+                self.left_running.extend((!task.is_empty()).then(|| listed(Some(task.clone()), None)));
+            }
+            None => {
+                self.completed += names.len();
+                device.into_iter().for_each(|device| *self.devices.entry(device).or_default() += names.len() as u32);
+            }
             Some(failure) => {
                 self.failed += names.len();
+                if self.listed.len() < LISTED_COMMANDS_MAX {
+                    let why = failure.why.chars().take(WHY_CHARS_MAX).collect();
+                    self.listed.push(listed(failure.has_failed_task.then(|| task.clone()), Some(why)));
+                }
                 self.progress.notice(&failure.of(&shown(names)));
                 let more = names.iter().take(NAMED_MAX - self.named.len());
                 self.named.extend(more.map(|name| name.to_string_lossy().into_owned()));
-                // One more stands for all larger numbers.
-                if self.failed_commands.len() <= COUNTED_MAX {
-                    self.failed_commands.insert(number);
-                }
             }
         }
         self.print(client, turn, output, task, done).await
@@ -219,6 +316,9 @@ impl MapReport {
         let Some(output) = output else { return Ok(()) };
         if output.bytes() > 0 {
             self.progress.clear();
+            if let Some(copy) = &mut self.copy {
+                copy.write_all(output.stdout()).map_err(|error| CliError::file("keep", "the output", &error))?;
+            }
             print_streams(&mut self.output, output)?;
         }
         Ok(())
@@ -248,7 +348,23 @@ impl MapReport {
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             text.push_str(&format!(", {} failed: {}{more}", self.failed, self.named.join(", ")));
         }
+        if self.cancelled > 0 {
+            text.push_str(&format!(", {} cancelled", self.cancelled));
+        }
         self.progress.notice(&(text + &self.gain));
+        self.exit_code()
+    }
+
+    /// The same for a run that has left its other files to the cluster.
+    pub(super) fn end_detached(&mut self) -> u8 {
+        if self.ended() + self.skipped > 0 {
+            return self.end();
+        }
+        self.notices.end(&self.progress);
+        self.exit_code()
+    }
+
+    pub(super) fn exit_code(&self) -> u8 {
         u8::try_from(self.failed_commands.len()).unwrap_or(u8::MAX)
     }
 }

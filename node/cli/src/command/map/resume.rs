@@ -4,6 +4,7 @@ use super::job::{JobOutcome, regular_file};
 use super::journal::{FileState, JournalEntry, JournalVerdict, KnownFile, ShortHash};
 use super::layout::real_file;
 use super::report::MapReport;
+use super::sent::SentCommand;
 use super::work::MapContext;
 use crate::client::ApiClient;
 use crate::command::result::command_output;
@@ -45,6 +46,63 @@ pub(super) struct GroupPlan {
     pub(super) bytes: u64,
 }
 
+impl GroupPlan {
+    pub(super) fn failure(name: OsString, why: String) -> Self {
+        Self { failed: vec![(name, JobOutcome::failed(why))], ..Self::default() }
+    }
+
+    /// Adds a file that is done, with its output if that was not printed.
+    async fn skip(
+        &mut self,
+        client: &mut ApiClient,
+        report: &mut MapReport,
+        name: OsString,
+        known: Option<(ShortHash, KnownFile)>,
+    ) {
+        match known.and_then(|(file, known)| Some((file, known.unprinted?))) {
+            None => self.skipped.push(JobOutcome::default()),
+            Some((file, task)) => match with_output(client, report, file, task).await {
+                Ok(outcome) => self.skipped.push(outcome),
+                Err(why) => self.failed.push((name, JobOutcome::failed(why))),
+            },
+        }
+    }
+}
+
+fn key_of(work: &MapContext, name: &OsStr) -> ShortHash {
+    ShortHash::of_path(&real_file(&work.command.here, name.as_ref()).unwrap_or_default())
+}
+
+/// Whether a file that a walk has found is a result of this command.
+pub(super) fn is_result(work: &MapContext, name: &OsStr) -> bool {
+    work.journal.borrow().is_result(key_of(work, name))
+}
+
+/// Decides about a command that an earlier process has sent. The present state of its files does not count.
+pub(super) async fn plan_sent(
+    work: &MapContext,
+    client: &mut ApiClient,
+    report: &mut MapReport,
+    sent: &SentCommand,
+) -> GroupPlan {
+    let mut group = GroupPlan::default();
+    for name in &sent.names {
+        let key =
+            if work.command.template.group_size() > 0 { key_of(work, name) } else { ShortHash::of_number(sent.number) };
+        let known = work.journal.borrow().collected(key, work.sent_as(sent.number)).cloned();
+        let is_written =
+            |known: &KnownFile| !matches!(known.verdict, JournalVerdict::Failed | JournalVerdict::Unfinished);
+        match known.filter(is_written) {
+            Some(known) => group.skip(client, report, name.clone(), Some((key, known))).await,
+            None if sent.is_cancelled => {
+                group.failed.push((name.clone(), JobOutcome { is_cancelled: true, ..JobOutcome::default() }))
+            }
+            None => return GroupPlan { names: sent.names.clone(), ..GroupPlan::default() },
+        }
+    }
+    group
+}
+
 /// Decides about the group with this number. Earlier runs count if this one `resumes` them.
 pub(super) async fn plan(
     work: &MapContext,
@@ -65,13 +123,7 @@ pub(super) async fn plan(
                 group.bytes += bytes;
             }
             FilePlan::Fail(why) => group.failed.push((name, JobOutcome::failed(why))),
-            FilePlan::Skip => match known.and_then(|(file, known)| Some((file, known.unprinted?))) {
-                None => group.skipped.push(JobOutcome::default()),
-                Some((file, task)) => match with_output(client, report, file, task).await {
-                    Ok(outcome) => group.skipped.push(outcome),
-                    Err(why) => group.failed.push((name, JobOutcome::failed(why))),
-                },
-            },
+            FilePlan::Skip => group.skip(client, report, name, known).await,
         }
     }
     group

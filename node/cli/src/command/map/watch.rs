@@ -1,12 +1,13 @@
 //! `watch`: runs a command for each new file of a directory. A file is new until the journal has it, and its task has an
 //! idempotency key, so that neither a restart nor a crash makes a command run for it twice.
 
+use super::cluster::slots;
 use super::job::JobOutcome;
 use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
-use super::names::NameSource;
+use super::names::{NameSource, own_files};
 use super::template::quoted;
 use super::work::{FileCommand, MapContext, delete_setting};
-use super::{ours, shown, slots};
+use super::{ours, shown};
 use crate::args::WatchArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -16,7 +17,6 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::replacement::FileNamePart;
 use crate::session::{NodePaths, NodeSession};
-use crate::system::file_id;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_map::watch::{ChangeNotifier, NameFilter, WatchInbox, WatchedTree};
 use rc_node_model::routes::PEERS;
@@ -48,16 +48,14 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     let unread = |error| CliError::file("read", args.dir.display(), &error);
     let real = args.dir.canonicalize().map_err(unread)?;
     fs::read_dir(&real).map_err(unread)?;
-    // The messages of this program may be redirected into the directory.
-    let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
-    let own = own.iter().filter_map(|path| file_id(&path.metadata().ok()?)).collect();
+    let own = own_files(place, None);
     let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, ChangeNotifier::new());
     if is_dry_run {
         let mut files: Vec<_> = tree.files().into_iter().map(|(file, _)| file).collect();
         files.sort_unstable();
         // An empty directory gets an example.
         files.resize(files.len().max(1), "FILE".into());
-        let names = NameSource::open(files.iter().map(|file| args.dir.join(file).into()).collect(), false)?;
+        let names = NameSource::typed(files.iter().map(|file| args.dir.join(file).into()).collect())?;
         return super::preview::print(place, &command, names).await;
     }
 
@@ -102,7 +100,7 @@ async fn run(
             progress.notice(&format!("rc-node: {} submitted", shown(&typed)));
             let mut client = clients.pop().unwrap_or_else(|| work.client());
             running.push(async move {
-                let finished = work.run(&mut client, number, &typed).await;
+                let finished = work.run(&mut client, number, &typed, None).await;
                 (file, stamp, finished, client)
             });
         }

@@ -18,8 +18,8 @@ pub(super) struct InFlightLimits {
     /// The number that keeps all devices busy with long commands.
     pub(super) usual: usize,
     /// The length of the files under way, and its limit.
-    bytes: u64,
-    bytes_max: u64,
+    pub(super) bytes: u64,
+    pub(super) bytes_max: u64,
     /// The latest ends of commands.
     ends: VecDeque<Instant>,
     is_filling: bool,

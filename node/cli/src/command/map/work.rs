@@ -1,5 +1,7 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one command.
 
+use super::detach::HandOver;
+use super::earlier_tasks::EarlierTasks;
 use super::inline_window::InlineWindow;
 use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
@@ -10,7 +12,7 @@ use super::sync::UnsyncedResults;
 use super::template::CommandTemplate;
 use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
-use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
+use crate::args::{CommandFlags, EachFileFlags, MapArgs, TaskFlags};
 use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
 use crate::command_files::CommandFiles;
@@ -22,12 +24,16 @@ use crate::request;
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_map::grant::FileGrant;
+use rc_node_map::mirror::ResultMirror;
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{BEGAN_LABEL, FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
+use rc_node_model::map_job::{JOB_LABEL, detached_batch_name};
 use rc_node_model::task_types::cache::CacheUse;
+use rc_scheduler::BatchId;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -65,6 +71,14 @@ pub(super) struct FileCommand {
     began_ms: u64,
     /// Notices about the command as a whole.
     pub(super) differences: Vec<PendingNotice>,
+    /// `--to`.
+    pub(super) mirror: Option<ResultMirror>,
+    /// For an agent, the only files that it may use.
+    pub(super) grant: Option<FileGrant>,
+    /// The job of `map` that its tasks belong to.
+    pub(super) job: Option<BatchId>,
+    /// For `attach`, the [settings](Self::settings) with which the commands were sent.
+    pub(super) sent_settings: Option<BTreeMap<String, ShortHash>>,
 }
 
 /// All that goes with the command for one file.
@@ -86,6 +100,8 @@ pub(super) struct JobFiles {
     pub(super) following: u64,
     /// The id of the only device that may run it.
     pub(super) device: Option<String>,
+    /// The task goes into the batch of detached commands.
+    pub(super) is_detached: bool,
 }
 
 /// A run of the command for many files.
@@ -107,6 +123,10 @@ pub(super) struct MapContext {
     /// The number of commands that are known so far. Slow devices get work only while enough of it is left.
     pub(super) total: Cell<u64>,
     pub(super) redo: LocalRedo,
+    pub(super) hand_over: HandOver,
+    pub(super) earlier_tasks: EarlierTasks,
+    /// All commands have ended.
+    pub(super) has_ended: Cell<bool>,
 }
 
 impl MapContext {
@@ -114,9 +134,38 @@ impl MapContext {
         let mut client = ApiClient::new(&place.socket);
         client.set_trace(request::trace_of(command.task_flags.traceparent));
         client.set_takes_inline(true);
-        let (place, journal, submitter) = (place.clone(), RefCell::new(journal), TaskSubmitter::start(client));
-        let (turns, uploads, unsynced, inline, tasks, waits, total, redo) = Default::default();
-        Self { place, command, journal, turns, uploads, unsynced, inputs, submitter, inline, tasks, waits, total, redo }
+        Self {
+            place: place.clone(),
+            command,
+            journal: RefCell::new(journal),
+            turns: CommitOrder::default(),
+            uploads: UploadTracker::default(),
+            unsynced: UnsyncedResults::default(),
+            inputs,
+            submitter: TaskSubmitter::start(client),
+            inline: RefCell::default(),
+            tasks: RefCell::default(),
+            waits: Cell::new(false),
+            total: Cell::new(0),
+            redo: LocalRedo::default(),
+            hand_over: HandOver::default(),
+            earlier_tasks: EarlierTasks::default(),
+            has_ended: Cell::new(false),
+        }
+    }
+
+    pub(super) fn job_id(&self) -> String {
+        self.command.job.unwrap_or_default().to_string()
+    }
+
+    /// The name of the batch with the detached commands.
+    pub(super) fn batch_name(&self) -> String {
+        detached_batch_name(self.command.job.unwrap_or_default())
+    }
+
+    /// Stands for the command with this number of the job, in the journal.
+    pub(super) fn sent_as(&self, number: u64) -> ShortHash {
+        ShortHash::of(format!("{}/{number}", self.job_id()).as_bytes())
     }
 
     /// A client for one command at a time.
@@ -156,7 +205,58 @@ fn redirected(line: &str, flags: &CommandFlags) -> String {
     moved.fold(line.to_owned(), |line, moved| moved.redirected(&line))
 }
 
+/// The name of the task for these files.
+pub(super) fn task_name(files: &str) -> Option<String> {
+    let name: String = files.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
+    Some(name.trim().to_owned()).filter(|name| !name.is_empty())
+}
+
 impl FileCommand {
+    /// Checks the command of `map` and its flags; nothing is sent yet.
+    pub(super) fn of_map(args: &MapArgs) -> Result<Self, CliError> {
+        let mut command =
+            Self::new(&args.command, args.max_replace_args.map_or(1, usize::from), args.each.clone(), false)?;
+        command.keeps_order = args.keep_order;
+        if let Some(to) = &args.to {
+            let walked = Vec::from_iter(args.recursive.iter().map(PathBuf::from));
+            let mirror = ResultMirror::new(&command.here, to.as_ref(), &walked);
+            let mirror = mirror.map_err(|error| CliError::file("use", to.display(), &error))?;
+            let dirs = mirror.pairs.iter().flat_map(|(dir, image)| [dir, image]);
+            command.identity.extend(dirs.map(|dir| [b"--to=", dir.as_os_str().as_encoded_bytes()].concat()));
+            command.mirror = Some(mirror);
+        }
+        Ok(command)
+    }
+
+    /// Makes the directory of `--to`, and checks that it takes files.
+    pub(super) fn create_destination(&self) -> Result<(), CliError> {
+        let Some(ResultMirror { to, .. }) = &self.mirror else { return Ok(()) };
+        self.check_write(to).map_err(|why| CliError::usage(format!("cannot write to {}: {why}", to.display()), ""))?;
+        std::fs::create_dir_all(to).map_err(|error| CliError::file("create", to.display(), &error))?;
+        // Otherwise a whole night's results would fail one after the other.
+        tempfile::tempfile_in(to).map(drop).map_err(|error| CliError::file("write to", to.display(), &error))
+    }
+
+    /// The place here of what a command has written to a path.
+    pub(super) fn target(&self, layout: &JobLayout, path: &Path) -> PathBuf {
+        self.mirror.as_ref().map_or_else(|| path.to_owned(), |mirror| mirror.target(path, layout.files().next()))
+    }
+
+    /// Says why a path must not go along.
+    pub(super) fn check_read(&self, path: &Path) -> Result<(), String> {
+        self.grant.as_ref().map_or(Ok(()), |grant| grant.check_read(path))
+    }
+
+    /// Says why a path must not be changed.
+    pub(super) fn check_write(&self, path: &Path) -> Result<(), String> {
+        self.grant.as_ref().map_or(Ok(()), |grant| grant.check_write(path))
+    }
+
+    /// The values of `--env`, each with its value.
+    pub(super) fn variables(&self) -> Vec<String> {
+        self.input.spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect()
+    }
+
     /// Checks the command, which gets at most `group_size` files, and its flags; nothing is sent yet.
     pub(super) fn new(line: &str, group_size: usize, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
         let EachFileFlags { delete, files, backup, task } = flags;
@@ -262,6 +362,10 @@ impl FileCommand {
             label,
             began_ms: rc_node_base::clock::system_ms(),
             differences,
+            mirror: None,
+            grant: None,
+            job: None,
+            sent_settings: None,
         };
         command.check().map(|()| command)
     }
@@ -362,16 +466,17 @@ impl FileCommand {
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
         let mut task = awaited_command(&payload);
-        let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
-        task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
+        task.name = task_name(name);
         // They are there twice, as blobs and in the work directory, and the results need room, too.
         task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
         task.requirements.only_devices.extend(files.device.clone());
-        // Only `watch` needs the cluster to keep the files: `map` has them, and fetches the results at once.
-        task.keep_files = (!self.watches).then_some(false);
+        // An attached `map` has the files, and fetches the results at once.
+        let is_attended = !self.watches && !files.is_detached;
+        task.keep_files = is_attended.then_some(false);
         // The tasks of `watch` have keys, and must stay the same in every version.
         task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
-        task.labels.extend(crate::watched::label().filter(|_| !self.watches));
+        task.labels.extend(self.job.map(|job| (JOB_LABEL.to_owned(), job.to_string())));
+        task.labels.extend(crate::watched::label().filter(|_| is_attended));
         task.labels.extend((files.following > 0).then(|| (FOLLOWING_LABEL.to_owned(), files.following.to_string())));
         if !self.watches && !self.file_flags.urls.is_empty() {
             task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
@@ -385,8 +490,8 @@ impl FileCommand {
         }
         let checked = request::of_object(&task)?;
         // The check would decode and hash these files once more.
-        files.inline.apply(&mut payload, true);
-        if payload.inline_out.clone().read() != Some(true) {
+        files.inline.apply(&mut payload, is_attended);
+        if payload.inline_out.clone().read() != Some(true) && !(files.is_detached && files.is_for_new_devices) {
             return Ok(checked.bytes);
         }
         // The files that went along are here, and would take the room of the results.

@@ -9,7 +9,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1;
 use hyper::{Method, Request, Response, header};
 use hyper_util::rt::TokioIo;
-use rc_node_base::boxed::{self, DuplexIo};
+use rc_node_base::boxed;
 use rc_node_model::api::BlobView;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{GET_BLOB, PUT_BLOB, TRANSIENT_HEADER};
@@ -40,7 +40,7 @@ async fn send(
     socket: &Path,
     request: Request<UnsyncBoxBody<Bytes, io::Error>>,
 ) -> Result<Response<Incoming>, ClientError> {
-    let stream: Box<dyn DuplexIo> = Box::new(connect(socket).await?);
+    let stream = connect(socket).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // Errors of the connection are reported by the request.
     boxed::spawn(async move { drop(connection.await) });
@@ -71,7 +71,7 @@ pub async fn get_stream(socket: &Path, uri: &str) -> Result<impl AsyncRead + Unp
 
 /// Opens a `POST` request whose body is written while its answer is read.
 #[cfg(unix)]
-pub async fn post_duplex(socket: &Path, uri: &str) -> Result<impl DuplexIo + use<>, ClientError> {
+pub async fn post_duplex(socket: &Path, uri: &str) -> Result<impl boxed::DuplexIo + use<>, ClientError> {
     let (writer, body) = tokio::io::duplex(READ_BYTES);
     let body = StreamBody::new(ReaderStream::new(body).map_ok(Frame::data)).boxed_unsync();
     let request = Request::post(uri).header(header::HOST, "localhost").body(body).map_err(broken)?;

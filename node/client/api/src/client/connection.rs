@@ -7,6 +7,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::{HeaderMap, Method, Request, Response, header};
 use hyper_util::rt::TokioIo;
 use rc_node_base::boxed::{self, DuplexIo};
+use rc_node_base::tunnel::TunnelClient;
 use rc_node_base::{clock, local};
 use rc_node_model::endpoint::ApiCall;
 use rc_node_model::headers::TIME_HEADER;
@@ -15,6 +16,7 @@ use rc_node_model::trace::TraceContext;
 use serde::de::DeserializeOwned;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 /// Longest answer that is read as a whole, in bytes.
@@ -121,7 +123,6 @@ impl ApiClient {
         };
         if !open {
             let stream = connect(&self.socket).await?;
-            let stream: Box<dyn DuplexIo> = Box::new(stream);
             let (sender, connection) =
                 http1::handshake(TokioIo::new(stream)).await.map_err(|error| ClientError::Broken(error.to_string()))?;
             // Errors of the connection are reported by the requests.
@@ -295,12 +296,23 @@ impl ApiClient {
     }
 }
 
+static TUNNEL: OnceLock<TunnelClient> = OnceLock::new();
+
+/// Makes all clients of this process use a tunnel in place of a socket.
+pub fn use_tunnel(tunnel: TunnelClient) {
+    TUNNEL.get_or_init(|| tunnel);
+}
+
 /// Connects to the node; waits while too many other clients do the same.
-pub(super) async fn connect(socket: &Path) -> Result<local::LocalStream, ClientError> {
+pub(super) async fn connect(socket: &Path) -> Result<Box<dyn DuplexIo>, ClientError> {
+    if let Some(tunnel) = TUNNEL.get() {
+        return tunnel.connect().await.map_err(|error| ClientError::Broken(error.to_string()));
+    }
+
     let begun = Instant::now();
     loop {
         match local::connect(socket).await {
-            Ok(stream) => return Ok(stream),
+            Ok(stream) => return Ok(Box::new(stream)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && begun.elapsed() < CONNECT_TIME_MAX => {
                 tokio::time::sleep(PAUSE).await;
             }

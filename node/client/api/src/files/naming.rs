@@ -57,6 +57,10 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
     if let Some(url) = text.to_str().filter(|word| DataEntry::is_url(word)) {
         return Err(FilesError::usage(format!("{flag} {url}: this is a URL"), "only --data downloads: --data URL"));
     }
+    if super::DevicePath::parse(text).is_some() {
+        let hint = "only `exec`, and a `map` of that device's files, take DEVICE:/path";
+        return Err(FilesError::usage(format!("{flag} {}: this is a file of another device", text.display()), hint));
+    }
     let (path, name) = match system::split_name(text) {
         Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
         _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),

@@ -19,7 +19,7 @@ const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 const PATH_BYTES_MAX: usize = 1_000;
 
 /// A file or a directory that goes with a command.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SentFile {
     /// Its path on the device.
     pub name: BytePath,

@@ -46,8 +46,10 @@ impl ResultCommit<'_> {
                         &std::io::ErrorKind::NotFound.into(),
                     ));
                 }
-                true => FileDestination::Known(path),
-                false => FileDestination::At(path),
+                is_here => match self.target(&path)? {
+                    target if is_here && target == path => FileDestination::Known(target),
+                    target => FileDestination::At(target),
+                },
             })
         };
         let mut arrivals = left.fetch(&work.place, &mut router).await?;
@@ -55,8 +57,8 @@ impl ResultCommit<'_> {
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
         arrivals.retain(|arrival| self.given_at(&arrival.path).is_some() || !self.inputs.is_as_sent(arrival));
         // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
-        let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == FileAccess::Appends);
-        arrivals.sort_by_key(|arrival| (self.layout.own_index(&arrival.path).is_some(), appends(&arrival.path)));
+        let appends = |arrival: &FetchedFile| self.access_to(arrival) == Some(FileAccess::Appends);
+        arrivals.sort_by_key(|arrival| (self.layout.own_index(&arrival.path).is_some(), appends(arrival)));
         Ok(arrivals)
     }
 

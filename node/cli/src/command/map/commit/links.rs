@@ -17,14 +17,19 @@ impl ResultCommit<'_> {
 
         let layout = self.layout;
         let files: HashSet<_> = self.written().collect();
-        let written = |name: &Path| layout.back(name).filter(|path| files.contains(path));
+        let command = &self.work.command;
+        let top = command.mirror.as_ref().map_or(layout.base(), |mirror| &mirror.to);
+        let written = |name: &Path| {
+            layout.back(name).map(|path| command.target(layout, &path)).filter(|path| files.contains(path))
+        };
         for link in left.links() {
             let name = device_path(&link.path)?;
             let path = layout.back(&name).ok_or_else(|| not_requested(&name))?;
             if !link.hard && !self.wants(&path) {
                 continue;
             }
-            match write_link(link, &path, layout.base(), written) {
+            let path = self.target(&path)?;
+            match write_link(link, &path, top, written) {
                 Err(error) => self.lacks(&error.to_string()),
                 Ok(Some(backup)) => {
                     let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);

@@ -43,9 +43,14 @@ impl ResultCommit<'_> {
             let why = match given.and_then(|given| Some((given.before, given.sent.as_ref()?))) {
                 _ if !self.work.command.deletes => {
                     self.entry.settings.extend([delete_setting(false)]);
+                    // The user of `--to` expects the files to stay.
+                    if self.work.command.mirror.is_some() {
+                        continue;
+                    }
                     "--delete removes it"
                 }
                 _ if !deletes => "the command has failed",
+                _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
                 Some((before, _)) if self.work.snapshot(&path) != before => "it has changed since",
                 Some((_, sent)) => {
                     let unremoved = |error| CliError::file("remove", shown.display(), &error);

@@ -7,9 +7,9 @@ use super::super::journal::ShortHash;
 use super::super::layout::NamedFile;
 use super::super::template::FileAccess;
 use super::super::trees::JobInputs;
-use super::super::work::JobFiles;
+use super::super::work::{JobFiles, MapContext};
 use super::{MapJob, reason, regular_file};
-use crate::client::TransferError;
+use crate::client::{ClientError, TransferError};
 use crate::error::{CliError, ExitKind};
 use crate::files::{SentFile, as_data};
 use crate::notices::NoticeKind;
@@ -18,11 +18,13 @@ use crate::system::open_current;
 use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
+use rc_node_model::problem::ErrorCode;
 use rc_node_tree::FileList;
 use rc_scheduler::shell_word;
 use std::fs::{File, Metadata};
 use std::io::Seek;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The files of a larger group go along as one directory, because each blob costs syncs and a round trip.
 const UNPACKED_GROUP_MAX: usize = 8;
@@ -30,6 +32,29 @@ const UNPACKED_GROUP_MAX: usize = 8;
 const PREFERRED_SINGLES_MAX: usize = 32;
 /// Longest file for all commands that goes inside each task. A longer one is a blob, which a device fetches once.
 const COMMON_INLINE_BYTES_MAX: u64 = 4 << 10;
+/// Time for the files of a command that has ended to leave the store, and how often a file waits so long without a cause.
+const ROOM_PAUSE: Duration = Duration::from_millis(500);
+const ROOM_TRIES_MAX: u32 = 3;
+
+fn lacks_room(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem(problem) if *problem.code == *ErrorCode::BlobsFull.word())
+}
+
+impl MapContext {
+    /// Waits until one of the commands under way has made room in the store. `false` if there are none.
+    async fn may_get_room(&self, idle_tries: &mut u32) -> bool {
+        let under_way = Vec::from_iter(self.tasks.borrow().keys().copied());
+        *idle_tries = if under_way.is_empty() { *idle_tries + 1 } else { 0 };
+        if *idle_tries > ROOM_TRIES_MAX || self.hand_over.has_begun() {
+            return false;
+        }
+        while !under_way.is_empty() && under_way.iter().all(|number| self.tasks.borrow().contains_key(number)) {
+            tokio::time::sleep(ROOM_PAUSE).await;
+        }
+        tokio::time::sleep(ROOM_PAUSE).await;
+        true
+    }
+}
 
 fn source_of(named: &NamedFile) -> &PathBuf {
     named.source.as_ref().unwrap_or(&named.path)
@@ -37,12 +62,12 @@ fn source_of(named: &NamedFile) -> &PathBuf {
 
 impl MapJob<'_> {
     /// Prepares all that goes with the command.
-    pub(super) async fn give_all(&mut self) -> Result<Result<JobFiles, String>, CliError> {
+    pub(super) async fn give_all(&mut self, is_detached: bool) -> Result<Result<JobFiles, String>, CliError> {
         let mut files = match self.give_inputs().await? {
             Ok(files) => files,
             Err(why) => return Ok(Err(why)),
         };
-        files.inline = InlineInputs::new(self.admit_inline());
+        files.inline = InlineInputs::new(self.admit_inline(is_detached));
         files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.input.spec.text_bytes());
         let (named, room) = (self.layout.named.clone(), SINGLE_FILES_MAX.saturating_sub(files.sent.len()));
@@ -76,10 +101,17 @@ impl MapJob<'_> {
     }
 
     /// The room for files inside the task.
-    fn admit_inline(&mut self) -> InlineRoom {
+    fn admit_inline(&mut self, is_detached: bool) -> InlineRoom {
+        // Each device that stores a task gets these, and the files of an agent go only where they are needed.
+        if self.work.command.grant.is_some() {
+            return InlineRoom::default();
+        }
         let mut window = self.work.inline.borrow_mut();
         let lengths = self.layout.files().filter_map(|file| Some(file.metadata().ok()?.len()));
         let small = lengths.filter(|bytes| *bytes <= window.room.bytes).sum();
+        if is_detached {
+            return self.work.hand_over.admit_inline(window.room, small);
+        }
 
         let (room, bytes) = window.admit(small);
         self.inline_bytes = bytes;
@@ -96,7 +128,12 @@ impl MapJob<'_> {
         let goes = named.access == FileAccess::Any && !is_there && (is_needed || before.0.is_some());
         let mut given = GivenFile { named, before, sent: None, is_packed: false };
         // Opening a pipe would wait for its writer.
-        let open = || regular_file(&source).and_then(|_| open_current(&source).map_err(|error| reason(&error)));
+        let is_granted = || self.work.command.check_read(&source);
+        let open = || {
+            is_granted()
+                .and_then(|()| regular_file(&source))
+                .and_then(|_| open_current(&source).map_err(|error| reason(&error)))
+        };
         let shown = || self.layout.shown(&source).display().to_string();
         let (file, about) = match goes.then(open) {
             Some(Ok(opened)) => opened,
@@ -150,18 +187,22 @@ impl MapJob<'_> {
                 Err(error) => return unread(error),
             }
         }
+        let mut tries = 0;
         let blob = loop {
             let stored = match file.rewind() {
                 Err(error) => Err(TransferError::Local(error)),
                 Ok(()) if is_common => {
                     work.uploads.store_common((&work.place, self.client), (source, given.before), file, about).await
                 }
-                Ok(()) if work.command.watches => work.uploads.store(&work.place, source, file, about).await,
+                Ok(()) if work.command.watches || work.hand_over.has_begun() => {
+                    work.uploads.store(&work.place, source, file, about).await
+                }
                 Ok(()) => work.uploads.store_transient(&work.place, source, file, about).await,
             };
             match stored {
                 Ok(blob) => break blob,
                 Err(TransferError::Local(error)) => return unread(error),
+                Err(TransferError::Node(error)) if lacks_room(&error) && work.may_get_room(&mut tries).await => {}
                 Err(TransferError::Node(error)) => match CliError::from(error) {
                     error if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
                     // The node has no room for this one.
@@ -215,6 +256,9 @@ impl MapJob<'_> {
             let Ok(path) = String::from_utf8(layout.there(&input.place)) else {
                 return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
             };
+            if let Err(why) = work.command.check_read(&input.source) {
+                return Ok(Err(format!("cannot read {}: {why}", layout.shown(&input.source).display())));
+            }
             let stored = loop {
                 match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
                     Ok(stored) => break stored,

@@ -1,0 +1,106 @@
+//! Looks at the devices while a `map` runs: how many commands keep them busy, which are lost, and whether any runs the
+//! command at all.
+
+use super::report::MapReport;
+use super::window::{JOBS_MAX, JOBS_MIN};
+use super::work::MapContext;
+use crate::client::ApiClient;
+use crate::command::explain::advice;
+use crate::error::{CliError, ExitKind};
+use crate::files::inline_room;
+use crate::notices::NoticeKind;
+use crate::session::NodeSession;
+use crate::watch::{NO_FIT_AFTER, NoFitReason};
+use rc_node_model::api::PeerView;
+use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
+use rc_node_model::states::DeviceState;
+use rc_scheduler::Reason;
+use std::collections::BTreeSet;
+use tokio::time::Instant;
+
+/// Files under way for each task that the devices can run at once: while some are worked on, others travel.
+const AHEAD: usize = 2;
+
+/// Notices when no device runs the command, because the wait would be silent and without an end.
+pub(super) struct MapStallDetector {
+    since: Instant,
+    said: bool,
+}
+
+/// Tells the jobs what the cluster is like now. Returns its devices, unless the node is about to start again.
+pub(super) async fn look_at_cluster(work: &MapContext, client: &mut ApiClient) -> Option<Vec<PeerView>> {
+    let room = inline_room(client).await;
+    work.inline.borrow_mut().room = room;
+
+    let peers = client.call(PEERS.call()).await.ok()?;
+    work.inline.borrow_mut().is_alone = peers.iter().all(|peer| peer.me || !is_online(peer) || peer.only_submits());
+    if work.command.may_run_again_here() {
+        work.redo.peers.replace(peers.clone());
+    }
+    Some(peers)
+}
+
+fn is_online(peer: &PeerView) -> bool {
+    !matches!(peer.state(), Some(DeviceState::NotResponding | DeviceState::Offline))
+}
+
+/// Names the devices that were `online` at the last look, and no longer answer.
+pub(super) fn note_outages(peers: &[PeerView], online: &mut BTreeSet<String>, report: &mut MapReport) {
+    for peer in peers {
+        if is_online(peer) {
+            online.insert(peer.name.clone());
+        } else if online.remove(&peer.name) {
+            let effect =
+                "commands may run twice, and `rc-node result` may then show the other result; the files here stay";
+            report.notice((
+                NoticeKind::Differs,
+                format!("{} does not answer. If it is only cut off, {effect}", peer.name),
+            ));
+        }
+    }
+}
+
+/// The number of files under way that keeps all devices busy.
+pub(super) fn slots(peers: &[PeerView]) -> usize {
+    let works = |peer: &&PeerView| {
+        let accepts = matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working));
+        accepts && !peer.only_submits() && peer.task_types.iter().any(|offered| offered == "command")
+    };
+    let slots: u32 = peers.iter().filter(works).filter_map(|peer| peer.max_concurrent_tasks).sum();
+    (slots as usize * AHEAD).clamp(JOBS_MIN, JOBS_MAX)
+}
+
+impl MapStallDetector {
+    pub(super) fn new() -> Self {
+        Self { since: Instant::now(), said: false }
+    }
+
+    /// Looks at the oldest task under way, if there is any.
+    pub(super) async fn look(
+        &mut self,
+        session: &mut NodeSession,
+        task: Option<String>,
+        report: &mut MapReport,
+    ) -> Result<(), CliError> {
+        let Some(task) = &task else {
+            self.since = Instant::now();
+            return Ok(());
+        };
+        if self.said || self.since.elapsed() < NO_FIT_AFTER {
+            return Ok(());
+        }
+
+        let task = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
+        if task.reason() != Some(Reason::NoEligibleDevice) || !task.attempts.is_empty() {
+            return Ok(());
+        }
+        let why = NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()).words;
+        if report.ended() == 0 {
+            let hint = advice(session, &task.task_id).await;
+            return Err(CliError::new(ExitKind::ExecOurs, "no device can run this command", why, hint));
+        }
+        self.said = true;
+        report.progress.notice(&format!("rc-node: waiting for a device: {why}"));
+        Ok(())
+    }
+}

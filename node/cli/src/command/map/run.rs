@@ -1,0 +1,489 @@
+//! One run over all files: takes the next names, keeps enough commands under way, and ends when all have ended, the user
+//! has had enough, or the rest is left to the cluster.
+
+use super::cluster::{MapStallDetector, look_at_cluster, note_outages, slots};
+use super::detach::{self, DetachedBatch};
+use super::job::JobOutcome;
+use super::journal::JournalEntry;
+use super::names::{ListedWork, NameSource};
+use super::record::JobRecord;
+use super::report::MapReport;
+use super::resume;
+use super::sent::{JobFile, SentCommand};
+use super::window::InFlightLimits;
+use super::work::MapContext;
+use crate::args::MapArgs;
+use crate::client::ApiClient;
+use crate::command::exec::choice::{InterruptChoice, ask, is_asked};
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::notices::NoticeKind;
+use crate::output::bar;
+use crate::session::NodeSession;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use rc_node_map::groups::NameGroup;
+use rc_node_model::map_job::MapProgress;
+use rc_node_model::routes::{BLOBS, CANCEL, CANCEL_BATCH, MAP_COMPLETED, MapCompletedQuery, NOT_LIVE, TASK};
+use rc_scheduler::Status;
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsString;
+use std::time::Duration;
+use tokio::time::MissedTickBehavior;
+
+/// Pause between two looks at the devices.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The share of this device's room for blobs that files under way may take.
+const ROOM_SHARE: u64 = 4;
+
+/// The part that this process has in its job.
+pub(super) enum RunRole {
+    /// `map`, which the user waits for.
+    Attached(JobFile),
+    /// `map --detach`.
+    Detaching(JobFile),
+    /// `attach`, which writes the results of commands that an earlier process has sent.
+    Collecting,
+    /// The agent with this task.
+    #[cfg_attr(windows, expect(dead_code, reason = "Windows runs no agents"))]
+    Agent(String),
+}
+
+/// A command that is about to start, or under way.
+struct PlannedCommand {
+    number: u64,
+    /// Its place in the order of the output.
+    turn: u64,
+    names: Vec<OsString>,
+    /// The length of its files.
+    bytes: u64,
+    sent: Option<Box<SentCommand>>,
+}
+
+type EndedCommand = (PlannedCommand, Result<JobOutcome, CliError>, ApiClient);
+
+/// The end of a run.
+enum RunEnding {
+    /// All commands have ended.
+    Done,
+    /// A signal has arrived.
+    Interrupted,
+    /// The job was cancelled.
+    Cancelled,
+    /// The rest goes on without this process, which exits with this code.
+    Detached(u8),
+}
+
+enum RunEvent {
+    Ended(Box<EndedCommand>),
+    Listed(Option<ListedWork>),
+    Tick,
+}
+
+/// The state of a run.
+pub(super) struct MapRun<'a> {
+    work: &'a MapContext,
+    args: &'a MapArgs,
+    role: RunRole,
+    record: Option<JobRecord>,
+    report: MapReport,
+    names: NameSource,
+    has_more: bool,
+    group: NameGroup,
+    /// The number of groups so far.
+    number: u64,
+    planned: VecDeque<PlannedCommand>,
+    running: FuturesUnordered<LocalBoxFuture<'a, EndedCommand>>,
+    limits: InFlightLimits,
+    clients: Vec<ApiClient>,
+    stall: MapStallDetector,
+    online: BTreeSet<String>,
+    batch: DetachedBatch,
+}
+
+impl<'a> MapRun<'a> {
+    pub(super) fn new(
+        work: &'a MapContext,
+        args: &'a MapArgs,
+        names: NameSource,
+        report: MapReport,
+        role: RunRole,
+        record: Option<JobRecord>,
+    ) -> Self {
+        let jobs = args.jobs.map(usize::from);
+        Self {
+            work,
+            args,
+            role,
+            record,
+            report,
+            names,
+            has_more: true,
+            group: NameGroup::default(),
+            number: 0,
+            planned: VecDeque::new(),
+            running: FuturesUnordered::new(),
+            limits: InFlightLimits::new(jobs, u64::MAX),
+            clients: Vec::new(),
+            stall: MapStallDetector::new(),
+            online: BTreeSet::new(),
+            batch: DetachedBatch::new(&work.place.data_dir, jobs),
+        }
+    }
+
+    /// Works on all files, and returns the exit code.
+    pub(super) async fn all(mut self, session: &mut NodeSession) -> Result<u8, CliError> {
+        let mut interrupt = InterruptListener::arm()?;
+        let ending = self.until_end(session, &mut interrupt).await;
+        self.running.clear();
+        self.work.uploads.release_common(&mut session.client).await;
+
+        match ending {
+            Ok(RunEnding::Done) => Ok(self.complete(session).await),
+            Ok(RunEnding::Detached(code)) => {
+                // `attach` may have begun to repeat commands.
+                self.cancel_tasks(session).await;
+                Ok(code)
+            }
+            Ok(RunEnding::Interrupted) if self.is_started_again(session).await => Ok(interrupt.code()),
+            Ok(stopped) => {
+                self.stop(session).await;
+                self.report.end();
+                let is_signal = matches!(stopped, RunEnding::Interrupted);
+                let how = if is_signal { "stopped" } else { "the job was cancelled" };
+                self.report.progress.notice(&format!("rc-node: {how}; the same command with --resume does the rest"));
+                Ok(if is_signal { interrupt.code() } else { ExitKind::ExecOurs.code() })
+            }
+            Err(error) => {
+                self.stop(session).await;
+                // The reader of the output is gone; end as a program does on a closed pipe.
+                if error.exit == ExitKind::Ok {
+                    return Ok(ExitKind::BrokenPipe.code());
+                }
+                if self.report.ended() > 0 {
+                    self.report.end();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Works on the files, and asks the user what Ctrl-C means.
+    async fn until_end(
+        &mut self,
+        session: &mut NodeSession,
+        interrupt: &mut InterruptListener,
+    ) -> Result<RunEnding, CliError> {
+        self.limits.bytes_max = session.client.call(BLOBS.call()).await?.max_bytes / ROOM_SHARE;
+        session.client.set_takes_inline(true);
+        look_at_cluster(self.work, &mut session.client).await;
+        if matches!(self.role, RunRole::Detaching(_)) {
+            return self.detach(session, interrupt).await;
+        }
+
+        loop {
+            let ending = self.drive(session, interrupt).await?;
+            if !matches!(ending, RunEnding::Interrupted) {
+                return Ok(ending);
+            }
+            // A node in this process ends with it.
+            let choice = match is_asked(interrupt) && !session.is_embedded() {
+                true => ask(interrupt, &mut self.report.progress).await,
+                false if matches!(self.role, RunRole::Collecting) => {
+                    self.report.progress.notice(&detach::still_running(&self.work.job_id()));
+                    return Ok(RunEnding::Detached(interrupt.code()));
+                }
+                false => InterruptChoice::Cancel,
+            };
+
+            match (choice, &self.role) {
+                (InterruptChoice::GoOn, _) => {}
+                (InterruptChoice::Cancel, RunRole::Collecting) => {
+                    session.client.call(CANCEL_BATCH.of(&self.work.job_id())).await?;
+                    return Ok(ending);
+                }
+                (InterruptChoice::Cancel, _) => return Ok(ending),
+                (InterruptChoice::Detach, RunRole::Collecting) => {
+                    self.report.progress.notice(&detach::still_running(&self.work.job_id()));
+                    return Ok(RunEnding::Detached(self.report.exit_code()));
+                }
+                (InterruptChoice::Detach, _) => match self.detach(session, interrupt).await {
+                    Err(error) if !self.work.hand_over.has_begun() => {
+                        error.print();
+                        self.report.progress.notice("rc-node: the job goes on here");
+                    }
+                    ending => return ending,
+                },
+            }
+        }
+    }
+
+    /// Leaves all that has not ended to the cluster.
+    async fn detach(
+        &mut self,
+        session: &mut NodeSession,
+        interrupt: &mut InterruptListener,
+    ) -> Result<RunEnding, CliError> {
+        let work = self.work;
+        let check = async {
+            while self.has_more {
+                let listed = self.names.next().await?;
+                self.plan(session, listed).await?;
+            }
+            self.record.as_mut().ok_or_else(detach::too_old)?.begun().await?;
+            let bytes = self.planned.iter().map(|planned| planned.bytes).fold(self.limits.bytes, u64::saturating_add);
+            detach::check_room(&mut session.client, self.args, bytes, &work.inputs, &mut self.report).await
+        };
+        tokio::select! {
+            checked = check => checked?,
+            () = interrupt.hit() => return Ok(RunEnding::Interrupted),
+        }
+
+        work.journal.borrow_mut().settle()?;
+        work.hand_over.begin();
+        self.limits.bytes_max = u64::MAX;
+        match self.drive(session, interrupt).await? {
+            RunEnding::Done if self.report.has_detached() => {}
+            ending => return Ok(ending),
+        }
+
+        let (RunRole::Attached(file) | RunRole::Detaching(file)) = &mut self.role else { return Ok(RunEnding::Done) };
+        file.mark_detached()?;
+        let submitted = tokio::select! {
+            submitted = self.batch.submit(work, &self.report) => submitted?,
+            () = interrupt.hit() => return Ok(RunEnding::Interrupted),
+        };
+        let mut progress = self.report.job_progress(self.names.total().0, 0);
+        progress.detached = submitted.as_ref().map(|submitted| submitted.commands.clone());
+        let disks = self.record.take().ok_or_else(detach::too_old)?.end(progress).await?;
+
+        let name = self.args.each.task.name.clone().unwrap_or_else(|| work.job_id());
+        let code = tokio::select! {
+            code = detach::confirm(&mut session.client, submitted, disks, &name, &mut self.report) => code?,
+            () = interrupt.hit() => {
+                self.report.progress.notice(&format!("rc-node: the job continues, but may need this device: rc-node attach {name}"));
+                interrupt.code()
+            }
+        };
+        self.print_id()?;
+        Ok(RunEnding::Detached(code))
+    }
+
+    fn print_id(&mut self) -> Result<(), CliError> {
+        if self.args.detach { self.report.print_line(&self.work.job_id()) } else { Ok(()) }
+    }
+
+    /// Keeps commands under way until all have ended, or something else ends the run.
+    async fn drive(
+        &mut self,
+        session: &mut NodeSession,
+        interrupt: &mut InterruptListener,
+    ) -> Result<RunEnding, CliError> {
+        let mut software = Box::pin(self.work.preparing(std::future::pending::<()>()));
+        let mut tick = tokio::time::interval(LOOK_EVERY);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
+        while self.has_more || !self.planned.is_empty() || !self.running.is_empty() {
+            self.start_planned();
+            let event = tokio::select! {
+                biased;
+                () = interrupt.hit() => return Ok(RunEnding::Interrupted),
+                () = JobRecord::cancelled(self.record.as_mut()) => return Ok(RunEnding::Cancelled),
+                () = &mut software => continue,
+                // Before the others, which may be ready all the time.
+                _ = tick.tick() => RunEvent::Tick,
+                Some(ended) = self.running.next(), if !self.running.is_empty() => RunEvent::Ended(Box::new(ended)),
+                listed = self.names.next(), if self.has_more && self.planned.is_empty() => RunEvent::Listed(listed?),
+            };
+            match event {
+                RunEvent::Ended(ended) => self.note_end(session, *ended).await?,
+                RunEvent::Listed(listed) => self.plan(session, listed).await?,
+                RunEvent::Tick => self.look(session).await?,
+            }
+        }
+        Ok(RunEnding::Done)
+    }
+
+    fn start_planned(&mut self) {
+        let work = self.work;
+        while let Some(mut next) = self.planned.pop_front_if(|next| self.limits.admits(self.running.len(), next.bytes))
+        {
+            let mut client = self.clients.pop().unwrap_or_else(|| work.client());
+            self.running.push(Box::pin(async move {
+                let outcome = work.run(&mut client, next.number, &next.names, next.sent.take()).await;
+                (next, outcome, client)
+            }));
+        }
+        work.redo.under_way.set(self.running.len());
+    }
+
+    /// Takes in the next name, or the end of the names.
+    async fn plan(&mut self, session: &mut NodeSession, listed: Option<ListedWork>) -> Result<(), CliError> {
+        let (work, client) = (self.work, &mut session.client);
+        self.has_more = listed.is_some();
+        let (plan, sent) = match listed {
+            Some(ListedWork::Notice(text)) => {
+                self.report.notice((NoticeKind::Differs, text));
+                return Ok(());
+            }
+            Some(ListedWork::Failed(name, why)) => (resume::GroupPlan::failure(name, why), None),
+            Some(ListedWork::Found(name)) if resume::is_result(work, &name) => {
+                self.names.uncount();
+                return Ok(());
+            }
+            Some(ListedWork::Sent(sent)) => {
+                self.number = sent.number;
+                (resume::plan_sent(work, client, &mut self.report, &sent).await, Some(sent))
+            }
+            Some(ListedWork::Named(name) | ListedWork::Found(name)) => {
+                let Some(files) = self.group.push(name, &work.command.template, &work.command.here) else {
+                    return Ok(());
+                };
+                (self.plan_group(client, files).await, None)
+            }
+            None => {
+                let Some(files) = self.group.take() else { return Ok(()) };
+                (self.plan_group(client, files).await, None)
+            }
+        };
+
+        for outcome in plan.skipped {
+            let printed = self.report.skip(client, outcome).await?;
+            self.note_printed(printed)?;
+        }
+        for (name, outcome) in plan.failed {
+            let turn = self.report.next_turn();
+            let printed = self.report.add(client, (self.number, turn), &[name], outcome).await?;
+            self.note_printed(printed)?;
+        }
+        if !plan.names.is_empty() {
+            let turn = self.report.next_turn();
+            self.planned.push_back(PlannedCommand {
+                number: self.number,
+                turn,
+                names: plan.names,
+                bytes: plan.bytes,
+                sent,
+            });
+        }
+        Ok(())
+    }
+
+    async fn plan_group(&mut self, client: &mut ApiClient, files: Vec<OsString>) -> resume::GroupPlan {
+        self.number += 1;
+        // With --resume, the files ahead are as likely to be done already as those so far.
+        let size = self.work.command.template.group_size().max(1);
+        let ahead = (self.names.total().0.div_ceil(size) as u64).saturating_sub(self.number);
+        let begun = self.number.saturating_sub((self.report.skipped / size) as u64);
+        self.work.total.set(self.number + ahead.saturating_mul(begun) / self.number);
+
+        resume::plan(self.work, client, &mut self.report, (self.number, files), self.args.resume).await
+    }
+
+    async fn note_end(
+        &mut self,
+        session: &mut NodeSession,
+        (command, outcome, client): EndedCommand,
+    ) -> Result<(), CliError> {
+        self.limits.note_end(command.bytes);
+        self.report.tally.bytes += command.bytes;
+        self.clients.push(client);
+        self.stall = MapStallDetector::new();
+
+        let mut outcome = outcome?;
+        if let (Some(mut sent), RunRole::Attached(file) | RunRole::Detaching(file)) =
+            (outcome.sent.take(), &mut self.role)
+        {
+            if let Some(request) = &outcome.request {
+                sent.place = Some(self.batch.add(request, &command.names)?);
+            }
+            file.add(&sent)?;
+        }
+        let printed =
+            self.report.add(&mut session.client, (command.number, command.turn), &command.names, outcome).await?;
+        self.note_printed(printed)?;
+        self.report.tell(self.names.total());
+        Ok(())
+    }
+
+    fn note_printed(&self, entries: Vec<JournalEntry>) -> Result<(), CliError> {
+        Ok(entries.into_iter().try_for_each(|entry| self.work.journal.borrow_mut().add(entry, 0))?)
+    }
+
+    /// Looks at the cluster, and tells it and the user how far the job is.
+    async fn look(&mut self, session: &mut NodeSession) -> Result<(), CliError> {
+        if let Some(peers) = look_at_cluster(self.work, &mut session.client).await {
+            self.limits.usual = slots(&peers);
+            note_outages(&peers, &mut self.online, &mut self.report);
+        }
+        let task = self.work.tasks.borrow().values().next().cloned();
+        match self.stall.look(session, task.clone(), &mut self.report).await {
+            Err(error) if error.exit == ExitKind::NoDaemon => {}
+            looked => looked?,
+        }
+
+        if let Some(record) = &self.record {
+            let running = self.work.tasks.borrow().len() * self.work.command.template.group_size().max(1);
+            record.update(MapProgress { oldest_task: task, ..self.report.job_progress(self.names.total().0, running) });
+        }
+        if matches!(self.role, RunRole::Collecting) && self.report.progress.is_terminal() {
+            let view = super::attach::job_view(&mut session.client, &self.work.job_id()).await;
+            self.report.job_bar = view.ok().filter(|view| !view.is_over()).map(|view| bar(&view));
+        }
+        self.report.tell(self.names.total());
+        Ok(())
+    }
+
+    /// Sums up a run whose commands have all ended.
+    async fn complete(&mut self, session: &mut NodeSession) -> u8 {
+        self.work.has_ended.set(true);
+        self.end_record().await;
+        self.report.tally.jobs = self.args.jobs.map(usize::from);
+        if !matches!(self.role, RunRole::Collecting) {
+            self.report.estimate_gain(&mut session.client).await;
+        }
+        drop(self.print_id());
+
+        let code = self.report.end();
+        if code == 0 {
+            // The files are done, whether the node knows the route or not.
+            let query = MapCompletedQuery { map: self.work.command.label.clone() };
+            drop(session.client.call(MAP_COMPLETED.call().query(&query)).await);
+        }
+        code
+    }
+
+    /// Whether a signal has only ended this attempt of an agent. The next one takes its tasks over.
+    async fn is_started_again(&self, session: &mut NodeSession) -> bool {
+        let RunRole::Agent(task) = &self.role else { return false };
+        let task = session.client.call(TASK.of(task).query(&NOT_LIVE)).await;
+        !task.is_ok_and(|task| matches!(task.status(), Some(Status::Cancelling | Status::Cancelled)))
+    }
+
+    /// Ends the job before all its commands have ended.
+    async fn stop(&mut self, session: &mut NodeSession) {
+        if self.work.hand_over.has_begun() {
+            self.work.tasks.borrow_mut().extend(self.report.take_back_detached());
+            // The node may have accepted it.
+            drop(session.client.call(CANCEL_BATCH.of(&self.work.batch_name())).await);
+        }
+        self.cancel_tasks(session).await;
+        self.end_record().await;
+    }
+
+    async fn end_record(&mut self) {
+        if let Some(record) = self.record.take() {
+            // The files count, not the list of jobs.
+            drop(record.end(self.report.job_progress(self.names.total().0, 0)).await);
+        }
+    }
+
+    /// Cancels the tasks under way, because nothing waits for them any more.
+    async fn cancel_tasks(&self, session: &mut NodeSession) {
+        let tasks = std::mem::take(&mut *self.work.tasks.borrow_mut());
+        for task in tasks.into_values().chain(self.work.submitter.abandoned().await) {
+            // It may have ended, or the node may be gone.
+            drop(session.client.call(CANCEL.of(&task)).await);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Keeps a `map` that another device has asked for within the paths that the owner of this one has granted. At sandbox
+//! levels 1 and 2 the kernel does that, too.
+
+use std::path::{Path, PathBuf};
+
+/// The files that a `map` may use.
+#[derive(Clone, Debug)]
+pub struct FileGrant {
+    /// The granted paths, without links.
+    pub paths: Vec<PathBuf>,
+    /// The directory with the inputs that came along.
+    pub inputs: PathBuf,
+    /// Whether the granted files may be changed.
+    pub may_write: bool,
+}
+
+/// The place that the existing part of a path leads to; `None` for a link without a target.
+fn reached(path: &Path) -> Option<PathBuf> {
+    path.ancestors().find(|above| above.symlink_metadata().is_ok())?.canonicalize().ok()
+}
+
+impl FileGrant {
+    fn has(&self, path: &Path, further: Option<&PathBuf>) -> Result<(), String> {
+        let is_inside = |real: PathBuf| self.paths.iter().chain(further).any(|granted| real.starts_with(granted));
+        let why = "it leads out of the paths that the device's owner allows";
+        if reached(path).is_some_and(is_inside) { Ok(()) } else { Err(why.to_owned()) }
+    }
+
+    /// Says why a path may not be read.
+    pub fn check_read(&self, path: &Path) -> Result<(), String> {
+        self.has(path, Some(&self.inputs))
+    }
+
+    /// Says why a path may not be written or removed.
+    pub fn check_write(&self, path: &Path) -> Result<(), String> {
+        if !self.may_write {
+            return Err("the device's owner does not let tasks change files (--allow write_files)".to_owned());
+        }
+        self.has(path, None)
+    }
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn no_link_leads_out_of_a_grant() {
+        let top = tempfile::tempdir().unwrap();
+        let at = |path: &str| top.path().canonicalize().unwrap().join(path);
+        ["share/in", "private", "inputs"].iter().for_each(|dir| std::fs::create_dir_all(at(dir)).unwrap());
+        for (link, target) in [("share/out", "../private"), ("share/new", "../private/new"), ("share/near", "in")] {
+            symlink(target, at(link)).unwrap();
+        }
+
+        let grant = FileGrant { paths: vec![at("share")], inputs: at("inputs"), may_write: true };
+        let allows = |path| (grant.check_read(&at(path)).is_ok(), grant.check_write(&at(path)).is_ok());
+        for path in ["share/in", "share/a/b/c", "share/near/a"] {
+            assert_eq!(allows(path), (true, true), "{path}");
+        }
+        for path in ["private", "share/out", "share/out/a/b", "share/new", "share/../private/a", "share-2"] {
+            assert_eq!(allows(path), (false, false), "{path}");
+        }
+        assert_eq!(allows("inputs/a"), (true, false));
+        assert!(FileGrant { may_write: false, ..grant }.check_write(&at("share/in")).is_err());
+    }
+}

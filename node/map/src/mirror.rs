@@ -1,0 +1,64 @@
+//! `--to`: moves the place of a result from the tree of the files into another one.
+
+use crate::layout::real;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The directories whose results go elsewhere.
+#[derive(Clone, Debug)]
+pub struct ResultMirror {
+    /// The directory for the results.
+    pub to: PathBuf,
+    /// Each directory with the one that stands for it.
+    pub pairs: Vec<(PathBuf, PathBuf)>,
+}
+
+impl ResultMirror {
+    /// `to` stands for the one directory of `walked`; it has several under their names, as after `cp -r`. For all other
+    /// results it stands for `here`.
+    pub fn new(here: &Path, to: &Path, walked: &[PathBuf]) -> io::Result<Self> {
+        let to = real(here, to)?;
+        let mut pairs = vec![(here.to_owned(), to.clone()), (to.clone(), to.clone())];
+        for dir in walked {
+            let dir = real(here, dir)?;
+            let name = dir.file_name().filter(|_| walked.len() > 1);
+            let image = name.map_or_else(|| to.clone(), |name| to.join(name));
+            pairs.push((dir, image));
+        }
+        Ok(Self { to, pairs })
+    }
+
+    /// The place of a result that a command for `file` has written to `path`.
+    pub fn target(&self, path: &Path, file: Option<&Path>) -> PathBuf {
+        let beside = file.and_then(Path::parent).map(|dir| (dir, self.to.as_path()));
+        let pairs = self.pairs.iter().map(|(dir, image)| (dir.as_path(), image.as_path()));
+        let deepest = pairs.filter(|(dir, _)| path.starts_with(dir)).max_by_key(|(dir, _)| dir.as_os_str().len());
+        let moved = |(dir, image): (&Path, &Path)| Some(image.iter().chain(path.strip_prefix(dir).ok()?).collect());
+        deepest.or(beside).and_then(moved).unwrap_or_else(|| path.to_owned())
+    }
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_result_keeps_its_path_from_the_walked_directory_or_else_from_here() {
+        for (to, walked, path, expected) in [
+            ("/o", &["m"][..], "/h/m/a/x", "/o/a/x"),
+            ("/o", &["m"], "/h/log", "/o/log"),
+            ("/o", &["m", "n/p"], "/h/n/p/x", "/o/p/x"),
+            ("/o", &[], "/h/m/x", "/o/m/x"),
+            ("/o", &[], "/far/x", "/o/x"),
+            ("/o", &[], "/above", "/above"),
+            ("o", &["."], "/h/o/x", "/h/o/x"),
+            ("o", &["."], "/h/a/x", "/h/o/a/x"),
+            (".", &["m"], "/h/m/a/x", "/h/a/x"),
+        ] {
+            let walked = Vec::from_iter(walked.iter().map(PathBuf::from));
+            let mirror = ResultMirror::new("/h".as_ref(), to.as_ref(), &walked).unwrap();
+            assert_eq!(mirror.target(path.as_ref(), Some("/far/file".as_ref())), Path::new(expected), "{to} {path}");
+        }
+    }
+}
