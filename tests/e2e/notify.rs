@@ -183,7 +183,8 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
     let map = ["map", "grep good {}", "1.txt", "2.txt", "3.txt"];
     map[2..].iter().for_each(|name| write(name, "bad"));
     assert_eq!(run(&map).code, 3);
-    receiver.message("map grep good {} failed");
+    let message = receiver.message("map grep good {} failed");
+    assert_eq!(message["command"], "rc-node map 'grep good {}' 1.txt 2.txt 3.txt");
     map[2..].iter().for_each(|name| write(name, "good"));
     assert_eq!(run(&map).code, 0);
     receiver.message("map grep good {} has succeeded");

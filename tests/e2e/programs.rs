@@ -98,9 +98,14 @@ assert prctl(38, 1, 0, 0, 0) == prctl(22, 2, struct.pack("HP", len(rules), ctype
 os.execv(sys.argv[2], sys.argv[2:])
 "#;
 
+/// The words before a command line that keep its sandbox at or below a level.
+pub fn at_level(level: u8) -> Vec<String> {
+    ["/usr/bin/python3", "-c", AT_LEVEL, &level.to_string()].map(String::from).into()
+}
+
 fn node_at(level: u8, dir: &tempfile::TempDir) -> Option<(u8, Device)> {
     let mut node = device(dir, &format!("level-{level}"), &["--allow", "command,network_access"]);
-    node.prefix = ["/usr/bin/python3", "-c", AT_LEVEL, &level.to_string()].map(String::from).into();
+    node.prefix = at_level(level);
     node.start();
     node.prefix.clear();
 

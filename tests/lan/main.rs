@@ -13,6 +13,7 @@ mod cookbook;
 mod copies;
 mod diagnosis;
 mod discovery;
+mod evening;
 mod examine;
 mod failover;
 mod failure;

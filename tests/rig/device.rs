@@ -152,6 +152,11 @@ impl Device {
         node.wait().expect("it was a child");
     }
 
+    /// Sends a signal, such as `STOP`, to the node.
+    pub fn signal(&self, name: &str) {
+        assert!(crate::signals::send(name, self.node.as_ref().expect("it runs").id()));
+    }
+
     /// Whether the node still runs.
     pub fn is_alive(&mut self) -> bool {
         self.node.as_mut().is_some_and(|node| node.try_wait().expect("a child").is_none())
