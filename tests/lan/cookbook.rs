@@ -39,6 +39,8 @@ struct RecipeSetup {
     part: &'static str,
     /// A line for the user's shell that must succeed before the kill. Its input is the text on the screen.
     before_kill: Option<&'static str>,
+    /// Instead of a kill, the first host is suspended until the others have done the job with this name.
+    asleep_for: &'static str,
     /// Further flags for the first node, which otherwise only downloads, and for the others.
     flags: [&'static str; 2],
     /// A line that runs in the background of the terminal.
@@ -163,6 +165,16 @@ impl RecipeSetup {
         let output = contents(screen).replace("here>", "");
         note(&format!("after {took:.0?}\n$ {}\n{output}", step.command));
         assert_eq!(code, "0", "the exit code of {}", step.command);
+        if step.suspends() {
+            lan.freeze(0);
+            until("the others end the job", PATIENCE, || {
+                let job = lan.devices[1].get(&format!("/v1/batches/{}", self.asleep_for))?;
+                assert_eq!(job["failed"], 0, "{job:#}");
+                if job["completed"] == job["total"] { Ok(()) } else { Err(format!("{job:#}")) }
+            });
+            lan.thaw(0);
+            lan.all_see_all();
+        }
         output
     }
 
@@ -217,7 +229,8 @@ macro_rules! recipes {
             for page in pages {
                 let steps = PageSession::read(page).steps;
                 assert!(steps.len() <= 10, "{page} has {} commands", steps.len());
-                assert_eq!(steps.iter().filter(|step| step.kills()).count(), 1, "{page}: one device is killed");
+                let faults = steps.iter().filter(|step| step.kills() || step.suspends());
+                assert_eq!(faults.count(), 1, "{page}: one device is killed or suspended");
             }
         }
     };
@@ -230,6 +243,13 @@ recipes! {
         varies: Some(r"SPEED .*|\w+ +worker +linux .*")
     }
     photos: "recipe-photos" { part: "magick photos/" }
+    music: "recipe-music" { part: "ffmpeg -v error -i Music/" }
+    overnight: "recipe-overnight" { asleep_for: "films", varies: Some(r"films: .*|\w+ \d+(, \w+ \d+)?$") }
+    nas: "recipe-nas" {
+        asleep_for: "small",
+        flags: ["", "--allow read_files,write_files --allowed-path /home/user/share"],
+        varies: Some(r"^done by .*|^submitted .*")
+    }
     video: "recipe-video" { part: "ffmpeg -v error -i piece" }
     speech: "recipe-speech" { part: "python transcribe.py" }
     project: "recipe-project" { part: "python -m pytest" }

@@ -83,6 +83,9 @@ pub static PAGES: &[ManualPage] = pages! {
     "Cookbook" {
         "cookbook": "the cluster of the recipes, and how they are tested"
         "recipe-photos"
+        "recipe-music"
+        "recipe-overnight"
+        "recipe-nas"
         "recipe-video"
         "recipe-speech"
         "recipe-project"
@@ -95,6 +98,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "tasks": "states, results, how long they are kept"
         "running-commands": "output, exit codes, terminals"
         "files": "inputs and results of commands, a command for each of many files"
+        "map-jobs": "a map that goes on without you, and the files of a NAS"
         "software": "programs and Python packages that go where the task goes"
         "batches-and-flows": "many tasks, every device, tasks that use each other's results"
         "sweeps": "a command for each row of a table, and a table of results"

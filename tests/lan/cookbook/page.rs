@@ -49,6 +49,11 @@ impl PageStep {
         self.command.rsplit_once("# ").is_some_and(|(_, comment)| comment.contains("is killed"))
     }
 
+    /// Whether its comment says that the user's device sleeps afterwards.
+    pub fn suspends(&self) -> bool {
+        self.command.rsplit_once("# ").is_some_and(|(_, comment)| comment.contains("is suspended"))
+    }
+
     /// Writes this output into the page.
     pub fn record(&self, page: &str, output: &str) {
         let path = format!("node/docs/{page}.md");
