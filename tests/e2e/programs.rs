@@ -27,6 +27,7 @@ const AT_EVERY_LEVEL: &[ProgramCase] = &[
     ("python3", include_str!("../programs/psutil.sh")),
     ("timeout", include_str!("../programs/timeout.sh")),
     ("mktemp", include_str!("../programs/mktemp.sh")),
+    ("sh", "ulimit -n 2048; ulimit -n"),
     (
         "make",
         r#"echo 'int puts(const char *); int main() { puts("built"); }' > a.c; echo 'all: a; ./a' > Makefile; make -j2 CC=gcc"#,

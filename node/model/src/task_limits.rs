@@ -22,7 +22,7 @@ pub struct TaskLimits {
     /// Largest file that a process of the task may write. Default: no limit but
     /// [`disk_bytes_max`](Self::disk_bytes_max).
     pub file_bytes_max: u64,
-    /// Open files per process of the task. Default 1024, as most systems have it.
+    /// Open files per process of the task. Default 65,536; a process that needs more than 1,024 raises its soft limit.
     pub open_files_max: u64,
     /// Processes and threads of the task at any one time, on systems that can count them. Default 512: a Java
     /// program or a parallel build has more than a hundred.
@@ -43,7 +43,7 @@ impl Default for TaskLimits {
             output_bytes_max: 64 * 1024,
             memory_bytes_max: None,
             file_bytes_max: u64::MAX,
-            open_files_max: 1024,
+            open_files_max: 65_536,
             processes_max: 512,
             disk_bytes_max: u64::MAX,
             sandbox: SandboxOptions::default(),

@@ -239,7 +239,7 @@ pub struct ProcessLimits {
     pub memory_bytes: Option<u64>,
     /// Largest file it may write, bytes.
     pub file_bytes: Option<u64>,
-    /// Most open files.
+    /// Most open files. The soft limit starts at no more than 1,024.
     pub open_files: Option<u64>,
     /// Stack of the main thread, bytes.
     pub stack_bytes: Option<u64>,

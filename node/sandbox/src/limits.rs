@@ -37,7 +37,7 @@ pub(super) fn confine(
     die_with(parent)?;
     set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
     set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
-    set(libc::RLIMIT_NOFILE as RlimitResource, limits.open_files)?;
+    set_open_files(limits.open_files)?;
     match set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes) {
         // macOS 12 and later compare it with the whole address space, and refuse a limit that is exceeded already.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
@@ -112,6 +112,15 @@ fn die_with(_: libc::pid_t) -> io::Result<()> {
 
 /// Lowers a limit to `wanted`, or to the hard limit if that is lower.
 pub(super) fn set(resource: RlimitResource, wanted: Option<u64>) -> io::Result<()> {
+    set_with_soft_max(resource, wanted, libc::rlim_t::MAX)
+}
+
+/// As in a shell, a program starts with as many files as `select` can watch, and may raise that to `wanted`.
+pub(super) fn set_open_files(wanted: Option<u64>) -> io::Result<()> {
+    set_with_soft_max(libc::RLIMIT_NOFILE as RlimitResource, wanted, 1024)
+}
+
+fn set_with_soft_max(resource: RlimitResource, wanted: Option<u64>, soft_max: libc::rlim_t) -> io::Result<()> {
     let Some(wanted) = wanted else { return Ok(()) };
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: `limit` is a valid rlimit for the call to fill in.
@@ -122,7 +131,7 @@ pub(super) fn set(resource: RlimitResource, wanted: Option<u64>) -> io::Result<(
     #[cfg(target_pointer_width = "32")]
     let wanted = libc::rlim_t::try_from(wanted).unwrap_or(libc::rlim_t::MAX);
     let value = wanted.min(limit.rlim_max);
-    let limit = libc::rlimit { rlim_cur: value, rlim_max: value };
+    let limit = libc::rlimit { rlim_cur: value.min(soft_max), rlim_max: value };
     // SAFETY: `limit` is a valid rlimit that the call only reads.
     if unsafe { libc::setrlimit(resource as _, &limit) } != 0 {
         return Err(io::Error::last_os_error());

@@ -31,7 +31,7 @@ say("no new privileges", call(libc.prctl, 39, 0, 0, 0, 0))
 say("seccomp", call(libc.prctl, 21, 0, 0, 0, 0))
 say("capabilities", sum(libc.prctl(23, n, 0, 0, 0) == 1 and libc.prctl(47, 1, n, 0, 0) == 1 for n in range(41)))
 say("core", resource.getrlimit(resource.RLIMIT_CORE)[0])
-say("open files", resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+say("open files", "%d,%d" % resource.getrlimit(resource.RLIMIT_NOFILE))
 say("mask", oct(os.umask(0)))
 say("work", oct(os.stat(".").st_mode & 0o777))
 say("nice", os.nice(0) >= 10)
@@ -45,9 +45,10 @@ say("leads", os.getpgid(0) == os.getpid())
         assert!(!seen["gid"].split(',').any(|gid| gid == "0"), "{seen:?}");
         assert_eq!((seen["no new privileges"].as_str(), seen["seccomp"].as_str()), ("1", "2"));
         assert_eq!((seen["capabilities"].as_str(), seen["core"].as_str()), ("0", "0"));
+        let files_max = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum.unwrap().min(65_536);
         assert_eq!(
             (seen["open files"].as_str(), seen["mask"].as_str(), seen["work"].as_str()),
-            ("1024", "0o77", "0o700")
+            (format!("1024,{files_max}").as_str(), "0o77", "0o700")
         );
         assert_eq!((seen["nice"].as_str(), seen["leads"].as_str()), ("True", "True"));
         assert_eq!(seen["files"], "0,1,2", "nothing but standard input, output and error is open");

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use rustix::fs::{Mode, OFlags};
 
 use super::super::family::ProcessFamily;
-use super::super::limits::{RlimitResource, lower_priority, set};
+use super::super::limits::{RlimitResource, lower_priority, set, set_open_files};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
 use super::super::{WORK, WindowSize, mounted_at, pty};
@@ -259,7 +259,7 @@ pub(super) fn at(step: LaunchStep) -> impl Fn(io::Error) -> LaunchFailure {
 fn limit(limits: &LaunchLimits) -> io::Result<()> {
     set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
     set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
-    set(libc::RLIMIT_NOFILE as RlimitResource, limits.open_files)?;
+    set_open_files(limits.open_files)?;
     set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes)?;
     set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
     set(libc::RLIMIT_NPROC as RlimitResource, limits.processes)?;
