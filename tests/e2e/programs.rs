@@ -51,6 +51,7 @@ const NOT_AT_LEVEL_1: &[ProgramCase] = &[
     ("python3", "python3 -c 'import os, pty; print(os.isatty(pty.openpty()[1]))'"),
     ("script", "script -qec 'test -t 0 && stty rows 7 cols 9 && stty size' /dev/null"),
     ("ps", "ps -e >list; echo listed"),
+    ("sh", "file=/dev/shm/rc-node-$$; echo a >$file; test -f $file; rm $file; echo removed"),
     ("mktemp", "file=$(mktemp -p /tmp); rm $file; echo removed"),
 ];
 

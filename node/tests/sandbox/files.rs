@@ -144,7 +144,7 @@ async fn shared_memory_and_proc_show_a_command_only_its_own() {
         super::cell::open(owners.path(), 0o666);
         let (outside, other, shared) = (cell.outside.display(), victim.0.id(), owners.path().display());
         assert_eq!(
-            cell.shell("echo own >/dev/shm/left; cat /dev/shm/left /proc/self/comm /proc/$$/comm").await,
+            cell.shell("echo own 1<>/dev/shm/left; cat /dev/shm/left /proc/self/comm /proc/$$/comm").await,
             "own\ncat\nsh\n"
         );
 
@@ -164,5 +164,24 @@ attempt("be spared", lambda: open("/proc/self/oom_score_adj", "w"))
         );
         all_refused(cell.tier, &cell.attack(&script).await, 14);
         assert!(owners.path().exists());
+    }
+}
+
+#[tokio::test]
+async fn signals_interrupt_neither_writing_files_nor_removing_a_tree() {
+    for cell in cells().await {
+        let script = r#"
+here, failed = os.open(".", os.O_RDONLY), [0, 0, 0]
+# Python's handlers lack SA_RESTART.
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.0002, 0.0002)
+for _ in range(3000):
+    failed[0] += libc.close(libc.open(b"a", os.O_WRONLY | os.O_CREAT, 0o600)) != 0
+    failed[1] += libc.linkat(here, b"a", here, b"b", 0) != 0
+    failed[2] += libc.unlinkat(here, b"b", 0) != 0
+signal.setitimer(signal.ITIMER_REAL, 0)
+print("failed:", failed)
+"#;
+        assert_eq!(cell.attack(script).await["failed"], "[0, 0, 0]", "{}", cell.tier.text());
     }
 }

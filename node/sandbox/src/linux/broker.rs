@@ -1,6 +1,7 @@
 //! Opens the files that a program without namespaces needs, but that Landlock cannot grant to it alone.
 //!
-//! The filter holds the program's calls of `open`, `link` and `unlink` until the spawner has looked at their paths:
+//! The filter holds the program's calls of `open` that read a file, and those of `link` and `unlink`, until the spawner has
+//! looked at their paths:
 //!
 //! | path | answer |
 //! |---|---|

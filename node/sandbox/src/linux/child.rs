@@ -183,7 +183,7 @@ impl PreparedLaunch {
     /// Returns whether a broker answers from now on. Without one the program is just as isolated, and can do less.
     fn connect_broker(&self) -> io::Result<bool> {
         let Some(broker) = &self.broker else { return Ok(false) };
-        let Ok(listener) = install_listener() else { return Ok(false) };
+        let Ok(listener) = install_listener(&self.launch) else { return Ok(false) };
         send(&mut broker.try_clone()?, &(), &[listener.as_fd()]).map(|()| true)
     }
 

@@ -12,6 +12,7 @@ use std::os::fd::{FromRawFd, OwnedFd};
 use libc::{c_long, sock_filter};
 
 use super::super::sys::check;
+use super::wire::LaunchMessage;
 use calls::{
     ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES,
     REFUSED_TO_WORKERS, SETRLIMIT, SHARED_MEMORY, SHARED_RESOURCES,
@@ -88,9 +89,12 @@ pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
 /// Installs a filter that holds the [`BROKERED`] and [`SCHEDULING`] calls, and returns the file on which they are
 /// answered. Another filter has to check the architecture.
 ///
+/// Until the broker has received a held call, a signal whose handler lacks `SA_RESTART` makes it fail with `EINTR`; the
+/// kernel has no flag against that. So the filter holds a call only if its arguments leave the broker something to do.
+///
 /// # Errors
 /// A container's manager listens already.
-pub(super) fn install_listener() -> io::Result<OwnedFd> {
+pub(super) fn install_listener(launch: &LaunchMessage) -> io::Result<OwnedFd> {
     let mut out = BpfProgram::default();
     out.load(NUMBER);
     // A later listener would answer in place of this one.
@@ -102,11 +106,19 @@ pub(super) fn install_listener() -> io::Result<OwnedFd> {
     for call in SCHEDULING {
         out.if_equal(*call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
     }
+    let unheld_flags = libc::O_DIRECTORY | libc::O_PATH | if launch.writes_proc { 0 } else { libc::O_WRONLY };
     for (call, arguments) in BROKERED {
         out.if_equal(*call as u32, |out| {
-            if let CallArguments::Open { flags, .. } = arguments {
-                out.load(argument(*flags));
-                out.if_any_bit((libc::O_DIRECTORY | libc::O_PATH) as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+            match arguments {
+                CallArguments::Open { flags, .. } => {
+                    out.load(argument(*flags));
+                    out.if_any_bit(unheld_flags as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+                }
+                CallArguments::Link { from: 1, .. } | CallArguments::Unlink { path: 1 } => {
+                    out.load(argument(0));
+                    out.unless_equal(libc::AT_FDCWD as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+                }
+                _ => {}
             }
             out.answer(libc::SECCOMP_RET_USER_NOTIF);
         });

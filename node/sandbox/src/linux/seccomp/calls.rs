@@ -172,7 +172,7 @@ pub(super) const FILES_ARCH: &[c_long] = &[
 #[cfg(not(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm")))]
 pub(super) const FILES_ARCH: &[c_long] = &[];
 
-/// The positions of the arguments that the broker reads.
+/// The positions of the arguments that the broker reads. A path at position 1 follows the directory in which it starts.
 #[derive(Clone, Copy)]
 pub(in crate::linux) enum CallArguments {
     Open { path: u32, flags: u32 },
