@@ -28,6 +28,10 @@ const AT_EVERY_LEVEL: &[ProgramCase] = &[
     ("timeout", include_str!("../programs/timeout.sh")),
     ("mktemp", include_str!("../programs/mktemp.sh")),
     ("sh", "ulimit -n 2048; ulimit -n"),
+    // It collects the output with `tmpfile`.
+    ("make", "echo 'all: ; echo collected' > Makefile; make -j2 --output-sync"),
+    ("lscpu", "lscpu | grep '^Model name'"),
+    ("python3", r#"python3 -c 'import socket; print(socket.gethostbyname("localhost"))'"#),
     (
         "make",
         r#"echo 'int puts(const char *); int main() { puts("built"); }' > a.c; echo 'all: a; ./a' > Makefile; make -j2 CC=gcc"#,
@@ -51,6 +55,7 @@ const NOT_AT_LEVEL_1: &[ProgramCase] = &[
     ("python3", "python3 -c 'import os, pty; print(os.isatty(pty.openpty()[1]))'"),
     ("script", "script -qec 'test -t 0 && stty rows 7 cols 9 && stty size' /dev/null"),
     ("ps", "ps -e >list; echo listed"),
+    ("mktemp", "file=$(mktemp -p /var/tmp); rm $file; echo removed"),
     ("sh", "file=/dev/shm/rc-node-$$; echo a >$file; test -f $file; rm $file; echo removed"),
     ("mktemp", "file=$(mktemp -p /tmp); rm $file; echo removed"),
 ];

@@ -127,6 +127,8 @@ attempt("signals to its own", signals)
             )
             .await;
         assert!(seen.values().all(|what| what == "done"), "{} {seen:?}", cell.tier.text());
+        let own = r#"[ "$(getent passwd | cut -d: -f6)" = "$HOME" ] && getent hosts "$(uname -n)" | wc -l"#;
+        assert_eq!(cell.shell(own).await, "1\n", "{}", cell.tier.text());
         if cell.tier == SandboxTier::Namespaces {
             let text = cell.shell("pwd; echo $HOME; echo x >y; cp /task/y /tmp/z; cat $TMPDIR/z; hostname 2>/dev/null || cat /proc/sys/kernel/hostname; ls /").await;
             assert!(text.starts_with("/rc-node/task\n/rc-node/home\nx\nrc-node\n"), "{text}");

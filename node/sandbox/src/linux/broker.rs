@@ -6,8 +6,10 @@
 //! | path | answer |
 //! |---|---|
 //! | `/dev/shm/NAME` | the file of that name in the program's temporary directory |
+//! | `/tmp` with `O_TMPFILE`, as in `tmpfile` | a file without a name in that directory |
 //! | in `/proc`, about the system or one of the program's processes | that file |
-//! | in `/etc` and not granted | it does not exist, as with namespaces: programs give up on settings that are refused |
+//! | accounts and host names in `/etc` | generated ones, as with namespaces |
+//! | elsewhere in `/etc` and not granted | it does not exist, as with namespaces: programs give up on settings that are refused |
 //! | any other | the call goes on, and Landlock decides |
 //!
 //! A program gains nothing by changing a path meanwhile, because the spawner acts on its own copy.
@@ -21,13 +23,14 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, Mode, OFlags, linkat, open, openat, unlinkat};
+use rustix::fs::{AtFlags, MemfdFlags, Mode, OFlags, linkat, memfd_create, open, openat, unlinkat};
 use rustix::io::Errno;
 
 use super::super::TASK_DIRS;
 use super::super::family::ProcessFamily;
 use super::child::{LaunchSite, PreparedLaunch};
 use super::shm::SHM_DIR;
+use super::view::{ACCOUNTS, generated_settings};
 use super::wire::receive;
 use listener::{CallListener, CallReply, HeldCall};
 
@@ -54,7 +57,11 @@ const SYSTEM_FILES: [&str; 16] = [
 const PROCESS_FILES: [&str; 12] =
     ["auxv", "cmdline", "comm", "environ", "io", "limits", "maps", "smaps", "smaps_rollup", "stat", "statm", "status"];
 /// Hidden settings that read as empty, because their programs have seen that they exist.
-const EMPTY_SETTINGS: [&str; 1] = ["/etc/gitconfig"];
+const EMPTY_SETTINGS: [(&str, &str); 3] = [
+    ("/etc/gitconfig", ""),
+    ("/etc/maven/settings.xml", "<settings/>"),
+    ("/etc/maven/toolchains.xml", "<toolchains/>"),
+];
 /// The spawner follows no link of a program, and waits for none of its pipes and leases.
 const SAFE_FLAGS: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
@@ -64,6 +71,8 @@ pub(super) struct CallBroker {
     family: ProcessFamily,
     tmp: Result<OwnedFd, Errno>,
     granted: Vec<PathBuf>,
+    /// The paths and texts of files that stand in for hidden ones.
+    settings: Vec<(&'static str, String)>,
 }
 
 enum CallSource {
@@ -82,7 +91,16 @@ impl CallBroker {
         let (mut granted, write) = start.granted(site);
         granted.extend(write);
         granted.push(super::root::path_of(&start.launch.work).to_owned());
-        Self { source: CallSource::Awaited(socket), family: ProcessFamily::of(leader), tmp, granted }
+        granted.retain(|path| !ACCOUNTS.iter().any(|accounts| path == Path::new(accounts)));
+
+        // Java and OpenSSH take the home directory from the account.
+        let home = start.launch.env.iter().find_map(|variable| variable.strip_prefix(b"HOME="));
+        let home = String::from_utf8_lossy(home.unwrap_or(b"/"));
+        let system = rustix::system::uname();
+        let mut settings =
+            generated_settings(site.user, &home, &system.nodename().to_string_lossy(), start.launch.network);
+        settings.extend(EMPTY_SETTINGS.map(|(path, text)| (path, text.to_owned())));
+        Self { source: CallSource::Awaited(socket), family: ProcessFamily::of(leader), tmp, granted, settings }
     }
 
     /// Handles what has made it readable. Fails if the program has no listener.
@@ -113,11 +131,16 @@ impl CallBroker {
         if path.split('/').any(|part| part == "..") {
             return None;
         }
-        if let Some(name) = self.shm_name(path) {
+        let is_unnamed = flags.contains(OFlags::TMPFILE) && path == "/tmp";
+        if let Some(name) = if is_unnamed { Some(".") } else { self.shm_name(path) } {
             return Some(openat(self.tmp.as_ref().ok()?, name, flags | SAFE_FLAGS, Mode::RUSR | Mode::WUSR));
         }
 
         let access = flags & OFlags::RWMODE;
+        // `lscpu` starts there. The listing has only the ids of processes, which `stat` tells as well.
+        if path == "/proc" && access == OFlags::RDONLY {
+            return Some(open(path, SAFE_FLAGS, Mode::empty()));
+        }
         if let Some(below) = path.strip_prefix("/proc/") {
             if access == OFlags::RDONLY && SYSTEM_FILES.iter().any(|shown| Path::new(below).starts_with(shown)) {
                 return Some(open(path, SAFE_FLAGS, Mode::empty()));
@@ -125,17 +148,16 @@ impl CallBroker {
             return self.open_of_process(thread, below, access);
         }
 
-        // Debian links settings such as `/usr/lib/ssl/openssl.cnf` into `/etc`.
-        let is_setting = (path.starts_with("/etc/") && !self.is_granted(path.as_ref()))
-            || (path.starts_with("/usr/") && std::fs::read_link(path).is_ok_and(|target| target.starts_with("/etc")));
-        let is_hidden = is_setting && access == OFlags::RDONLY && !self.is_granted(&std::fs::canonicalize(path).ok()?);
-        is_hidden.then(|| {
-            if EMPTY_SETTINGS.contains(&path) {
-                open("/dev/null", SAFE_FLAGS, Mode::empty())
-            } else {
-                Err(Errno::NOENT)
-            }
-        })
+        let may_be_setting =
+            path.starts_with("/usr/") || (path.starts_with("/etc/") && !self.is_granted(path.as_ref()));
+        if !may_be_setting || access != OFlags::RDONLY {
+            return None;
+        }
+
+        // Debian links settings such as `/usr/lib/ssl/openssl.cnf` and `/usr/share/maven/conf` into `/etc`.
+        let real = real_path(path).filter(|real| path.starts_with("/etc/") || real.starts_with("/etc"))?;
+        let stand_in = self.settings.iter().find(|(name, _)| *name == path || real == Path::new(name));
+        (!self.is_granted(&real)).then(|| file_with(&stand_in.ok_or(Errno::NOENT)?.1))
     }
 
     /// Opens a path below `/proc`, if that describes one of the program's processes or threads.
@@ -175,6 +197,17 @@ impl AsRawFd for CallBroker {
             CallSource::Ready(listener) => listener.as_raw_fd(),
         }
     }
+}
+
+/// Unlike `canonicalize`, this takes no system call for each part of the path.
+fn real_path(path: &str) -> Option<PathBuf> {
+    let file = open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
+    std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()
+}
+
+fn file_with(text: &str) -> Result<OwnedFd, Errno> {
+    let file = memfd_create("setting", MemfdFlags::CLOEXEC)?;
+    rustix::io::pwrite(&file, text.as_bytes(), 0).map(|_| file)
 }
 
 fn process_of(thread: u32) -> Option<u32> {

@@ -95,8 +95,15 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     } else if !granted.iter().any(|(seen, _)| seen.starts_with("/tmp")) {
         std::os::unix::fs::symlink(&tmp, staged("/tmp"))?;
     }
+    if !granted.iter().any(|(seen, _)| seen.starts_with("/var/tmp")) {
+        make_dir(&staged("/var"))?;
+        std::os::unix::fs::symlink(&tmp, staged("/var/tmp"))?;
+    }
+
     make_dir(&staged("/etc"))?;
-    write_settings(site.user, &home, launch.network)?;
+    for (path, text) in view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network) {
+        fs::File::create_new(staged(path))?.write_all(text.as_bytes())?;
+    }
     for (path, piece) in &site.view.pieces {
         show(path, piece)?;
     }
@@ -106,19 +113,6 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
         make_mount_point(&target, fs::metadata(&source)?.is_dir())?;
         bind(OsStr::new(&source), &target, libc::MS_REC)?;
-    }
-    Ok(())
-}
-
-/// Writes the files of `/etc` that describe the program's user and its loopback.
-fn write_settings(user: TaskUser, home: &str, network: bool) -> io::Result<()> {
-    let write = |path: &str, text: &str| fs::File::create_new(staged(path))?.write_all(text.as_bytes());
-    let TaskUser { uid, gid } = user.within_namespace();
-    write("/etc/passwd", &format!("task:x:{uid}:{gid}:task:{home}:/bin/sh\n"))?;
-    write("/etc/group", &format!("task:x:{gid}:\n"))?;
-    if !network {
-        write("/etc/hosts", &format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {HOST_NAME}\n"))?;
-        write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")?;
     }
     Ok(())
 }

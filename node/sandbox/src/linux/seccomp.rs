@@ -112,6 +112,8 @@ pub(super) fn install_listener(launch: &LaunchMessage) -> io::Result<OwnedFd> {
             match arguments {
                 CallArguments::Open { flags, .. } => {
                     out.load(argument(*flags));
+                    let unnamed = libc::O_TMPFILE & !libc::O_DIRECTORY;
+                    out.if_any_bit(unnamed as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
                     out.if_any_bit(unheld_flags as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
                 }
                 CallArguments::Link { from: 1, .. } | CallArguments::Unlink { path: 1 } => {

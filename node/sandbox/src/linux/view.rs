@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::super::user::TaskUser;
 use super::stamp::PathStamp;
 
 /// Programs and libraries of common distributions. Read-only.
@@ -26,8 +27,8 @@ pub(super) const SYSTEM: [&str; 11] = [
 pub(super) const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
 
 /// Files below `/etc` that programs need to find their libraries, each other and their settings. `*` stands for any
-/// ending. None of them holds credentials, unlike `gitconfig`, `maven`, `npmrc`, `php` and `pip.conf`.
-const ETC: [&str; 29] = [
+/// ending. None of them holds credentials, unlike `gitconfig`, `maven/settings.xml`, `npmrc`, `php` and `pip.conf`.
+const ETC: [&str; 31] = [
     "ImageMagick-*",
     "R",
     "alternatives",
@@ -44,6 +45,8 @@ const ETC: [&str; 29] = [
     "localtime",
     "magic",
     "matplotlibrc",
+    "maven/logging",
+    "maven/m2.conf",
     "mime.types",
     "mono",
     "os-release",
@@ -63,7 +66,7 @@ const ETC_NETWORK: [&str; 7] = ["resolv.conf", "hosts", "nsswitch.conf", "host.c
 /// Files that packages generate when they are installed, and the description of the CPUs.
 const GENERATED: [&str; 4] =
     ["/var/cache/fontconfig", "/var/lib/texmf", "/var/lib/ghostscript", "/sys/devices/system/cpu"];
-/// Account names. Programs with their own file system see generated ones instead.
+/// Account names. Programs with their own file system or a broker see [`generated_settings`] instead.
 pub(super) const ACCOUNTS: [&str; 2] = ["/etc/passwd", "/etc/group"];
 
 /// A part of the device that programs see at the same path.
@@ -101,6 +104,19 @@ impl SystemView {
     pub(super) fn is_current(&self) -> bool {
         self.directories.as_ref().is_some_and(|stamps| stamps.iter().all(PathStamp::holds))
     }
+}
+
+/// The paths and texts of the files in `/etc` that describe a program's user and, without the network, its host.
+pub(super) fn generated_settings(user: TaskUser, home: &str, host: &str, network: bool) -> Vec<(&'static str, String)> {
+    let TaskUser { uid, gid } = user;
+    let [passwd, group] = ACCOUNTS;
+    let mut files =
+        vec![(passwd, format!("task:x:{uid}:{gid}:task:{home}:/bin/sh\n")), (group, format!("task:x:{gid}:\n"))];
+    if !network {
+        files.push(("/etc/hosts", format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {host}\n")));
+        files.push(("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n".to_owned()));
+    }
+    files
 }
 
 fn piece(path: &Path) -> Option<VisiblePath> {

@@ -100,11 +100,20 @@ fn read_call(held: &libc::seccomp_notif) -> Option<HeldCall> {
     let (_, arguments) = BROKERED.iter().find(|(call, _)| *call == number)?;
     Some(match *arguments {
         CallArguments::Open { path, flags } => {
-            HeldCall::Open(text(path)?, OFlags::from_bits_retain(value(flags) as u32))
+            let dir = if path == 1 { value(0) as RawFd } else { libc::AT_FDCWD };
+            HeldCall::Open(with_directory(held.pid, dir, text(path)?)?, OFlags::from_bits_retain(value(flags) as u32))
         }
         CallArguments::Link { from, to } => HeldCall::Link(text(from)?, text(to)?),
         CallArguments::Unlink { path } => HeldCall::Unlink(text(path)?),
     })
+}
+
+/// Puts the path of the open directory `dir` before a path that starts there.
+fn with_directory(thread: u32, dir: RawFd, path: String) -> Option<String> {
+    if dir == libc::AT_FDCWD {
+        return Some(path);
+    }
+    std::fs::read_link(format!("/proc/{thread}/fd/{dir}")).ok()?.join(path).into_os_string().into_string().ok()
 }
 
 fn read_path(thread: u32, address: u64) -> Option<String> {
