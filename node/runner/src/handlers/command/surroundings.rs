@@ -31,7 +31,16 @@ const OFFLINE_WORDS: [&str; 7] = [
 ];
 const OFFLINE: &str = "the sandbox has no network without --allow-network";
 
-const LEVEL_1_WORDS: [&str; 8] = [
+const TRACING_WORDS: [&str; 3] = ["PTRACE_TRACEME", "ptrace: ", "under ptrace"];
+const TRACING: &str = "the sandbox lets no debugger trace a process, and no flag allows that; \
+    AddressSanitizer works with --env ASAN_OPTIONS=detect_leaks=0";
+
+/// PHP loads its extensions as `/etc/php` says.
+const PHP_WORDS: [&str; 3] = ["Call to undefined function", "Uncaught Error: Class", "could not find driver"];
+const PHP: &str = "the sandbox may be the cause: it hides PHP's settings, which may hold passwords, \
+    unless the device's node runs with --software /etc/php";
+
+const LEVEL_1_WORDS: [&str; 10] = [
     "Permission denied",
     "Operation not permitted",
     "EACCES",
@@ -40,14 +49,21 @@ const LEVEL_1_WORDS: [&str; 8] = [
     // From `ps`, which cannot list `/proc`.
     "mount -t proc",
     "fatal library error",
-    "Interrupted system call",
+    // GnuPG, R and Node.js get no socket.
+    "connect to the agent",
+    "creation of server socket failed",
+    "uv_interface_addresses",
 ];
 const LEVEL_1: &str = "the sandbox may be the cause: at level 1, TCP and UDP need --allow-network, the device's files \
-    --allowed-path, and Unix sockets, terminals, `ps` and /tmp need level 2; \
+    --allowed-path, and Unix sockets, System V IPC, terminals, `ps`, /tmp and /dev/shm need level 2; \
     `rc-node doctor` on the device says how to get that";
 
+const INTERRUPTED_WORDS: [&str; 2] = ["Interrupted system call", "EINTR"];
+const INTERRUPTED: &str = "the sandbox may be the cause: at level 1, a signal can interrupt the opening or removal of a \
+    file, which level 2 avoids; `rc-node doctor` on the device says how to get that";
+
 const LEVEL_2_WORDS: [&str; 4] = ["Read-only file system", "EROFS", "Operation not permitted", "EPERM"];
-const LEVEL_2: &str = "the sandbox may be the cause: it allows no tracing, mounts or changes to --data, and writing to \
+const LEVEL_2: &str = "the sandbox may be the cause: it allows no mounts or changes to --data, and writing to \
     the device's files needs --allowed-path and --required-permissions write_files";
 
 /// Whether a command, or a program in it, has ended because the CPU is too old for it.
@@ -64,6 +80,9 @@ pub(super) fn sandbox_hint(tier: SandboxTier, has_network: bool, output: &str) -
     match tier {
         SandboxTier::Limits => None,
         _ if !has_network && ends_with_any(output, &OFFLINE_WORDS) => Some(OFFLINE),
+        _ if ends_with_any(output, &TRACING_WORDS) => Some(TRACING),
+        _ if ends_with_any(output, &PHP_WORDS) => Some(PHP),
+        SandboxTier::Filters if ends_with_any(output, &INTERRUPTED_WORDS) => Some(INTERRUPTED),
         SandboxTier::Filters => ends_with_any(output, &LEVEL_1_WORDS).then_some(LEVEL_1),
         SandboxTier::Namespaces => ends_with_any(output, &LEVEL_2_WORDS).then_some(LEVEL_2),
     }
@@ -100,6 +119,22 @@ mod tests {
             (SandboxTier::Namespaces, false, "mkdir: /a: Read-only file system", Some(LEVEL_2)),
             (SandboxTier::Namespaces, false, "sh: ./a: Permission denied", None),
             (SandboxTier::Filters, false, "sh: /tmp/a: Permission denied", Some(LEVEL_1)),
+            (SandboxTier::Filters, false, "gpg: can't connect to the agent: General error", Some(LEVEL_1)),
+            (SandboxTier::Filters, false, "open: Interrupted system call", Some(INTERRUPTED)),
+            (SandboxTier::Namespaces, false, "read: Interrupted system call", None),
+            (
+                SandboxTier::Filters,
+                false,
+                "strace: ptrace(PTRACE_TRACEME, ...): Operation not permitted",
+                Some(TRACING),
+            ),
+            (
+                SandboxTier::Namespaces,
+                false,
+                "==8==HINT: LeakSanitizer does not work under ptrace (strace",
+                Some(TRACING),
+            ),
+            (SandboxTier::Namespaces, false, "Uncaught Error: Call to undefined function ctype_digit()", Some(PHP)),
             (SandboxTier::Limits, false, "sh: /tmp/a: Permission denied", None),
         ] {
             assert_eq!(sandbox_hint(tier, has_network, stderr), expected, "{stderr}");
