@@ -136,8 +136,15 @@ class WindowsTest(unittest.TestCase):
         self.assertTrue(said.stdout == bytes(range(256)) * 4000, said.stderr)
 
     def test_a_command_has_a_low_priority(self) -> None:
-        said = self.python("from ctypes import *; print(hex(windll.kernel32.GetPriorityClass(c_void_p(-1))))")
-        self.assertEqual(said.stdout.strip(), b"0x4000", said)
+        """Wine ignores the priority among the flags of a new process, but can print the call."""
+        only_this_call = ["/f", "/v", "RelayInclude", "/d", "KERNEL32.CreateProcessW"]
+        subprocess.run(["wine", "reg", "add", r"HKCU\Software\Wine\Debug", *only_this_call], input=b"", check=True)
+
+        alone = Device("alone", program, is_windows=True)
+        said = alone.say("exec", "--", "cmd", "/c", "echo low", env={**os.environ, "WINEDEBUG": "-all,+relay"})
+        call = next(line for line in said.stderr.split(b"\n") if b"Call " in line and b"echo low" in line)
+        flags, below_normal = int(call.split(b",")[-5], 16), 0x4000
+        self.assertTrue(said.returncode == 0 and flags & below_normal, said)
 
     def test_the_launcher_of_python_looks_among_the_runtimes_of_the_user(self) -> None:
         # The `install_dir` of Python's install manager.
