@@ -103,7 +103,8 @@ async fn collect(place: &NodePaths, session: &mut NodeSession, mut stored: Store
     command.sent_settings = Some(stored.header.settings.clone());
     // They were shown when the job began.
     command.differences.clear();
-    let (work, report) = super::prepare(place, command, &args, stored.id).await?;
+    let (work, mut report) = super::prepare(place, command, &args, stored.id).await?;
+    report.is_collecting = true;
 
     let (commands, files) = stored.commands().map_err(unread)?;
     let (names, sender) = NameSource::of_sent(files);

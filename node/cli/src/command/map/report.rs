@@ -71,6 +71,8 @@ pub(super) struct MapReport {
     listed: Vec<ListedCommand>,
     left_running: Vec<ListedCommand>,
     devices: BTreeMap<String, u32>,
+    /// The time of this run is not that of its commands.
+    pub(super) is_collecting: bool,
     /// The progress of the detached commands, which `attach` shows while it waits for them.
     pub(super) job_bar: Option<String>,
     /// A copy of the standard output, for a later attempt of an agent.
@@ -102,6 +104,7 @@ impl MapReport {
             listed: Vec::new(),
             left_running: Vec::new(),
             devices: BTreeMap::new(),
+            is_collecting: false,
             job_bar: None,
             copy: None,
         }
@@ -336,8 +339,11 @@ impl MapReport {
         self.notices.end(&self.progress);
         let seconds = self.began.elapsed();
         let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
-        let mut text = format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds));
-        if self.completed > 1 {
+        let mut text = match self.is_collecting {
+            true => format!("rc-node: the results of {} are written", files(self.completed)),
+            false => format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds)),
+        };
+        if self.completed > 1 && !self.is_collecting {
             text.push_str(&format!(" ({})", pace(self.completed, seconds.as_secs_f64())));
         }
         if self.skipped > 0 {
