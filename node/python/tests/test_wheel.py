@@ -23,7 +23,8 @@ while [ "$1" != --manifest-path ]; do shift; done
 sed "s|PACKAGE|$(cargo pkgid --manifest-path "$2")|" {message}
 """
 SCRIPT = """
-import rc_node, retire_cluster
+import importlib.util, rc_node, retire_cluster
+assert importlib.util.find_spec("snakemake_executor_plugin_rc_node")
 with rc_node.Client() as client:
     print(rc_node.program(), client.run(["echo", "from a script"]).text)
 """
