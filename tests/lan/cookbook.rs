@@ -192,7 +192,8 @@ impl RecipeSetup {
 
         screen.tmux(&["resize-window", "-x", "120"]);
         let background = self.background.map(|line| format!("{line} & ")).unwrap_or_default();
-        screen.enter(&format!("cd job; {background}PROMPT_COMMAND='echo $? >{EXIT_CODE}'"));
+        // `inputs` may install programs for the user.
+        screen.enter(&format!("cd job; PATH=~/.local/bin:$PATH; {background}PROMPT_COMMAND='echo $? >{EXIT_CODE}'"));
         let mut differing = Vec::new();
         for step in &session.steps {
             let output = self.enter(&mut lan, &screen, step);
@@ -271,4 +272,5 @@ recipes! {
         flags: ["--forward llm", "--allow serve"],
         varies: Some("ready on .*")
     }
+    snakemake: "recipe-snakemake" { part: "magick photos/" }
 }

@@ -93,6 +93,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "recipe-training"
         "recipe-backup"
         "recipe-model"
+        "recipe-snakemake"
     }
     "Concepts" {
         "tasks": "states, results, how long they are kept"
