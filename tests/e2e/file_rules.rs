@@ -379,14 +379,16 @@ fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
         for (name, then, left) in [("removed", "rm {}", ""), ("edited", "sed -i s/^/x/ {}", "x1")] {
             let map = format!("rc-node map --resume --delete 'cat {{}} >> all; {then}' a");
             let mut cut_short = 0;
-            for nth in 1..=10 {
-                let cd = format!("mkdir -p {name}{nth}; cd {name}{nth}");
-                let kill = format!("strace -f -o /dev/null -e inject=fsync:signal=KILL:when={nth}");
+            // The result is closed right after it has grown.
+            let calls = [("-e inject=fsync", 10), ("-P $PWD/all -e inject=close", 3)];
+            for (at, nth) in (0..2).flat_map(|at| (1..=calls[at].1).map(move |nth| (at, nth))) {
+                let cd = format!("mkdir -p {name}{at}-{nth}; cd {name}{at}-{nth}");
+                let kill = format!("strace -f -o /dev/null {}:signal=KILL:when={nth}", calls[at].0);
                 let state =
                     place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map} || true; cat all a | xargs"));
                 cut_short += usize::from(state.trim() == "0 1 1");
                 let state = place.ok(&format!("{cd}; {map}; cat all a | xargs"));
-                assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{nth}");
+                assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{at}-{nth}");
             }
             assert!(cut_short > 0, "no kill came between the two changes");
         }

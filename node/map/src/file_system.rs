@@ -49,9 +49,12 @@ pub fn file_name(bytes: Vec<u8>) -> OsString {
 
 /// The hash that a file has as a blob.
 pub fn hash_of(path: &Path) -> io::Result<String> {
-    let mut hasher = blake3::Hasher::new();
-    let (mut file, mut part) = (File::open(path)?, vec![0; 256 * 1024]);
-    while let length @ 1.. = file.read(&mut part)? {
+    hash_of_content(File::open(path)?)
+}
+
+pub(crate) fn hash_of_content(mut content: impl Read) -> io::Result<String> {
+    let (mut hasher, mut part) = (blake3::Hasher::new(), vec![0; 256 * 1024]);
+    while let length @ 1.. = content.read(&mut part)? {
         hasher.update(&part[..length]);
     }
     Ok(hasher.finalize().to_hex().to_string())

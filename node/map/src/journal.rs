@@ -191,17 +191,8 @@ impl MapJournal {
                 }
             }
             None if let Ok(addition) = serde_json::from_slice::<SharedResultAddition>(line) => {
-                let FileVersion { path, stamp, content } = &addition.to;
-                let path = self.full(path);
-                let file = addition.by.first().map(|member| member.file).unwrap_or_default();
-                // A power cut may have taken it back.
-                if ShortHash::stamp_at(&path) == Some(*stamp) {
-                    self.results.insert(
-                        ShortHash::of_path(&path),
-                        ResultOwner { file, number: 0, stamp: *stamp, content: *content },
-                    );
-                    self.additions.push(addition);
-                }
+                self.additions.retain(|earlier| !addition.replaces(earlier));
+                self.additions.push(addition);
             }
             None if line == OLD_ANEW => self.old.clear(),
             None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
@@ -209,6 +200,16 @@ impl MapJournal {
             }
             None => self.old.extend(ShortHash::of_hex(line)),
         })?;
+        for addition in std::mem::take(&mut self.additions) {
+            let path = self.full(&addition.to.path);
+            if let Some(stamp) = ShortHash::stamp_at(&path).filter(|_| addition.is_in(&path)) {
+                let file = addition.by.first().map(|member| member.file).unwrap_or_default();
+                let owner = ResultOwner { file, number: 0, stamp, content: addition.to.content };
+                self.results.insert(ShortHash::of_path(&path), owner);
+                self.additions.push(addition);
+            }
+        }
+
         // Only now is it known which files are results.
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
@@ -437,7 +438,14 @@ impl MapJournal {
 
     /// Notes that the command for these files has added to a result, so that it does not do so twice.
     pub fn note_addition(&mut self, by: &[GroupMember], to: FileVersion) -> Result<(), MapError> {
-        self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to }))
+        self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to, span: None }))
+    }
+
+    /// The same before a blob of this length is appended, so that no kill can come between the two.
+    pub fn announce_append(&mut self, by: &[GroupMember], path: &Path, blob: &str, bytes: u64) -> Result<(), MapError> {
+        let to = FileVersion::new(&self.here, path, ShortHash::default(), blob);
+        let start = path.metadata().map_or(0, |metadata| metadata.len());
+        self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to, span: Some(start..start + bytes) }))
     }
 
     /// The number of these files for which an interrupted run has added to this result.

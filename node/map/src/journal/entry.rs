@@ -1,11 +1,13 @@
 //! The lines of a journal.
 
-use crate::file_system::path_bytes;
+use crate::file_system::{hash_of_content, path_bytes};
 use rc_node_base::file_details::BytePath;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsStr;
-use std::fs::Metadata;
+use std::fs::{File, Metadata};
+use std::io::{Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -155,6 +157,28 @@ pub(super) struct SharedResultAddition {
     /// The command's files, as they were before it.
     pub(super) by: Vec<GroupMember>,
     pub(super) to: FileVersion,
+    /// For `>>`, the line comes first, and this is the place that the content of `to` is about to get.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) span: Option<Range<u64>>,
+}
+
+impl SharedResultAddition {
+    /// Whether this later addition shows that an announced one was never made.
+    pub(super) fn replaces(&self, earlier: &Self) -> bool {
+        let spans = self.span.as_ref().zip(earlier.span.as_ref());
+        self.to.path == earlier.to.path && spans.is_some_and(|(own, other)| own.start < other.end)
+    }
+
+    /// Whether the file has the addition. A power cut may have taken it back.
+    pub(super) fn is_in(&self, path: &Path) -> bool {
+        let Some(span) = &self.span else { return ShortHash::stamp_at(path) == Some(self.to.stamp) };
+        let hash = || {
+            let mut file = File::open(path)?;
+            file.seek(SeekFrom::Start(span.start))?;
+            hash_of_content(file.take(span.end.saturating_sub(span.start)))
+        };
+        path.is_file() && hash().is_ok_and(|hash| ShortHash::of_blob(&hash) == self.to.content)
+    }
 }
 
 /// The work of a command on one file, or on a group. A later entry of a file replaces it for that file.

@@ -284,8 +284,9 @@ impl<'a> ResultCommit<'a> {
         }
         let is_ours = owner.is_some_and(|owner| Some(owner.stamp) == now.0);
         let Some(given) = given else {
-            // With `--to`, the result for a changed file takes the place of its earlier one.
-            let is_outdated = is_ours && self.work.command.mirror.is_some();
+            // With `--to`, the result for a changed file takes the place of its earlier one. With `--delete`, the earlier
+            // result is all that is left of another file with this name.
+            let is_outdated = is_ours && self.work.command.mirror.is_some() && !self.work.command.deletes;
             return if is_outdated { ResultDecision::Write(OverwriteBasis::Truncated) } else { unseen };
         };
         match &given.sent {
@@ -450,9 +451,12 @@ impl<'a> ResultCommit<'a> {
                         && self.given_at(&path).is_some()
                         && self.may_use_unnamed_files());
                 let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
-                let adds = matches!(basis, OverwriteBasis::Appended)
-                    || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
+                let appends = matches!(basis, OverwriteBasis::Appended);
+                let adds = appends || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
                 let has_added = adds && self.has_added_before(&path)?;
+                if let Some(bytes) = arrival.content.bytes().filter(|_| appends && !has_added && self.has_succeeded) {
+                    self.work.journal.borrow_mut().announce_append(&self.members, &path, &blob, bytes)?;
+                }
                 if !has_added && let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
@@ -465,7 +469,7 @@ impl<'a> ResultCommit<'a> {
                 }
                 let stamp = ShortHash::stamp_at(&path);
                 let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
-                if let Some(to) = version.clone().filter(|_| adds && self.has_succeeded) {
+                if let Some(to) = version.clone().filter(|_| adds && !appends && self.has_succeeded) {
                     self.work.journal.borrow_mut().note_addition(&self.members, to)?;
                 }
                 self.entry.wrote.extend(version);
