@@ -55,8 +55,19 @@ fn results_inside_the_tree_are_not_taken_for_its_files() {
             assert_eq!(found.trim().replace('\n', " "), expected, "{flags}");
         }
     }
+    place.fails("rc-node map -r in --to nas: cat", "DEVICE:/");
+    assert!(place.run("rc-node map -r in --include txt cat").err.contains("no file"));
     place.fails("rc-node map -r nothing cat", "nothing");
     place.fails("rc-node map -r in --to in/a/x cat", "in/a/x");
+}
+
+#[test]
+fn an_archived_file_survives_a_new_one_of_its_name() {
+    let trio = Trio::start(&["--allow", "command"]);
+    let place = Workplace::new(&trio.nodes[0]);
+    let map = "rc-node map --resume -r inbox --to archive --delete gzip";
+    place.ok(&format!("mkdir inbox; echo first >inbox/a; {map}; echo second >inbox/a; {map}"));
+    assert_eq!(place.ok("ls inbox; cat archive/.rc-node-backup/* archive/a.gz | gunzip"), "first\nsecond\n");
 }
 
 #[test]

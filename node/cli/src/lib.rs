@@ -109,7 +109,7 @@ fn kept_until(fetched_by: &str) -> impl Fn(Arg) -> Arg {
 }
 
 /// `--out` of a command that works on local files.
-const ONLY_THESE: &str = "Fetch only files whose names match, e.g. 'small-*', hidden ones included [default: all but \
+const ONLY_THESE: &str = "Fetch only files whose paths match, e.g. '{.}.xml' or '**/small-*', hidden ones included [default: all but \
     hidden ones]; may be repeated";
 
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.

@@ -86,6 +86,12 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             let mut session = NodeSession::daemon(place).await?;
             let mut output = FormatPrinter::stdout(output.output);
             let done = session.client.call(RETRY_BATCH.of(&id).query(&RetryQuery { cancelled })).await?;
+            // Other batches have no such job.
+            if let Ok(job) = session.client.call(MAP_JOB.of(&done.batch_id)).await
+                && let Some(device) = job.device.filter(|_| done.tasks > 0 && !job.has_agent)
+            {
+                ProgressReporter::stderr().notice(&super::map::where_to_attach(&id, &device));
+            }
             match wait.wait {
                 Some(timeout) if done.refused == 0 => {
                     ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));

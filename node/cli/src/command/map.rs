@@ -32,7 +32,7 @@ use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
 use crate::notices::NoticeKind;
 use crate::session::{NodePaths, NodeSession};
-pub(super) use attach::attach;
+pub(super) use attach::{attach, where_to_attach};
 use journal::MapJournal;
 use names::NameSource;
 use rc_node_map::{journal, layout, presence, template, turns};

@@ -218,7 +218,8 @@ async fn scheduled_map(place: &NodePaths, args: &ScheduleAddArgs) -> Result<Opti
         ));
     }
 
-    let parsed = super::CliArgs::try_parse_from(&args.argv).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let parsed = super::CliArgs::try_parse_from(&args.argv)
+        .map_err(|error| CliError::usage(error.to_string().trim_start_matches("error: ").trim_end(), ""))?;
     let Some(mut verb) = parsed.verb else { return Ok(None) };
     super::software::expand_flags(&mut verb)?;
     super::name_lists::rejoin(place, super::name_lists::of(&mut verb)).await;

@@ -36,6 +36,10 @@ pub(super) async fn job_view(client: &mut ApiClient, id: &str) -> Result<BatchVi
     Ok(client.call(BATCH.of(id).query(&BatchQuery { tasks: Some("none".to_owned()), ..BatchQuery::default() })).await?)
 }
 
+pub(in crate::command) fn where_to_attach(name: &str, device: &str) -> String {
+    format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name))
+}
+
 /// Shows the job until it has ended, and returns the exit code of its `map`.
 pub(in crate::command) async fn attach(
     place: &NodePaths,
@@ -52,6 +56,14 @@ pub(in crate::command) async fn attach(
 
         ProgressReporter::stderr().notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
         let code = collect(place, session, stored).await?;
+        for other in StoredJob::detached(place).iter().filter(|other| other.id != id) {
+            if let Ok(view) = job_view(&mut session.client, &other.id.to_string()).await
+                && view.name.as_ref() == Some(&name)
+            {
+                let text = format!("rc-node: another job of this name has results, too: rc-node attach {}", other.id);
+                ProgressReporter::stderr().notice(&text);
+            }
+        }
         // The commands of a stopped `map` that were never sent are nowhere else in the exit code.
         Ok(if code == 0 && has_other_failures(&job) {
             report_end(session, &job.batch_id, &name).await?.max(1)
@@ -96,7 +108,10 @@ async fn collect(place: &NodePaths, session: &mut NodeSession, mut stored: Store
     let unread = |error: io::Error| CliError::file("read", path.display(), &error);
     let args: MapArgs = serde_json::from_value(stored.header.args.take()).map_err(|error| unread(error.into()))?;
     let here = file_name(stored.header.here.0.clone());
-    std::env::set_current_dir(&here).map_err(|error| CliError::file("enter", here.display(), &error))?;
+    let hint =
+        format!("give the directory this path again; `rc-node batch files {}` saves the results elsewhere", stored.id);
+    std::env::set_current_dir(&here)
+        .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
 
     let mut command = FileCommand::of_map(&args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
@@ -245,8 +260,13 @@ async fn report_end(session: &mut NodeSession, id: &str, name: &str) -> Result<u
 
     let is_here = |peer: &PeerView| peer.me && Some(&peer.name) == job.device.as_ref();
     let peers = session.client.call(PEERS.call()).await?;
-    if let (Some(device), Some(_), false) = (&job.device, &job.progress.detached, peers.iter().any(is_here)) {
-        progress.notice(&format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name)));
+    match job.device.as_ref().filter(|_| job.progress.detached.is_some()) {
+        Some(_) if peers.iter().any(is_here) => {
+            progress
+                .notice("rc-node: another `attach` has taken the results; `map --resume` repeats those that are gone");
+        }
+        Some(device) => progress.notice(&where_to_attach(name, device)),
+        None => {}
     }
     if view.failed > 0 {
         progress.notice(&format!("rc-node: to see what has failed: rc-node batch show {}", shell_word(name)));

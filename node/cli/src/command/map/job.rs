@@ -17,7 +17,7 @@ use super::work::{JobFiles, MapContext};
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output};
 use crate::error::{CliError, ExitKind};
-use crate::files::{OutputFiles, device_path};
+use crate::files::{DevicePath, OutputFiles, device_path};
 use crate::gain::TaskRun;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::progress::ProgressReporter;
@@ -102,6 +102,9 @@ pub(super) fn regular_file(path: &Path) -> Result<Metadata, String> {
         Ok(about) if about.is_file() => Ok(about),
         Ok(about) if about.is_dir() => Err("is a directory; to send it, add --in '{}'".to_owned()),
         Ok(_) => Err("not a regular file".to_owned()),
+        Err(_) if DevicePath::parse(path.as_os_str()).is_some() => {
+            Err("no such file here; name the files of another device on the command line".to_owned())
+        }
         Err(error) => Err(reason(&error)),
     }
 }

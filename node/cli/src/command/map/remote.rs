@@ -8,7 +8,6 @@ use super::template::CommandTemplate;
 use crate::args::{MapArgs, TaskFlags, stored};
 use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
-use crate::command::explain::advice;
 use crate::command::submit::warn_no_fit;
 use crate::command_files::variable;
 use crate::error::{CliError, ExitKind};
@@ -33,6 +32,7 @@ use rc_node_tree::TreeSelection;
 use rc_scheduler::{Status, shell_word};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 /// An agent is started again whenever its device was away, as often as any task can be.
@@ -123,7 +123,7 @@ async fn submit(
     }
 
     let why = NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()).words;
-    let hint = advice(session, &accepted.task_id).await;
+    let hint = "its node has to run, with --allow command,read_files,write_files --allowed-path DIR";
     drop(session.client.call(CANCEL.of(&accepted.task_id)).await);
     Err(CliError::new(ExitKind::ExecOurs, format!("cannot use the files of {device}"), why, hint))
 }
@@ -149,6 +149,19 @@ pub(in crate::command) async fn store(
     })
 }
 
+/// Refuses `nas:` and `nas:photos`, which would be a new directory here.
+fn check_colon(dir: &OsStr) -> Result<(), CliError> {
+    let first = Path::new(dir).iter().next().unwrap_or_default();
+    if first.as_encoded_bytes().contains(&b':') && !Path::new(first).exists() && DevicePath::parse(dir).is_none() {
+        let hint = "write DEVICE:/ and an absolute path, or ./ before the name of a directory here";
+        return Err(CliError::usage(
+            format!("{} is neither a directory here nor one of a device", dir.display()),
+            hint,
+        ));
+    }
+    Ok(())
+}
+
 /// A `map` of the files of another device, before anything is sent.
 pub(in crate::command) struct RemoteMap {
     device: String,
@@ -162,6 +175,7 @@ pub(in crate::command) struct RemoteMap {
 impl RemoteMap {
     /// `None` if the files are those of this device. `typed` is the command line for people.
     pub(in crate::command) fn of(args: &MapArgs, typed: &str) -> Result<Option<Self>, CliError> {
+        args.recursive.iter().chain(&args.to).try_for_each(|dir| check_colon(dir))?;
         let files = args.names.iter().filter(|_| args.max_replace_args != Some(0));
         let mut all = args.recursive.iter().chain(files).chain(&args.to);
         let Some(first) = all.find_map(|name| DevicePath::parse(name)) else { return Ok(None) };
@@ -189,6 +203,12 @@ impl RemoteMap {
                 "name them: DEVICE:/path",
             ));
         }
+        if args.each.files.stdin.as_ref().is_some_and(|file| file == "-") {
+            return Err(CliError::usage(
+                format!("{} cannot read the input of this program", first.device),
+                "save it in a file first",
+            ));
+        }
         if !args.each.files.secrets.is_empty() || !args.each.files.caches.is_empty() {
             let what = format!("the files of {} cannot go to commands with --secret or --cache", first.device);
             return Err(CliError::usage(what, format!("run this map on {} itself", first.device)));
@@ -203,7 +223,7 @@ impl RemoteMap {
     fn take_inputs(&mut self) -> Result<(), CliError> {
         let flags = &mut self.args.each.files;
         flags.env = flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
-        let is_common = |text: &mut std::ffi::OsString| {
+        let is_common = |text: &mut OsString| {
             text.to_str().is_none_or(|text| !DataEntry::is_url(text) && (!is_in(text) || Path::new(text).exists()))
         };
         let mut inputs: Vec<_> = flags.ins.extract_if(.., is_common).map(|text| (InputFlag::In, text)).collect();

@@ -442,6 +442,11 @@ impl<'a> MapRun<'a> {
         if !matches!(self.role, RunRole::Collecting) {
             self.report.estimate_gain(&mut session.client).await;
         }
+        if self.names.total().0 == 0 && !self.args.include.is_empty() {
+            let text =
+                "no file matches --include; a pattern is a name such as '*.jpg', or a path from the directory of -r";
+            self.report.notice((NoticeKind::Differs, text.to_owned()));
+        }
         drop(self.print_id());
 
         let code = self.report.end();

@@ -45,6 +45,7 @@ fn both_forms_are_read() {
         }],
         has_inline_outputs: false,
         skips_unchanged: false,
+        agent: None,
         data: Vec::new(),
         input_trees: Vec::new(),
         input_archive: None,
