@@ -277,7 +277,8 @@ export function batch(body, query, signal) {
     if (isMap) fill(picture, shares(await get(`/v1/maps/${id}`, signal), found.name ?? id))
     fill(
       choices,
-      (!isMap || found.tasks) && heading("h2", t("Results"), found.failed > 0 && [choice("all", t("all")), choice("failed", t("failed"))]),
+      (!isMap || found.tasks) &&
+        heading("h2", t("Results"), found.failed > 0 && [choice("all", t("all")), choice("failed", t("failed"))]),
     )
     if (found.kind === "flow" && found.total <= BOXES_MAX)
       fill(picture, graph((await get(`/v1/flows/${id}`, signal)).tasks))
