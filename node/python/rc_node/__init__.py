@@ -12,6 +12,7 @@ and ``Executor`` runs functions on other devices.
 
 from typing import TYPE_CHECKING, Any
 
+from ._aio import AsyncClient
 from ._client import Client
 from ._errors import (
     ConnectionLost,
@@ -28,7 +29,6 @@ from ._paths import program
 from ._results import Batch, Completed, CompletedCommand, LogLine, Result, SubmittedBatch, TaskOutcome
 
 if TYPE_CHECKING:
-    from ._aio import AsyncClient
     from ._executor import Executor
     from ._reports import MissingModule, ProcessDied
     from .joblib import parallel_config as parallel_config
@@ -61,10 +61,6 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     # Loading these takes as long as all the rest, which old devices notice.
-    if name == "AsyncClient":
-        from ._aio import AsyncClient
-
-        return AsyncClient
     if name == "Executor":
         from ._executor import Executor
 

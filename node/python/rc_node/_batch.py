@@ -11,11 +11,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from . import _calls, _changes, _command, _notes, _packages, _reports
-from ._errors import ConnectionLost, Error, NoDevice, RequestRefused
+from ._client import iterate
+from ._errors import Error, NoDevice, RequestRefused
 from ._job import PackedJob, PreparedCall
 from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
 from ._results import Json, TaskOutcome
-from ._wire import PAUSE_SECONDS, ReconnectBudget
+from ._wire import finish
 
 if TYPE_CHECKING:
     from ._executor import Executor
@@ -162,10 +163,8 @@ class CallBatch:
             job = executor._packer.pack([call for _, call in self.open.values()], self._limits(), executor._uses_data)
             self._put_back(list(self.open)[job.count :])
             request = self._request(job.payload)
-            call = _calls.submit_to_follow(request)
-            call = replace(call, path=call.path + _calls.query(wait=_QUICK_SECONDS))
             try:
-                outcome = TaskOutcome.read(self._client._call(call, _QUICK_SECONDS))
+                outcome = TaskOutcome.read(finish(self._client._api._submit(request, _QUICK_SECONDS, "follow")))
                 break
             except RequestRefused as error:
                 if error.code != "blob_missing" or tries == 0:
@@ -176,9 +175,9 @@ class CallBatch:
             self.cancel_if_unwanted()
         if not outcome.ended and outcome.raw.get("reason"):
             try:
-                self._client._take(_command.check_device(outcome.task_id))
+                finish(_command.check_device(self._client._api, outcome.task_id))
             except NoDevice:
-                self._client._cancel_quietly(outcome.task_id)
+                finish(self._client._api._cancel_quietly(outcome.task_id))
                 raise
         return outcome, job
 
@@ -206,22 +205,14 @@ class CallBatch:
         return _calls.task("command", payload, **_command.awaited(payload, fields))
 
     def _follow(self, task_id: str) -> None:
-        patience = ReconnectBudget(self._client._wire.address.patience)
-        while True:
-            try:
-                for line in self._client.logs(task_id):
-                    for report in self._reader.add(line):
-                        # The last answer waits for the end of the task, so that the next call finds its process free.
-                        if self._held or len(self.open) == 1 or report[0] not in ("value", "error", "returns"):
-                            self._held.append(report)
-                        else:
-                            self._handle(report, None)
-                            self.cancel_if_unwanted()
-                return
-            except ConnectionLost:
-                if not patience.again():
-                    raise
-                time.sleep(PAUSE_SECONDS)
+        for line in iterate(self._client._api._logs(task_id)):
+            for report in self._reader.add(line):
+                # The last answer waits for the end of the task, so that the next call finds its process free.
+                if self._held or len(self.open) == 1 or report[0] not in ("value", "error", "returns"):
+                    self._held.append(report)
+                else:
+                    self._handle(report, None)
+                    self.cancel_if_unwanted()
 
     # Reading reports.
 

@@ -1,5 +1,4 @@
-"""Commands: the payload from Python values, the steps of a run, and the output from a log. Does no input or output with
-the node; both clients take the steps that ``run`` yields."""
+"""Commands: the payload from Python values, a run from its inputs to its results, and the output from a log."""
 
 from __future__ import annotations
 
@@ -10,17 +9,19 @@ from base64 import b64decode
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
-from operator import methodcaller as step
 from pathlib import Path
-from typing import Any, Callable, Union
+from typing import TYPE_CHECKING, Any, Callable, Union
 
 from . import _calls, _inputs
 from ._errors import Error, NoDevice, RequestRefused
 from ._files import SeenFile, SentFile, database_log, list_files
-from ._inputs import Steps, StoreOptions
+from ._inputs import StoreOptions
 from ._naming import InputNaming
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 from ._saver import FileSaver
+
+if TYPE_CHECKING:
+    from ._aio import AsyncClient
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
 Input = Union[None, str, bytes, "os.PathLike[str]"]
@@ -46,11 +47,11 @@ class CommandInputs:
     options: StoreOptions
 
 
-def _inline_room() -> Steps:
+async def _inline_room(api: AsyncClient) -> int:
     """The bytes of files that may travel inside a task."""
     # An older node lacks the route.
     with suppress(RequestRefused):
-        return (yield step("_call", _calls.inline_room()))
+        return int((await api.get("/v1/blobs/inline"))["bytes"])
     return 0
 
 
@@ -63,16 +64,18 @@ def _small(source: bytes | Path, room: int) -> bytes | None:
     return source if room > 0 and len(source) <= room else None
 
 
-def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: bool) -> Steps:
+async def _send(
+    api: AsyncClient, payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: bool
+) -> dict[str, SeenFile]:
     """Stores the inputs and adds them to the payload. Returns the files here that the command gets a copy of."""
     input, options = inputs.input, replace(inputs.options, is_keyed=is_keyed)
     text = text_input(input) if isinstance(input, (str, bytes)) else None
     if text is not None:
         payload["stdin"] = text
     elif input is not None:
-        payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
+        payload["stdin_blob"] = await api.put_blob(bytes_input(input))
     if any(entry.startswith("@") for entry in payload.get("with", [])):
-        payload["with"] = yield step("_work", _inputs.with_files, payload["with"])
+        payload["with"] = await api._wire.work(_inputs.with_files, payload["with"])
 
     words = [payload.get("command", ""), *payload.get("argv", []), *payload.get("env", {}).values(), payload.get("cwd")]
     naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
@@ -82,7 +85,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
     moved = [(source, name) for name, source in [*files, *data] if isinstance(source, Path) and source.name == name]
     _redirect(payload, [*moved, *_shorten_outs(payload, naming)], naming)
     # With a key, the task must be the same in every version.
-    room = (yield from _inline_room()) if not is_keyed and (files or payload.get("out")) else 0
+    room = await _inline_room(api) if not is_keyed and (files or payload.get("out")) else 0
     if room and payload.get("out") and not keeps_files:
         payload["inline_out"] = True
     room -= len(payload.get("stdin", ""))
@@ -92,25 +95,25 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: boo
         path = source if isinstance(source, Path) else None
         if path and path.is_dir():
             left_out = tuple(Path(other).relative_to(name) for other, _ in data if Path(other).is_relative_to(name))
-            entry, inside = yield from _inputs.store(path, name, replace(options, left_out=left_out))
+            entry, inside = await _inputs.store(api, path, name, replace(options, left_out=left_out))
             directories.append(entry)
             trees.append((name, inside))
             continue
         about = path.stat() if path else None
         content = _small(source, room)
         room -= len(content or b"")
-        blob = (yield step("put_blob", source)) if content is None else ""
+        blob = await api.put_blob(source) if content is None else ""
         sent.append(SentFile(name, blob, path, about, content))
     list_files(payload, sent, is_keyed, naming.command)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
     for name, source in data:
         if isinstance(source, Path):
-            entry, _ = yield from _inputs.store(source, name, replace(options, is_data=True))
+            entry, _ = await _inputs.store(api, source, name, replace(options, is_data=True))
         elif isinstance(source, str):
             entry = {"path": name, "url": source}
         else:
-            entry = {"path": name, "blob": (yield step("put_blob", source))}
+            entry = {"path": name, "blob": await api.put_blob(source)}
         payload.setdefault("data", []).append(entry)
     return _seen(trees, sent)
 
@@ -186,56 +189,60 @@ def call(task_type: str, payload: Any, fields: Mapping[str, Any]) -> Json:
     return _calls.task(task_type, payload, **(awaited(payload, fields) if is_over_at_once else fields))
 
 
-def release(result: TaskOutcome, inline: Iterable[str] = ()) -> Steps:
+async def release(api: AsyncClient, result: TaskOutcome, inline: Iterable[str] = ()) -> None:
     """Tells the node that the files of a result have arrived."""
     value = result.value if isinstance(result.value, dict) else {}
     blobs = {file["blob"] for file in [*(value.get("files") or []), value.get("files_archive")] if file}
     for blob in blobs.difference(inline):
         # Otherwise it goes by itself, only later.
         with suppress(Error):
-            yield step("_call", _calls.release(blob))
+            await api._delete(f"/v1/blobs/{blob}")
 
 
-def run(
+async def run(
+    api: AsyncClient,
     payload: Json,
     inputs: CommandInputs,
     out_dir: Path,
     backup: bool,
     on_log: Callable[[LogLine], object] | None,
     fields: Json,
-) -> Steps:
-    """Runs a command and returns a ``CompletedCommand``. If it is interrupted, it cancels the command."""
+) -> CompletedCommand:
+    """Runs a command. If it is interrupted, it cancels the command."""
     keeps_files = fields.get("keep_files", False) is not False
-    seen = yield from _send(payload, inputs, bool(fields.get("idempotency_key")), keeps_files)
+    seen = await _send(api, payload, inputs, bool(fields.get("idempotency_key")), keeps_files)
     fields = awaited(payload, fields)
-    accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
+    accepted = await api._submit(_calls.task("command", payload, **fields), prefer="follow")
     task_id = str(accepted["task_id"])
     gathered = OutputCollector(on_log)
     try:
         if accepted.get("reason"):
-            yield from check_device(task_id)
-        yield step("_gather", task_id, gathered)
-        while not (result := (yield step("_call", _calls.result_with_files(task_id), _calls.WAIT_SECONDS))).ended:
+            await check_device(api, task_id)
+        async for line in api._logs(task_id):
+            gathered.add(line)
+        # This result has the content of small files.
+        call = _calls.result(task_id, _calls.WAIT_SECONDS, prefer="inline")
+        while not (result := TaskOutcome.read(await api._wire.call(call))).ended:
             pass
     except GeneratorExit:
-        # Nobody takes further steps.
+        # The coroutine was dropped, and cannot wait any more.
         raise
     except BaseException:
-        yield step("_cancel_quietly", task_id)
+        await api._cancel_quietly(task_id)
         raise
     inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
-    completed.files.extend((yield from _fetch(result, inline, out_dir, seen, backup)))
+    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup))
     if fields.get("keep_files") is False:
-        yield from release(result, inline)
+        await release(api, result, inline)
     return completed
 
 
-def check_device(task_id: str) -> Steps:
+async def check_device(api: AsyncClient, task_id: str) -> None:
     """Raises ``NoDevice`` if no device can take the task for some seconds."""
     end = time.monotonic() + _NO_DEVICE_SECONDS
     while True:
-        status = yield step("_call", _calls.result(task_id, 0.25), 0.25)
+        status = TaskOutcome.read(await api._wire.call(_calls.result(task_id, 0.25)))
         if (status.raw.get("cause") or {}).get("code") == "preparing_software":
             # The installation may yet fail on all devices.
             end = time.monotonic() + _NO_DEVICE_SECONDS
@@ -247,7 +254,9 @@ def check_device(task_id: str) -> Steps:
             raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
 
 
-def _fetch(result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> Steps:
+async def _fetch(
+    api: AsyncClient, result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool
+) -> list[str]:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     names = []
@@ -257,13 +266,13 @@ def _fetch(result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str
                 if blob in inline:
                     file.write(b64decode(inline[blob]))
                 else:
-                    yield step("get_blob", blob, file)
+                    await api.get_blob(blob, file)
         if value.get("files_archive"):
             with tempfile.TemporaryFile() as packed:
-                yield step("get_blob", value["files_archive"]["blob"], packed)
+                await api.get_blob(value["files_archive"]["blob"], packed)
                 packed.seek(0)
-                names = yield step("_work", saver.unpack, packed)
-        yield step("_work", saver.end, result)
+                names = await api._wire.work(saver.unpack, packed)
+        await api._wire.work(saver.end, result)
     return names
 
 
@@ -290,8 +299,7 @@ def payload(
 
 def checkpoint(directory: str | None, every: float | str | None) -> Json:
     """The fields of a payload that ask for checkpoints."""
-    given = {"checkpoint": directory, "checkpoint_every": every}
-    return {name: value for name, value in given.items() if value is not None}
+    return _calls.given(checkpoint=directory, checkpoint_every=every)
 
 
 def fields(given: Mapping[str, Any], timeout: float | None) -> Json:
@@ -343,7 +351,6 @@ class OutputCollector:
         self._tell = tell
         self._epoch: int | None = None
         self._begin()
-        self.ended = False
 
     def _begin(self) -> None:
         self._streams: dict[str, list[bytes]] = {"stdout": [], "stderr": []}
@@ -365,7 +372,6 @@ class OutputCollector:
         elif line.event == "missing":
             self._is_missing = True
         elif line.event == "ended":
-            self.ended = True
             self._is_whole &= not line.raw.get("truncated")
         if self._tell is not None:
             self._tell(line)

@@ -6,9 +6,10 @@ from __future__ import annotations
 import base64
 import pickle
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Callable
 
+from ._errors import RequestRefused
 from ._results import Json, TaskOutcome
 
 #: Begins the output of a handler that 0.1.0 has submitted.
@@ -28,6 +29,13 @@ def first_handler_result(end: TaskOutcome, get_blob: Callable[[str], bytes]) -> 
     if kind == "value":
         return pickle.loads(data), None
     return None, data[1] if kind == "error" else f"{end.device} cannot run this: no module {data!r}"
+
+
+def for_first_release(task: Mapping[str, Any], refusal: RequestRefused) -> Json | None:
+    """The task without ``keep_files``, if that is why fd43b88 has refused it. Such a node keeps all files."""
+    if "keep_files" not in task or "unknown field `keep_files`" not in refusal.message:
+        return None
+    return {name: value for name, value in task.items() if name != "keep_files"}
 
 
 def all_take_data(devices: Iterable[Json]) -> bool:

@@ -25,6 +25,7 @@ from ._errors import Error
 from ._job import JobOptions, JobPacker, PackedJob, PreparedCall
 from ._paths import AnyPath
 from ._results import TaskOutcome
+from ._wire import finish
 
 T = TypeVar("T")
 
@@ -253,7 +254,7 @@ class Executor(BaseExecutor):
         """Frees the blobs of an ended task. Its shared blobs go along, so large ones delay or prevent that."""
         if self._fields.get("keep_files") or self._fields.get("idempotency_key"):
             return
-        self._client._take(_command.release(outcome))
+        finish(_command.release(self._client._api, outcome))
         files = (outcome.value.get("files") if isinstance(outcome.value, dict) else None) or []
         is_long = outcome.truncated or sum(file["bytes"] for file in files) > _CACHED_BYTES_MAX
         if job.has_large_files or not (job.has_large_state or job.has_own_blob or is_long):

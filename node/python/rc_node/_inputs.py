@@ -1,5 +1,5 @@
 """Directories and data for a command. The program ``rc-node`` reads directories, so that the rules for what is left out
-and the memory of hashes are those of the command line. Both clients take the steps that ``store`` yields."""
+and the memory of hashes are those of the command line."""
 
 from __future__ import annotations
 
@@ -8,12 +8,10 @@ import os
 import re
 import subprocess
 import tempfile
-from collections.abc import Generator
 from contextlib import suppress
 from dataclasses import dataclass
-from operator import methodcaller as step
 from pathlib import Path
-from typing import IO, Any, Callable
+from typing import IO, TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
 from . import _paths
@@ -21,8 +19,8 @@ from ._errors import Error, NoNode
 from ._files import SeenFile, decoded_name, log
 from ._results import Json
 
-#: Yields functions of the client, and gets back what they return; for asyncio, what they return is awaited.
-Steps = Generator[Callable[[Any], Any], Any, Any]
+if TYPE_CHECKING:
+    from ._aio import AsyncClient
 
 
 @dataclass(frozen=True)
@@ -114,19 +112,18 @@ def _pack(directory: Path, listed: dict[str, tuple[int, int]], is_keyed: bool, a
     archive.seek(0)
 
 
-def store(path: Path, name: str, options: StoreOptions) -> Steps:
+async def store(api: AsyncClient, path: Path, name: str, options: StoreOptions) -> tuple[Json, dict[str, SeenFile]]:
     """Stores a file or a directory. Returns its entry for a payload, and the files in it by their names for the
     command."""
     if options.node is None and not path.is_dir():
-        entry = {"blob": (yield step("put_blob", path)), "executable": os.access(path, os.X_OK)}
-        return {**entry, "path": name}, {}
+        return {"blob": await api.put_blob(path), "executable": os.access(path, os.X_OK), "path": name}, {}
     # Starts the node, if none runs.
-    yield step("node")
-    answer = yield step("_work", _ask_program, path, options)
+    await api.node()
+    answer = await api._wire.work(_ask_program, path, options)
     listed = {decoded_name(below): (size, date) for below, size, date in answer["listed"]}
     if options.node is None:
         with tempfile.TemporaryFile() as archive:
-            yield step("_work", _pack, path, listed, options.is_keyed, archive)
-            answer["entry"] = yield step("_post", "/v1/directories", archive)
+            await api._wire.work(_pack, path, listed, options.is_keyed, archive)
+            answer["entry"] = await api._upload("/v1/directories", archive)
     seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
     return {**answer["entry"], "path": name}, seen

@@ -24,6 +24,7 @@ from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
+from ._wire import finish
 from ._worker import content
 from ._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
 from ._worker.main import RAW
@@ -403,7 +404,7 @@ class JobPacker:
     def _libraries(self) -> list[Json]:
         for number, data in enumerate(self._archives):
             if number not in self._directories:
-                entry = self.client._post("/v1/directories", _packages.as_directory(data))
+                entry = finish(self.client._api._upload("/v1/directories", _packages.as_directory(data)))
                 self._directories[number] = {**entry, "path": f"{DATA}-packages-{number}"}
         return [self._directories[number] for number in range(len(self._archives))]
 
@@ -435,7 +436,7 @@ class JobPacker:
                     tar.addfile(member, io.BytesIO(data))
                     changes[path] = (BLOB, f"{DATA}-files/{number}", *project.attributes(path))
             archive.seek(0)
-            return [{**self.client._post("/v1/directories", archive), "path": f"{DATA}-files"}]
+            return [{**finish(self.client._api._upload("/v1/directories", archive)), "path": f"{DATA}-files"}]
 
     def _mounts(self, changes: Json, project: ProjectFiles) -> list[Json]:
         """The directories that were named as data. The node puts them at their places in the copy."""
@@ -451,7 +452,7 @@ class JobPacker:
         options = _inputs.StoreOptions(self.client._wire.address.data, True, is_data=True)
         for path in named:
             if path not in self._directories:
-                self._directories[path], _ = self.client._take(_inputs.store(Path(path), PREFIX + path, options))
+                self._directories[path], _ = finish(_inputs.store(self.client._api, Path(path), PREFIX + path, options))
             changes[path] = (MOUNT,)
         return [self._directories[path] for path in named]
 

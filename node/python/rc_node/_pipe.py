@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import socket
 import sys
 from contextlib import suppress
@@ -23,24 +22,21 @@ def _has_ended(operation: Any, timeout: float | None) -> bool:
 
 
 class PipeSocket:
-    """A connection with the methods of a socket that ``http.client`` uses. A read or a write that has taken too long
-    goes on, and the next call waits for it."""
+    """A connection with some methods of a socket. A read or a write that has taken too long goes on, and the next call
+    waits for it."""
 
     def __init__(self, path: str, timeout: float | None) -> None:
         access, flags = _winapi.GENERIC_READ | _winapi.GENERIC_WRITE, _winapi.FILE_FLAG_OVERLAPPED
-        self._users = 0
+        self._handle = None
         try:
             self._handle = _winapi.CreateFile(path, access, 0, 0, _winapi.OPEN_EXISTING, flags, 0)
         except OSError as error:
             if getattr(error, "winerror", None) == _winapi.ERROR_PIPE_BUSY:
                 raise BlockingIOError from None
             raise
-        self._users, self._timeout, self._received = 1, timeout, memoryview(b"")
+        self._timeout, self._received = timeout, b""
         self._reading: Any = None
         self._writing: Any = None
-
-    def settimeout(self, timeout: float | None) -> None:
-        self._timeout = timeout
 
     def send(self, data: bytes | memoryview) -> int:
         self._writing = self._writing or _winapi.WriteFile(self._handle, bytes(data[:_CHUNK_BYTES]), True)[0]
@@ -48,11 +44,6 @@ class PipeSocket:
             raise socket.timeout
         writing, self._writing = self._writing, None
         return int(writing.GetOverlappedResult(True)[0])
-
-    def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self.send(rest) :]
 
     def is_readable(self, timeout: float | None) -> bool:
         """Waits until there is something to read, or the node has closed the pipe."""
@@ -63,45 +54,20 @@ class PipeSocket:
                     return False
                 reading, self._reading = self._reading, None
                 length = reading.GetOverlappedResult(True)[0]
-                self._received = memoryview(reading.getbuffer())[:length]
+                self._received = bytes(reading.getbuffer())[:length]
         return True
 
-    def recv_into(self, buffer: Any) -> int:
+    def recv(self, length: int) -> bytes:
         if not self.is_readable(self._timeout):
             raise socket.timeout
-        length = min(len(buffer), len(self._received))
-        buffer[:length], self._received = self._received[:length], self._received[length:]
-        return length
-
-    def makefile(self, _mode: str) -> io.BufferedReader:
-        """A reader that keeps the pipe open until it is closed, too."""
-        self._users += 1
-        return io.BufferedReader(_PipeReader(self))
+        data, self._received = self._received[:length], self._received[length:]
+        return data
 
     def close(self) -> None:
-        self._users -= 1
-        if self._users == 0:
+        handle, self._handle = self._handle, None
+        if handle is not None:
             # Dropping an operation cancels it.
             self._reading = self._writing = None
-            _winapi.CloseHandle(self._handle)
+            _winapi.CloseHandle(handle)
 
-    def __del__(self) -> None:
-        if self._users > 0:
-            self._users = 1
-            self.close()
-
-
-class _PipeReader(io.RawIOBase):
-    def __init__(self, pipe: PipeSocket) -> None:
-        self._pipe = pipe
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        return self._pipe.recv_into(buffer)
-
-    def close(self) -> None:
-        if not self.closed:
-            self._pipe.close()
-        super().close()
+    __del__ = close

@@ -1,37 +1,47 @@
-"""HTTP for the synchronous client: over the node's socket or TCP, on connections that are kept open."""
+"""HTTP with the node, over its socket or TCP, on connections that are kept open.
+
+Both clients run the coroutines here. With ``SyncTransport`` they block instead of suspending, so ``finish`` runs them
+without an event loop.
+"""
 
 from __future__ import annotations
 
 import copy
-import http.client
 import os
 import selectors
 import socket
 import sys
-import threading
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterable
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
-from typing import IO, Any, Callable, TypeVar, Union
+from typing import Any, Callable, Protocol, TypeVar
 from urllib.parse import urlsplit
 
 from . import _calls, _embedded, _paths
 from ._calls import ApiCall
 from ._errors import ConnectionLost, NoNode, RequestRefused
 from ._pipe import PipeSocket
+from ._results import TaskOutcome
 
 T = TypeVar("T")
-Body = Union[bytes, IO[bytes], None]
 
-# The node answers within 60 s, unless a request waits for a task or moves large data. A slow device
-# with many clients may take longer: then the client asks whether the node still answers at all, and goes on waiting.
+# After a silence of this length, the client asks whether the node still answers at all, and goes on waiting.
 ANSWER_SECONDS = 90.0
 # How long a node may take to say that it lives.
 ALIVE_SECONDS = 90.0
-LARGE_SECONDS = 4 * 3600.0
 READ_BYTES = 256 * 1024
 PAUSE_SECONDS = 0.05
+
+
+def finish(work: Awaitable[T]) -> T:
+    """Runs a coroutine that uses a ``SyncTransport``."""
+    try:
+        next(work.__await__())
+    except StopIteration as end:
+        value: T = end.value
+        return value
+    raise RuntimeError("a blocking client has no event loop")
 
 
 class NodeAddress:
@@ -119,245 +129,313 @@ class ReconnectBudget:
         return now - self._since < self._seconds
 
 
-class _TcpConnection(http.client.HTTPConnection):
-    """Sends long bodies as slowly as the node reads them, as long as it lives."""
+class Connection(Protocol):
+    """Sending and receiving raise ``socket.timeout`` after ``ANSWER_SECONDS``, and may be repeated then."""
 
-    address: NodeAddress | None = None
+    async def send(self, data: memoryview) -> int: ...
 
-    def send(self, data: Any) -> None:
-        if self.sock is None or not isinstance(data, bytes):
-            super().send(data)
-            return
+    async def receive(self) -> bytes: ...
+
+    def is_readable(self) -> bool: ...
+
+    def close(self) -> None: ...
+
+
+class SocketConnection:
+    """A ``Connection`` that blocks."""
+
+    def __init__(self, address: NodeAddress, seconds: float) -> None:
+        self.sock: Any
+        if address.host is not None:
+            self.sock = socket.create_connection(address.host, seconds)
+            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if address.is_tls:
+                # Rarely needed, and slow to load.
+                import ssl
+
+                self.sock = ssl.create_default_context().wrap_socket(self.sock, server_hostname=address.host[0])
+        elif sys.platform == "win32":
+            self.sock = PipeSocket(str(address), seconds)
+        else:
+            path = str(address)
+            self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+            try:
+                self.sock.settimeout(seconds)
+                self.sock.connect(path)
+            except BaseException:
+                self.sock.close()
+                raise
+
+    async def send(self, data: memoryview) -> int:
+        return int(self.sock.send(data))
+
+    async def receive(self) -> bytes:
+        return bytes(self.sock.recv(READ_BYTES))
+
+    def is_readable(self) -> bool:
+        if isinstance(self.sock, PipeSocket):
+            return self.sock.is_readable(0)
+        # `select` fails for descriptors above 1,023.
+        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+            selector.register(self.sock, selectors.EVENT_READ)
+            return bool(selector.select(0))
+
+    def close(self) -> None:
+        self.sock.close()
+
+
+def _lives(address: NodeAddress) -> bool:
+    """Whether the node answers a request that needs nothing."""
+    with suppress(OSError), closing(SocketConnection(address, ALIVE_SECONDS)) as connection:
+        finish(connection.send(memoryview(ApiCall("GET", "/healthz").head(address.headers))))
+        return bool(finish(connection.receive()))
+    return False
+
+
+class HttpExchange:
+    """One request and its answer. It goes as slowly as the node does, as long as that lives."""
+
+    def __init__(self, wire: SyncTransport, connection: Connection) -> None:
+        self._wire, self.connection = wire, connection
+        self._received = b""
+        self._fields: dict[bytes, bytes] = {}
+        #: Both have gone to their ends, and the node expects another request.
+        self.is_reusable = self._is_sent = False
+
+    async def _patiently(self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
+        while True:
+            try:
+                return await step(*args)
+            except socket.timeout:
+                if not await self._wire.work(_lives, self._wire.address):
+                    raise ConnectionLost("the node did not answer in time") from None
+            except OSError as error:
+                why = str(error) or type(error).__name__
+                raise ConnectionLost(f"the connection to the node was lost: {why}") from error
+
+    async def _write(self, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
-            try:
-                rest = rest[self.sock.send(rest) :]
-            except (TimeoutError, socket.timeout):
-                if self.address is None or not lives(self.address):
-                    raise
+            rest = rest[await self._patiently(self.connection.send, rest[:READ_BYTES]) :]
 
-
-class _TlsConnection(_TcpConnection, http.client.HTTPSConnection):
-    pass
-
-
-class _UnixConnection(_TcpConnection):
-    def __init__(self, path: str, timeout: float | None) -> None:
-        super().__init__("localhost", timeout=timeout, blocksize=READ_BYTES)
-        self._path = path
-
-    def connect(self) -> None:
-        if sys.platform == "win32":
-            self.sock = PipeSocket(self._path, self.timeout)
+    async def _send(self, call: ApiCall) -> None:
+        head = call.head(self._wire.address.headers)
+        if isinstance(call.body, bytes):
+            # In one piece: a node that needs no body may answer and close after the head.
+            await self._write(head + call.body[:READ_BYTES])
+            await self._write(call.body[READ_BYTES:])
             return
-        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+
+        await self._write(head)
+        while part := await self._wire.work(call.body.read, READ_BYTES):
+            part = part.encode("latin-1") if isinstance(part, str) else part
+            await self._write(b"%x\r\n%b\r\n" % (len(part), part))
+        await self._write(b"0\r\n\r\n")
+
+    async def _receive(self) -> None:
+        part = await self._patiently(self.connection.receive)
+        if not part:
+            raise ConnectionLost("the node went away before the end of its answer")
+        self._received += part
+
+    async def _until(self, end: bytes) -> bytes:
+        while end not in self._received and len(self._received) < READ_BYTES:
+            await self._receive()
+        text, _, self._received = self._received.partition(end)
+        return text
+
+    async def begin(self, call: ApiCall) -> None:
+        """Sends the request and reads the head of the answer. Raises ``RequestRefused`` for an error."""
         try:
-            self.sock.settimeout(self.timeout)
-            self.sock.connect(self._path)
-        except BaseException:
-            self.sock.close()
-            raise
+            await self._send(call)
+            self._is_sent = True
+        except ConnectionLost as error:
+            # The node may have refused the request before it had read it all; then its answer says why.
+            if error.__cause__ is None:
+                raise
+
+        first, *lines = (await self._until(b"\r\n\r\n")).lower().split(b"\r\n")
+        self._fields = {name: value.strip() for name, _, value in (line.partition(b":") for line in lines)}
+        self._is_sent &= first.startswith(b"http/1.1") and self._fields.get(b"connection") != b"close"
+        status = _number(first[9:12], 10)
+        if status == _calls.NO_CONTENT:
+            self._fields[b"content-length"] = b"0"
+        if status >= _calls.REFUSED:
+            said = b""
+            with suppress(ConnectionLost):
+                said = await self.body()
+            raise _calls.refused(status, said)
+
+    async def parts(self) -> AsyncIterator[bytes]:
+        is_chunked = self._fields.get(b"transfer-encoding") == b"chunked"
+        if not is_chunked and b"content-length" not in self._fields:
+            # A proxy may end its answer by closing the connection.
+            yield self._received
+            while part := await self._patiently(self.connection.receive):
+                yield part
+            return
+
+        while True:
+            stated = (await self._until(b"\r\n")).partition(b";")[0] if is_chunked else self._fields[b"content-length"]
+            length = rest = _number(stated, 16 if is_chunked else 10)
+            while rest:
+                if not self._received:
+                    await self._receive()
+                part, self._received = self._received[:rest], self._received[rest:]
+                rest -= len(part)
+                yield part
+            if is_chunked:
+                await self._until(b"\r\n")
+            if not is_chunked or not length:
+                break
+        self.is_reusable = self._is_sent
+
+    async def body(self) -> bytes:
+        return b"".join([part async for part in self.parts()])
 
 
-def _new(address: NodeAddress, timeout: float | None) -> _TcpConnection:
-    if address.host is None:
-        return _UnixConnection(str(address), timeout)
-    kind = _TlsConnection if address.is_tls else _TcpConnection
-    return kind(*address.host, timeout=timeout, blocksize=READ_BYTES)
-
-
-def _is_readable(sock: Any, timeout: float) -> bool:
-    if isinstance(sock, PipeSocket):
-        return sock.is_readable(timeout)
-    # `select` fails for descriptors above 1,023.
-    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
-        selector.register(sock, selectors.EVENT_READ)
-        return bool(selector.select(timeout))
-
-
-def lives(address: NodeAddress) -> bool:
-    """Whether the node answers a request that needs nothing."""
-    connection = _new(address, ALIVE_SECONDS)
-    try:
-        connection.request("GET", "/healthz", None, address.headers)
-        connection.getresponse().read()
-    except (OSError, http.client.HTTPException):
-        return False
-    finally:
-        connection.close()
-    return True
+def _number(text: bytes, base: int) -> int:
+    if text.isalnum():
+        with suppress(ValueError):
+            return int(text, base)
+    raise ConnectionLost("the answer is not HTTP")
 
 
 class SyncTransport:
-    """Sends requests; may be used by several threads at once."""
+    """Sends requests; may be used by several threads at once. ``AsyncTransport`` waits in other ways."""
 
     def __init__(self, address: NodeAddress) -> None:
         self.address = address
-        self._idle: list[http.client.HTTPConnection] = []
-        self._lock = threading.Lock()
+        self._idle: list[Connection] = []
         self._pid = os.getpid()
+
+    async def work(self, work: Callable[..., T], *args: Any) -> T:
+        """Does something that blocks."""
+        return work(*args)
+
+    async def pause(self) -> None:
+        time.sleep(PAUSE_SECONDS)
+
+    async def shielded(self, work: Awaitable[T]) -> T:
+        """Goes on if the caller is cancelled."""
+        return await work
+
+    async def _open(self) -> Connection:
+        return SocketConnection(self.address, ANSWER_SECONDS)
 
     def _leave_parent(self) -> None:
         """After ``fork``, the connections are the parent's: answers on them go to whichever process reads first."""
         if self._pid != os.getpid():
-            inherited, self._idle, self._lock, self._pid = self._idle, [], threading.Lock(), os.getpid()
-            for connection in inherited:
-                connection.close()
+            self._pid = os.getpid()
+            self._close_idle()
 
-    def close(self) -> None:
-        self._leave_parent()
-        with self._lock:
-            idle, self._idle = self._idle, []
-        for connection in idle:
-            connection.close()
-        self.address.close()
+    def _close_idle(self) -> None:
+        with suppress(IndexError):
+            while True:
+                self._idle.pop().close()
 
-    def _connect(self, timeout: float | None) -> http.client.HTTPConnection:
+    async def close(self) -> None:
+        self._close_idle()
+        await self.work(self.address.close)
+
+    async def connect(self) -> HttpExchange:
         self._leave_parent()
-        with self._lock:
-            while self._idle:
-                connection = self._idle.pop()
-                # Readable while nothing was asked means closed by the node.
-                if connection.sock is not None and not _is_readable(connection.sock, 0):
-                    connection.sock.settimeout(timeout)
-                    return connection
+        with suppress(IndexError):
+            # Readable while nothing was asked means closed by the node.
+            while (connection := self._idle.pop()).is_readable():
                 connection.close()
+            return HttpExchange(self, connection)
+
         since = time.monotonic()
         while True:
-            connection = _new(self.address, timeout)
-            connection.address = self.address
             try:
-                connection.connect()
+                connection = await self._open()
             except (FileNotFoundError, ConnectionRefusedError, ConnectionResetError) as error:
-                self.address.absent(error, since)
+                await self.work(self.address.absent, error, since)
             except BlockingIOError:
                 # More clients connect at once than the system lets wait.
                 if time.monotonic() - since > ANSWER_SECONDS:
                     raise NoNode(f"the node at {self.address} has too many clients") from None
-                time.sleep(PAUSE_SECONDS)
+                await self.pause()
             except OSError as error:
                 raise NoNode(f"cannot reach the node at {self.address}: {error.strerror or error}") from None
             else:
                 self.address.answered()
-                return connection
+                return HttpExchange(self, connection)
 
-    def _ask(
-        self, method: str, path: str, body: Body, headers: Mapping[str, str], timeout: float | None
-    ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
-        connection = self._connect(timeout)
-        try:
-            # The node may have refused the request before it had read it all; then its answer says why.
-            with suppress(BrokenPipeError, ConnectionResetError):
-                connection.request(method, path, body, {**self.address.headers, **headers})
-            self._await_answer(connection, timeout)
-            response = connection.getresponse()
-        except BaseException as error:
-            connection.close()
-            if isinstance(error, (OSError, http.client.HTTPException)):
-                raise lost(error) from None
-            raise
-        if response.status >= _calls.REFUSED:
-            raise _calls.refused(response.status, self._finish(connection, response))
-        return connection, response
-
-    def _await_answer(self, connection: http.client.HTTPConnection, timeout: float | None) -> None:
-        """Waits for the beginning of an answer as long as the node lives."""
-        while timeout is not None and not _is_readable(connection.sock, timeout):
-            if not lives(self.address):
-                raise TimeoutError
-
-    def _again(self, attempt: Callable[[], T], repeatable: bool) -> T:
+    @asynccontextmanager
+    async def ask(self, call: ApiCall) -> AsyncIterator[HttpExchange]:
         """Repeats what a node that went away did not answer, or has not done because it stops."""
         patience = ReconnectBudget(self.address.patience)
         while True:
+            exchange, is_answered = await self.connect(), False
             try:
-                return attempt()
-            except ConnectionLost:
-                if not repeatable or not patience.again():
+                await exchange.begin(call)
+                is_answered = True
+                yield exchange
+                return
+            except (ConnectionLost, RequestRefused) as error:
+                is_unread = error.code == "stopping" and isinstance(call.body, bytes)
+                may_repeat = is_unread or (call.repeatable and isinstance(error, ConnectionLost))
+                if is_answered or not may_repeat or not patience.again():
                     raise
-            except RequestRefused as error:
-                if error.code != "stopping" or not patience.again():
-                    raise
-            time.sleep(PAUSE_SECONDS)
+            finally:
+                if exchange.is_reusable:
+                    self._idle.append(exchange.connection)
+                else:
+                    exchange.connection.close()
+            await self.pause()
 
-    def _finish(self, connection: http.client.HTTPConnection, response: http.client.HTTPResponse) -> bytes:
-        """Reads the rest of an answer, and keeps the connection if it can be used again."""
-        try:
-            body = response.read()
-        except BaseException as error:
-            connection.close()
-            if isinstance(error, (OSError, http.client.HTTPException)):
-                raise lost(error) from None
-            raise
-        with self._lock:
-            if connection.sock is not None and response.isclosed():
-                self._idle.append(connection)
-        return body
+    async def call(self, call: ApiCall) -> Any:
+        """The JSON of the answer."""
+        patience = ReconnectBudget(self.address.patience)
+        while True:
+            async with self.ask(call) as answer:
+                try:
+                    return _calls.decode(await answer.body())
+                except ConnectionLost:
+                    if not call.repeatable or not patience.again():
+                        raise
 
-    def call(self, call: ApiCall[T], wait: float = 0) -> T:
-        """Sends a request that the node answers after at most ``wait`` seconds more than usual."""
-
-        def attempt() -> bytes:
-            return self._finish(*self._ask(call.method, call.path, call.body, call.headers, ANSWER_SECONDS + wait))
-
-        return call.read(_calls.decode(self._again(attempt, call.repeatable)))
-
-    def lines(self, call: ApiCall[T]) -> Iterator[T]:
-        """Yields the lines of an answer as they come."""
-        connection, response = self._ask(call.method, call.path, call.body, call.headers, None)
-        try:
-            while True:
-                line = response.readline()
-                if not line:
-                    # A connection that broke between two lines looks like the end, but for this.
-                    if response.chunked and response.chunk_left is not None:
-                        raise ConnectionLost("the node went away in the middle of an answer")
-                    return
-                if not line.endswith(b"\n"):
-                    raise ConnectionLost("the node went away in the middle of an answer")
-                yield call.read(_calls.decode(line))
-        except (OSError, http.client.HTTPException) as error:
-            raise lost(error) from None
-        finally:
-            connection.close()
-
-    def put(self, body: bytes | IO[bytes], path: str = "/v1/blobs") -> Any:
-        """Stores a blob, or sends another long body."""
-        headers = {"Content-Type": "application/octet-stream"}
-
-        def attempt() -> bytes:
-            return self._finish(*self._ask("POST", path, body, headers, LARGE_SECONDS))
-
-        return _calls.decode(self._again(attempt, isinstance(body, bytes)))
-
-    def get(self, route: str, write: Callable[[bytes], Any]) -> None:
-        """Passes the bytes of a long answer to ``write``."""
-        connection, response = self._again(lambda: self._ask("GET", route, None, {}, LARGE_SECONDS), True)
-        rest = int(response.getheader("Content-Length") or 0)
+    async def lines(self, call: Callable[[], ApiCall], resumes: bool) -> AsyncGenerator[Any, None]:
+        """Yields the lines of an answer as they come. If it ``resumes``, a new request follows a lost connection."""
+        patience = ReconnectBudget(self.address.patience)
         while True:
             try:
-                data = response.read(READ_BYTES)
-            except (OSError, http.client.HTTPException) as error:
-                connection.close()
-                raise lost(error) from None
-            if not data:
-                break
-            rest -= len(data)
-            try:
-                write(data)
-            except BaseException:
-                connection.close()
-                raise
-        if rest > 0:
-            connection.close()
-            raise ConnectionLost(f"the last {rest} bytes of the blob are missing")
-        self._finish(connection, response)
+                async with self.ask(call()) as answer:
+                    rest = b""
+                    async for part in answer.parts():
+                        *lines, rest = (rest + part).split(b"\n")
+                        for line in lines:
+                            yield _calls.decode(line)
+                    if rest:
+                        raise ConnectionLost("the node went away before the end of its answer")
+                    return
+            except ConnectionLost:
+                if not resumes or not patience.again():
+                    raise
+            await self.pause()
 
+    async def outcomes(self, task_ids: Iterable[str]) -> AsyncGenerator[TaskOutcome, None]:
+        """Yields the result of each task as soon as it has ended, over one connection."""
+        rest = dict.fromkeys(task_ids)
+        patience = ReconnectBudget(self.address.patience)
+        while rest:
+            async for line in self.lines(lambda: _calls.post("/v1/wait", {"ids": list(rest)}), resumes=True):
+                rest.pop(line["task_id"], None)
+                yield TaskOutcome.read(line)
+            if rest:
+                if not patience.again():
+                    raise ConnectionLost("the node stopped")
+                await self.pause()
 
-def lost(error: BaseException) -> ConnectionLost:
-    """The error for a broken connection."""
-    if isinstance(error, ConnectionLost):
-        return error
-    if isinstance(error, (TimeoutError, socket.timeout)):
-        return ConnectionLost("the node did not answer in time")
-    return ConnectionLost(f"the connection to the node was lost: {str(error) or type(error).__name__}")
+    async def wait(self, task_id: str, timeout: float | None) -> TaskOutcome:
+        """How a task has ended, or how it stands after ``timeout``."""
+        end = time.monotonic() + (float("inf") if timeout is None else timeout)
+        while True:
+            rest = min(_calls.WAIT_SECONDS, max(0.0, end - time.monotonic()))
+            result = TaskOutcome.read(await self.call(_calls.result(task_id, rest)))
+            if result.ended or time.monotonic() >= end:
+                return result
+            # A name may mean a newer task in the meantime.
+            task_id = result.task_id

@@ -84,7 +84,7 @@ class TaskActivities:
             if isinstance(task_id, str) and _calls.is_id(task_id):
                 with suppress(RequestRefused):
                     return (await self._client.status(task_id)).task_id
-        accepted = await self._client._call(_calls.submit({"idempotency_key": _key(info), **task}))
+        accepted = await self._client._submit({"idempotency_key": _key(info), **task})
         return str(accepted["task_id"])
 
     async def _value(self, end: TaskOutcome) -> Any:

@@ -17,6 +17,7 @@ from .. import _command, _compat, _inputs, _modules, _packages, _project
 from .._client import Client
 from .._results import Json
 from .._settings import InterpreterSettings
+from .._wire import finish
 from .._worker import content
 from .._worker.files import BLOB, DATA, MOUNT, PREFIX
 from . import settings
@@ -111,7 +112,7 @@ class WorkerBundle:
         if key not in self._stored:
             if isinstance(source, str) and os.path.isdir(source):
                 options = _inputs.StoreOptions(self._client._wire.address.data, True, is_data=True)
-                self._stored[key] = self._client._take(_inputs.store(Path(source), PREFIX + source, options))[0]
+                self._stored[key] = finish(_inputs.store(self._client._api, Path(source), PREFIX + source, options))[0]
             else:
                 blob = self._client.put_blob(content.read(str(source)) if any(log) else source)
                 self._stored[key] = {"path": f"{DATA}-{blob[:20]}", "blob": blob}

@@ -18,9 +18,10 @@ from celery.app.task import Context
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 from celery.utils.log import get_logger, get_task_logger
 
-from .. import _calls, _changes, _command
+from .. import _changes, _command
 from .._errors import ConnectionLost, Error, NoDevice, NoNode, RemoteError, RemoteTraceback, RequestRefused
 from .._results import TaskOutcome
+from .._wire import finish
 from . import reports
 from .launcher import TaskLauncher, data_hint
 from .process import HARD_LIMIT, running
@@ -152,7 +153,7 @@ class RemoteRun:
         self._check_terminated()
         request = self._patiently(lambda: self._launcher.request(self.task, call))
         try:
-            accepted = self._client._call(_calls.submit_to_follow(request))
+            accepted = finish(self._client._api._submit(request, prefer="follow"))
         except NoNode as error:
             self._wait(error)
             return None
@@ -169,7 +170,7 @@ class RemoteRun:
         self._check_terminated()
         if accepted.get("reason"):
             try:
-                self._client._take(_command.check_device(task_id))
+                finish(_command.check_device(self._client._api, task_id))
             except (NoDevice, NoNode, ConnectionLost) as error:
                 self._check_terminated()
                 if isinstance(error, NoDevice):
@@ -181,7 +182,7 @@ class RemoteRun:
         try:
             return self._conclude(outcome)
         finally:
-            self._client._take(_command.release(outcome))
+            finish(_command.release(self._client._api, outcome))
 
     def _follow(self, task_id: str) -> None:
         """Carries out reports as they come."""

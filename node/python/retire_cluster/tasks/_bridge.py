@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 import socket
 import threading
@@ -11,6 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import rc_node
+from rc_node import _calls
+from rc_node._wire import finish
 
 from ._model import Task
 from ._results import TaskResult
@@ -75,19 +76,24 @@ class _NodeRelay:
     restart of the node."""
 
     def __init__(self, client: rc_node.Client, port: int, to: int) -> None:
-        self._client, self._ports = client, json.dumps({"port": port, "to": to}).encode()
+        self._client, self._call = client, _calls.post("/v1/bridge", {"port": port, "to": to})
         self._lock, self._closed = threading.Lock(), threading.Event()
         self._open()
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
 
     def _open(self) -> None:
-        self._connection, self._answer = self._client._wire._ask("POST", "/v1/bridge", self._ports, {}, None)
+        self._exchange: Any = finish(self._client._wire.connect())
+        try:
+            finish(self._exchange.begin(self._call))
+        except BaseException:
+            self._exchange.connection.close()
+            raise
 
     def _keep(self) -> None:
         while True:
-            with closing(self._connection), closing(self._answer), suppress(OSError, http.client.HTTPException):
-                self._answer.read()
+            with closing(self._exchange.connection), suppress(OSError):
+                finish(self._exchange.body())
             if self._closed.wait(_RETRY_SECONDS):
                 return
             with self._lock, suppress(rc_node.Error):
@@ -98,8 +104,7 @@ class _NodeRelay:
         """Returns when the node has closed its side, too, so that another bridge can start at once."""
         with self._lock, suppress(OSError):
             self._closed.set()
-            if (link := self._connection.sock) is not None:
-                link.shutdown(socket.SHUT_WR)
+            self._exchange.connection.sock.shutdown(socket.SHUT_WR)
         self._thread.join(5)
 
 
