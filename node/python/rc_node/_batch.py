@@ -199,9 +199,7 @@ class CallBatch:
         fields = {"name": "python", **self._executor._fields}
         # The program gets each failure as an exception, so only that of a long task is worth a notification.
         fields["labels"] = {"notify": "if-long", **(fields.get("labels") or {})}
-        if self.unfit:
-            wanted = dict(fields.get("requirements") or {})
-            fields["requirements"] = {**wanted, "exclude_devices": [*wanted.get("exclude_devices", []), *self.unfit]}
+        fields = _command.excluding(fields, self.unfit)
         return _calls.task("command", payload, **_command.awaited(payload, fields))
 
     def _follow(self, task_id: str) -> None:

@@ -4,6 +4,7 @@ content is kept as a backup, and nothing is replaced or removed before all new c
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +22,7 @@ writes = 0
 # The stamps of the files whose content comes from this program's calls, and so needs no backup.
 _results: dict[str, tuple[int, ...]] = {}
 _RESULTS_MAX = 100_000
+_BEGAN_NS = time.time_ns()
 
 
 class FileChange(NamedTuple):
@@ -28,6 +30,7 @@ class FileChange(NamedTuple):
     kind: int
     #: The hash of the content that the call has built on; empty for no file, ``None`` if it does not matter.
     base: bytes | None
+    #: Of a removed file: whether the call has first replaced it without a look.
     data: Any
     #: These two are ``None`` where writing the content gives the right one.
     mode: int | None
@@ -52,7 +55,7 @@ def write(reported: Sequence[tuple[Any, ...]], backup: bool = True) -> None:
         return
 
     with _project.lock:
-        writer = ChangeWriter(changes)
+        writer = ChangeWriter(_without_scratch(changes))
         writer.check()
         writes += 1
         try:
@@ -61,6 +64,21 @@ def write(reported: Sequence[tuple[Any, ...]], backup: bool = True) -> None:
             writer.discard()
             raise
         writer.commit()
+
+
+def _without_scratch(changes: list[FileChange]) -> list[FileChange]:
+    """A call that makes a file and removes it again does not mean one of that name which is older than this program."""
+    removed = {change.path for change in changes if change.kind == GONE}
+    made = {change.path for change in changes if change.kind != GONE}
+    kept = []
+    for change in changes:
+        is_scratch = change.kind == GONE and change.data and change.path not in made
+        is_alone = is_scratch and os.path.dirname(change.path) not in removed
+        if is_alone and _is_file(change.path) and os.stat(change.path).st_ctime_ns < _BEGAN_NS:
+            _notes.warn("scratch", change.path)
+        else:
+            kept.append(change)
+    return kept
 
 
 class ChangeWriter:

@@ -276,6 +276,18 @@ async def _fetch(
     return names
 
 
+def listed(given: Any) -> list[Any]:
+    """An argument that takes one name or several."""
+    return [given] if isinstance(given, (str, os.PathLike)) else list(given or ())
+
+
+def excluding(fields: Json, devices: Iterable[str]) -> Json:
+    """The fields of a task that does not go to some further devices."""
+    wanted = fields.get("requirements") or {}
+    excluded = [*wanted.get("exclude_devices", []), *devices]
+    return {**fields, "requirements": {**wanted, "exclude_devices": excluded}} if excluded else fields
+
+
 def _pattern(out: str) -> str:
     """A pattern as older devices match it, too: ``d/`` stands for all files below ``d``."""
     return out.removeprefix("./") + "**" if out.endswith("/") else out.removeprefix("./")
@@ -291,9 +303,9 @@ def payload(
 ) -> Json:
     """A command's payload without its files; a text is a line for the shell."""
     fields: Json = {"command": argv, "shell": True} if isinstance(argv, str) else {"argv": [os.fspath(a) for a in argv]}
-    more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, [out] if isinstance(out, str) else out))}
-    more["with"] = [software] if isinstance(software, str) else list(software)
-    more["secrets"] = [secrets] if isinstance(secrets, str) else list(secrets)
+    more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, listed(out)))}
+    more["with"] = listed(software)
+    more["secrets"] = listed(secrets)
     return {**fields, **{name: value for name, value in more.items() if value}}
 
 
@@ -328,12 +340,7 @@ def bytes_input(given: str | bytes | os.PathLike[str]) -> bytes | os.PathLike[st
 
 def sources(files: Files) -> list[tuple[str, Source]]:
     """The name on the device, and the content."""
-    pairs: Iterable[tuple[str, Any]]
-    if isinstance(files, Mapping):
-        pairs = files.items()
-    else:
-        listed = [files] if isinstance(files, (str, os.PathLike)) else files
-        pairs = [(_inputs.name_of(path), path) for path in listed]
+    pairs = files.items() if isinstance(files, Mapping) else [(_inputs.name_of(path), path) for path in listed(files)]
     return [(name, _source(content)) for name, content in pairs]
 
 

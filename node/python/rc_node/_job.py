@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 import base64
-import io
 import os
 import pickle
-import tempfile
 import threading
-import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, Callable
 
-from . import _changes, _inputs, _libraries, _notes, _packages, _project, _reports, _settings
+from . import _changes, _libraries, _notes, _packages, _project, _reports, _settings
 from ._client import Client
+from ._command import listed
 from ._errors import RemoteError
 from ._files import umask
 from ._paths import AnyPath
@@ -24,9 +21,7 @@ from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
-from ._wire import finish
-from ._worker import content
-from ._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
+from ._uploads import ProjectUploads, input_fields
 from ._worker.main import RAW
 from ._worker.output import RESULTS
 from ._worker.rebuild import BYTECODE, PACKAGES
@@ -42,8 +37,6 @@ _PARTS_MAX, LARGE_FILES_MAX = 16, 24
 _MENTIONED_BYTES_MAX = 64 << 20
 # A call that has asked for so many large files probably reads their neighbours, too.
 _SINGLE_WANTS_MAX = 4
-# If a look for changes in named directories takes longer, the next one waits for this many times as long.
-_LOOK_SECONDS, _LOOK_PAUSE = 0.1, 20
 
 
 @dataclass
@@ -83,7 +76,7 @@ class CallSetting:
     #: Keeps the warm processes of other settings and programs apart.
     token: str = field(default_factory=lambda: os.urandom(8).hex())
     #: The files of earlier jobs. A warm process serves only jobs with the same ones.
-    attached: dict[str, str] = field(default_factory=dict)
+    attached: dict[str, Json] = field(default_factory=dict)
     #: The fields of an earlier job of a warm process, and their pickle.
     shared: tuple[Json, bytes] | None = None
 
@@ -117,28 +110,19 @@ class PackedJob:
     has_packages: bool = False
 
 
-def _names(given: Any) -> list[Any]:
-    return [given] if isinstance(given, (str, os.PathLike)) else list(given)
-
-
 class JobPacker:
     """May be used by several threads at once."""
 
     def __init__(self, client: Client, options: JobOptions) -> None:
         self.client, self._options = client, options
-        self._software, local = _packages.pinned(_names(options.software))
-        chosen = [(tuple(_names(options.packages)), True), (tuple(local), False)]
-        self._archives = [_packages.archive(*which) for which in chosen if which[0]]
-        self._named = [os.path.abspath(path) for path in _names(options.data)]
+        self._software, self._archives = _packages.chosen(listed(options.software), listed(options.packages))
+        self._named = [os.path.abspath(path) for path in listed(options.data)]
         for path in self._named:
             os.stat(path)
         self._is_wide = not options.is_task and not options.has_device_files
         self.reset()
-        self._blobs: dict[tuple[Any, ...], str] = {}
-        self._directories: dict[str | int, Json] = {}
+        self._uploads = ProjectUploads(client)
         self._wanted: set[str] = set()
-        self._stamps: dict[str, int] = {}
-        self._next_look = 0.0
         self._has_packed = self._has_written = False
 
     def reset(self) -> None:
@@ -206,16 +190,14 @@ class JobPacker:
     # Packing, in the threads that send.
 
     def forget_blobs(self) -> None:
-        """Stores everything again: the node drops blobs that no open task needs."""
         with self._packing:
-            self._blobs.clear()
-            self._directories.clear()
+            self._uploads.forget()
 
     def forget_processes(self, setting: CallSetting) -> None:
         """Leaves the warm processes behind, because one has files that were not written here."""
         setting.token = os.urandom(8).hex()
         with self._packing:
-            self._blobs = {key: blob for key, blob in self._blobs.items() if not isinstance(key[0], str)}
+            self._uploads.forget(only_files=True)
 
     def write(self, call: PreparedCall, changes: Sequence[_project.Entry]) -> None:
         if not changes:
@@ -241,19 +223,12 @@ class JobPacker:
                 call.files.append(path)
                 call.files += project.next_to(call.files) if len(call.files) >= _SINGLE_WANTS_MAX else []
 
-    def _attach(self, job: PackedJob, files: dict[str, str], source: bytes | str) -> str:
-        """Stores bytes or a file once, and returns the name that the process finds it under."""
-        about = os.stat(source) if isinstance(source, str) else None
-        log = content.log_stamp(source) if isinstance(source, str) else (0, 0)
-        # Python remembers the hash of an object, which is cheaper for each job than a digest.
-        key = (source, about.st_ctime_ns, about.st_size, log) if about else (len(source), hash(source), source[:64])
-        if key not in self._blobs:
-            self._blobs[key] = self.client.put_blob(content.read(str(source)) if any(log) else source)
-        job.has_large_files |= about is not None
-        job.has_large_state |= about is None and len(source) > 1 << 20 and source not in self._archives
-        name = f"{DATA}-{self._blobs[key][:20]}"
-        files[name] = self._blobs[key]
-        return name
+    def _attach(self, job: PackedJob, files: dict[str, Json], data: bytes) -> str:
+        """Returns the name under which the process finds some bytes."""
+        entry = self._uploads.blob(data)
+        job.has_large_state |= len(data) > 1 << 20 and data not in self._archives
+        files[entry["path"]] = entry
+        return str(entry["path"])
 
     def _choose_files(self, calls: Sequence[PreparedCall], words: set[str]) -> tuple[list[str], int]:
         """The files beyond the project's archive that some calls get, and how many of the calls that serves."""
@@ -322,7 +297,10 @@ class JobPacker:
                 )
                 return data if is_short else self._attach(job, files, data)
 
-            libraries = self._libraries() if uses_data else []
+            libraries = [
+                self._uploads.directory(f"packages-{number}", _packages.unpacked(data), None)
+                for number, data in enumerate(self._archives if uses_data else [])
+            ]
             zipped = [*([] if uses_data else self._archives), _packages.runtime(self._options.is_task)]
             archives = [*(entry["path"] for entry in libraries), *(self._attach(job, files, data) for data in zipped)]
             job.has_packages = bool(self._archives)
@@ -337,8 +315,8 @@ class JobPacker:
             }
             chosen, job.count = self._choose_files(calls, words)
             files, changes = dict(files), dict(changes)
-            directories = [*self._add_files(job, files, changes, project, chosen), *self._mounts(changes, project)]
-            job.has_large_files |= bool(directories)
+            large = self._uploads.files(project, chosen, changes, LARGE_FILES_MAX, uses_data and self._options.repeats)
+            job.has_large_files = bool(large)
         words |= settings.named_in(b"".join(call.args.data[:1024] for call in calls))
         with self._pickling:
             variables = {**settings.variables(words), **self._options.env}
@@ -363,16 +341,14 @@ class JobPacker:
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
             fields = self._without_shared(setting, job, files, fields)
-        entries = [{"path": name, "blob": blob} for name, blob in sorted(files.items())]
         job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives]}
         job.payload["out"] = ["**" if self._options.passes_files else RESULTS]
-        more = {"env": env, "with": self._software, "in": [] if uses_data else entries}
-        more["data"] = [*(entries if uses_data else []), *libraries, *directories]
+        more = {"env": env, "with": self._software, **input_fields([*files.values(), *libraries, *large], uses_data)}
         job.payload.update({name: value for name, value in more.items() if value})
         self._add_input(job, pickle.dumps(fields, 4))
         return job
 
-    def _without_shared(self, setting: CallSetting, job: PackedJob, files: dict[str, str], fields: Json) -> Json:
+    def _without_shared(self, setting: CallSetting, job: PackedJob, files: dict[str, Json], fields: Json) -> Json:
         """Leaves out what is as in the first job, which is a file: two disks store the payload of each call."""
         with self._packing:
             if setting.shared is None or setting.shared[0]["project"] != fields["project"]:
@@ -400,61 +376,6 @@ class JobPacker:
             *["pid"] * ("getpid" in words),
         ]
         return [*kinds, "outside", "stray"] if self._is_wide else kinds
-
-    def _libraries(self) -> list[Json]:
-        for number, data in enumerate(self._archives):
-            if number not in self._directories:
-                entry = finish(self.client._api._upload("/v1/directories", _packages.as_directory(data)))
-                self._directories[number] = {**entry, "path": f"{DATA}-packages-{number}"}
-        return [self._directories[number] for number in range(len(self._archives))]
-
-    def _add_files(
-        self, job: PackedJob, files: dict[str, str], changes: Json, project: ProjectFiles, chosen: list[str]
-    ) -> list[Json]:
-        """Adds entries to ``changes``. The large files that a command has no room for are returned as one directory."""
-        large = []
-        for path in chosen:
-            is_mounted = any(path.startswith(top + "/") for top in project.named)
-            if os.path.isfile(path) and os.path.realpath(path) == path and not is_mounted:
-                changes.update({above: (CLOSED,) for above in _project.parents(path) if above not in project.entries})
-                changes[path] = project.small(path)
-                large += [] if changes[path] else [path]
-
-        for path in large[:LARGE_FILES_MAX]:
-            changes[path] = (BLOB, self._attach(job, files, path), *project.attributes(path))
-        if len(large) <= LARGE_FILES_MAX:
-            return []
-
-        # Rarely needed, and slow to load.
-        import tarfile
-
-        with tempfile.TemporaryFile() as archive:
-            with tarfile.open(fileobj=archive, mode="w:") as tar:
-                for number, path in enumerate(large[LARGE_FILES_MAX:]):
-                    member, data = tarfile.TarInfo(str(number)), content.read(path)
-                    member.size = len(data)
-                    tar.addfile(member, io.BytesIO(data))
-                    changes[path] = (BLOB, f"{DATA}-files/{number}", *project.attributes(path))
-            archive.seek(0)
-            return [{**finish(self.client._api._upload("/v1/directories", archive)), "path": f"{DATA}-files"}]
-
-    def _mounts(self, changes: Json, project: ProjectFiles) -> list[Json]:
-        """The directories that were named as data. The node puts them at their places in the copy."""
-        named = list(filter(os.path.isdir, project.named))
-        began = time.monotonic()
-        if began >= self._next_look:
-            stamps = {path: _project.tree_stamp(path) for path in named}
-            for path, _ in stamps.items() - self._stamps.items():
-                self._directories.pop(path, None)
-            took = time.monotonic() - began
-            self._stamps, self._next_look = stamps, began + (took * _LOOK_PAUSE if took > _LOOK_SECONDS else 0)
-
-        options = _inputs.StoreOptions(self.client._wire.address.data, True, is_data=True)
-        for path in named:
-            if path not in self._directories:
-                self._directories[path], _ = finish(_inputs.store(self.client._api, Path(path), PREFIX + path, options))
-            changes[path] = (MOUNT,)
-        return [self._directories[path] for path in named]
 
     def _add_input(self, job: PackedJob, data: bytes) -> None:
         if len(data) * 4 // 3 <= _TEXT_BYTES_MAX:

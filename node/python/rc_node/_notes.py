@@ -37,6 +37,7 @@ _TEXTS = {
     "seed": "only the first process continues from {0}(); seed in the function for numbers that repeat",
     "joblib": "{0} has no effect on the cluster: jobs get copies of their arguments, and share no memory",
     "backup": "a call has replaced or removed a file that it may not have seen; the old one is {0}",
+    "scratch": "a call has written {0} and removed it again; the file of that name here stays as it was",
     "kept": "a call has removed {0}, which stays here, because it holds files that were not sent",
     "partial": "a program has got {0} without its hidden, ignored or large files; name them in Executor(data=[…])",
     "conflict": "{0} has changed during a call that changed it too, so the call runs again and repeats its output",

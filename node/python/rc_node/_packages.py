@@ -92,6 +92,13 @@ def pinned(software: Iterable[str]) -> tuple[list[str], list[str]]:
     return words, local
 
 
+def chosen(software: Iterable[str], packages: Iterable[str]) -> tuple[list[str], list[bytes]]:
+    """The ``with`` and the archives for these arguments of an executor."""
+    words, local = pinned(software)
+    both = [(tuple(packages), True), (tuple(local), False)]
+    return words, [archive(*which) for which in both if which[0]]
+
+
 def _tree(directory: Path, name: str) -> Iterator[tuple[str, str]]:
     return ((f"{name}/{file.relative_to(directory).as_posix()}", str(file)) for file in directory.rglob("*.py"))
 
@@ -123,21 +130,14 @@ def archive(packages: tuple[str, ...], with_required: bool) -> bytes:
     return _archive(files)
 
 
-def as_directory(zipped: bytes) -> io.BytesIO:
-    """An archive as a ``tar`` for ``/v1/directories``: packages that open their own files fail inside a zip."""
-    import tarfile
-
-    made = io.BytesIO()
-    with zipfile.ZipFile(io.BytesIO(zipped)) as source, tarfile.open(fileobj=made, mode="w:") as tar:
+def unpacked(zipped: bytes) -> Iterator[tuple[str, bytes]]:
+    """The files of an archive for a directory: packages that open their own files fail inside a zip."""
+    with zipfile.ZipFile(io.BytesIO(zipped)) as source:
         for name in source.namelist():
             if not name.endswith("/"):
                 directory, _, file = name.rpartition("/")
                 cached = f"{directory}/__pycache__/{file[:-4]}.{sys.implementation.cache_tag}.pyc".lstrip("/")
-                member, content = tarfile.TarInfo(cached if name.endswith(".pyc") else name), source.read(name)
-                member.size = len(content)
-                tar.addfile(member, io.BytesIO(content))
-    made.seek(0)
-    return made
+                yield cached if name.endswith(".pyc") else name, source.read(name)
 
 
 def _archive(files: dict[str, str], compiled: str = "") -> bytes:

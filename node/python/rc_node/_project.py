@@ -110,6 +110,8 @@ class ProjectFiles:
         self.entries: dict[str, Entry] = {}
         #: The large files that all calls get.
         self.large = [path for path in self.named if not os.path.isdir(path)]
+        #: The named files that no call has wanted to change.
+        self.read_only = set(self.large)
         #: The paths and lengths of the stubs that may travel, by their names.
         self.stubs: dict[str, dict[str, int]] = {}
         #: The paths that the calls of warm processes have changed, each with the number of its last change.
@@ -318,6 +320,10 @@ class ProjectFiles:
 
     def grant(self, path: str, is_for_all: bool) -> bool:
         """Adds a path that a call has touched, or raises. Returns false for a large file that only this call gets."""
+        if path in self.read_only:
+            self.read_only.remove(path)
+            return True
+
         is_directory = os.path.isdir(path)
         if self._is_hidden(path, is_directory) and self.entries.get(path) != (CLOSED,):
             raise self.refusal(path, "it is hidden")

@@ -11,6 +11,7 @@ import joblib
 from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 
 from . import _notes
+from ._command import listed
 from ._executor import Executor
 
 # joblib acts on these itself, and also passes them to its backend.
@@ -48,8 +49,7 @@ class ClusterBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
 
         # The jobs are objects of joblib, so the devices need it.
         where = "software" if options.get("software") else "packages"
-        named = options.get(where) or []
-        options[where] = [*([named] if isinstance(named, str) else named), "joblib"]
+        options[where] = [*listed(options.get(where)), "joblib"]
 
         # joblib submits only a few jobs ahead, and importing scikit-learn takes longer than most of them.
         idle = options.pop("idle_worker_timeout", None)

@@ -10,16 +10,14 @@ import sys
 import threading
 import time
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
-from .. import _command, _compat, _inputs, _modules, _packages, _project
+from .. import _command, _compat, _modules, _packages, _project
 from .._client import Client
+from .._command import listed
 from .._results import Json
 from .._settings import InterpreterSettings
-from .._wire import finish
-from .._worker import content
-from .._worker.files import BLOB, DATA, MOUNT, PREFIX
+from .._uploads import ProjectUploads, input_fields
 from . import settings
 from .process import ANSWER_FILE
 
@@ -44,10 +42,6 @@ class _WorkerFiles(_project.ProjectFiles):
                 if os.path.samestat(os.stat(path), os.fstat(stream.fileno())):  # type: ignore[union-attr]
                     return None
         return super().small(path)
-
-
-def _listed(given: Any) -> list[Any]:
-    return [given] if isinstance(given, (str, os.PathLike)) else list(given or ())
 
 
 class WorkerBundle:
@@ -80,8 +74,8 @@ class WorkerBundle:
         }
         self._lock = threading.Lock()
         self._projects: dict[tuple[str, ...], _WorkerFiles] = {}
-        self._software: dict[tuple[str, ...], tuple[list[str], list[str]]] = {}
-        self._stored: dict[object, Any] = {}
+        self._software: dict[tuple[tuple[str, ...], ...], tuple[list[str], list[bytes]]] = {}
+        self._uploads = ProjectUploads(client)
         self._stored_at, self._has_data = -_STORED_SECONDS, False
         names = _packages._required(["celery"])
         self._celery = tuple(name for name in names if name.lower().replace("_", "-") not in _COMMAND_LINE)
@@ -90,7 +84,7 @@ class WorkerBundle:
         self._stored_at = -_STORED_SECONDS
 
     def _project(self, fields: Json) -> _WorkerFiles:
-        named = tuple(os.path.abspath(path) for path in _listed(fields.get("data")))
+        named = tuple(os.path.abspath(path) for path in listed(fields.get("data")))
         if named not in self._projects:
             for path in named:
                 os.stat(path)
@@ -101,57 +95,36 @@ class WorkerBundle:
         """Sends a path with all further tasks, or raises an error."""
         with self._lock:
             project = self._project(fields)
-            if len(project.large) >= _LARGE_FILES_MAX:
+            if len(project.large) >= _LARGE_FILES_MAX and path not in project.large:
                 raise project.refusal(os.path.dirname(path), "tasks read too many large files")
             project.grant(path, is_for_all=True)
 
-    def _store(self, source: bytes | str, entries: dict[str, Json]) -> str:
-        """Stores bytes, a file or a directory, and returns its name on the device."""
-        log = content.log_stamp(source) if isinstance(source, str) else (0, 0)
-        key = (source, os.stat(source).st_ctime_ns, log) if isinstance(source, str) else source
-        if key not in self._stored:
-            if isinstance(source, str) and os.path.isdir(source):
-                options = _inputs.StoreOptions(self._client._wire.address.data, True, is_data=True)
-                self._stored[key] = finish(_inputs.store(self._client._api, Path(source), PREFIX + source, options))[0]
-            else:
-                blob = self._client.put_blob(content.read(str(source)) if any(log) else source)
-                self._stored[key] = {"path": f"{DATA}-{blob[:20]}", "blob": blob}
-        entry = self._stored[key]
-        entries[entry["path"]] = entry
-        return str(entry["path"])
-
     def payload(self, fields: Json, call: Json) -> Json:
         """The payload of the command for a call. Takes its own options out of a task's ``fields``."""
-        entries: dict[str, Json] = {}
         with self._lock, _project.lock:
             if time.monotonic() - self._stored_at >= _STORED_SECONDS:
                 able = [device for device in self._client.devices() if "command" in device["task_types"]]
                 self._has_data = _compat.all_take_data(able)
-                self._stored, self._stored_at = {}, time.monotonic()
-            wanted = tuple(_listed(fields.pop("software", None)))
+                self._stored_at = time.monotonic()
+                self._uploads.forget()
+            wanted = tuple(tuple(listed(fields.pop(name, None))) for name in ("software", "packages"))
             if wanted not in self._software:
-                self._software[wanted] = _packages.pinned(wanted)
-            software, local = self._software[wanted]
-            chosen = [
-                (self._celery, False),
-                (tuple(_listed(fields.pop("packages", None))), True),
-                (tuple(local), False),
-            ]
-            archives = [_packages.runtime(True), *(_packages.archive(*which) for which in chosen if which[0])]
+                self._software[wanted] = _packages.chosen(*wanted)
+            software, archives = self._software[wanted]
+            archives = [_packages.runtime(True), _packages.archive(self._celery, False), *archives]
             project = self._project(fields)
             files, changes = project.packed(self._sources, _CHANGES_BYTES_MAX)
             # A task that may use files of the device means those.
             changes, roots = dict(changes), () if fields.get("sandbox") else project.redirected()
-            for path in dict.fromkeys([*project.named, *project.large]):
-                kind = MOUNT if os.path.isdir(path) else BLOB
-                changes[path] = project.small(path) or (kind, self._store(path, entries), *project.attributes(path))
+            large = self._uploads.files(project, project.large, changes, _LARGE_FILES_MAX, self._has_data)
             worker = pickle.dumps({**self._worker, "files": files, "cwd": project.cwd, "path": project.path}, 4)
-            names = [self._store(part, entries) for part in (worker, *archives)]
+            code = [self._uploads.blob(part) for part in (worker, *archives)]
+        names = [entry["path"] for entry in code]
         fields.pop("data", None)
         env, warm = {**self._variables, **(fields.pop("env", None) or {})}, fields.pop("warm", None)
         payload: Json = {"argv": [fields.pop("python", "python3"), *self._flags, "-c", _LOADER, *names]}
-        more = {"with": software, "secrets": _listed(fields.pop("secrets", None)), "out": [ANSWER_FILE]}
-        more["data" if self._has_data else "in"] = list(entries.values())
+        more = {"with": software, "secrets": listed(fields.pop("secrets", None)), "out": [ANSWER_FILE]}
+        more.update(input_fields([*code, *large], self._has_data))
         payload.update({name: value for name, value in more.items() if value})
         payload["env"] = {**env, "RCNODE_WARM": str(warm)} if warm and not more["secrets"] else env
         line = base64.b64encode(pickle.dumps({**call, "changes": changes, "roots": roots}, 4))

@@ -47,9 +47,7 @@ class TaskLauncher:
     def request(self, task: Any, call: Json) -> Json:
         fields = self._options(task)
         payload = self.bundle.payload(fields, {**call, "term": self._term})
-        if unfit := self._unfit_devices(task):
-            wanted = dict(fields.get("requirements") or {})
-            fields["requirements"] = {**wanted, "exclude_devices": [*wanted.get("exclude_devices", []), *unfit]}
+        fields = _command.excluding(fields, self._unfit_devices(task))
         return _calls.task("command", payload, **_command.awaited(payload, {**fields, "retry": _RETRY}))
 
     def grant(self, task: Any, path: str) -> None:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Any
 
 from .._errors import RemoteError
+from .._worker.guards import watch_variables
 from .._worker.state import UnsentValue
 from . import reports
 
@@ -100,17 +101,9 @@ def guard_variables(marked: dict[str, str], names: list[str], modules: list[str]
         for variables in [vars(sys.modules[module]) for module in modules if module in sys.modules]:
             made = [key for key, value in variables.items() if type(value) is str and mark in value]
             variables.update(dict.fromkeys(made, UnsentValue(str(refusal(name)))))
-    plain = type(os.environ)
 
-    def variable(self: Any, name: str) -> Any:
-        try:
-            return plain.__getitem__(self, name)
-        except KeyError:
-            frame: Any = sys._getframe(1)
-            while frame.f_globals.get("__name__") in ("os", "collections.abc", "_collections_abc"):
-                frame = frame.f_back
-            if name not in names or frame.f_globals.get("__name__") not in modules:
-                raise
-        raise refusal(name)
+    def on_miss(name: str, frame: Any) -> None:
+        if name in names and frame.f_globals.get("__name__") in modules:
+            raise refusal(name) from None
 
-    os.environ.__class__ = type(plain.__name__, (plain,), {"__getitem__": variable})
+    watch_variables(on_miss)

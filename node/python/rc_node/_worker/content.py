@@ -108,6 +108,12 @@ def write(path: str, data: bytes, may_be_open: bool = False) -> None:
             file.truncate()
 
 
+def copy(source: str, target: str) -> None:
+    # `shutil` takes longer to import than most files to copy.
+    with open(source, "rb") as old, open(target, "wb") as new:
+        new.writelines(iter(lambda: old.read(1 << 20), b""))
+
+
 def digest(path: str) -> bytes:
     return bytes(hashed(read(path)).digest())
 

@@ -20,11 +20,9 @@ if TYPE_CHECKING:
 
 #: The directory of the copy, and the beginning of the names of blobs in the work directory.
 PREFIX, DATA = "rc-files", "rc-data"
-#: A ``BLOB`` is a file whose content is one of these. A ``MOUNT`` is a directory that the node has put into the copy.
+#: A ``BLOB`` is a file whose content is one of these. A ``MOUNT`` is read-only data that the node has put there.
 FILE, BLOB, STUB, HIDDEN, DIRECTORY, CLOSED, GONE, APPEND, DATABASE, SYMLINK, MOUNT = range(11)
-# A larger blob is linked, and copied only when a call could tell the difference.
-_COPIED_BYTES_MAX = 64 << 20
-# These need the file itself, with its mode and its date, instead of a link to its content.
+# These need a file of the call's own, with its mode and its date.
 _OWNING = {"os.truncate", "os.chmod", "os.utime", "shutil.copymode", "shutil.copystat"}
 _RUNNING = {"subprocess.Popen", "os.system", "os.posix_spawn"}
 _CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.rename", "os.link", "os.fork"}
@@ -132,26 +130,27 @@ class ProjectCopy:
             os.makedirs(here, exist_ok=True)
             if mode:
                 os.chmod(here, mode | 0o700)
-        elif kind == BLOB:
-            os.symlink(os.path.join(self.home, data), here)
-            try:
-                if os.path.getsize(here) <= _COPIED_BYTES_MAX:
-                    self._make_real(path)
-            except OSError:
-                # Without room for a copy, the call can still read it.
-                pass
         elif kind == SYMLINK:
             os.symlink(self.prefix + data if data.startswith("/") else data, here)
         else:
-            content.write(here, data if kind == FILE else b"", path in self._databases)
             try:
+                if kind == BLOB:
+                    content.copy(os.path.join(self.home, data), here)
+                else:
+                    content.write(here, data if kind == FILE else b"", path in self._databases)
                 if kind == STUB:
                     os.truncate(here, data)
             except OSError:
-                # The task may have a limit for the length of files.
-                pass
+                # The task may have a limit for the length of files. Without a copy, it can still read a blob.
+                if kind == FILE:
+                    raise
+                if kind == BLOB:
+                    os.remove(here)
+                    os.symlink(os.path.join(self.home, data), here)
+                    self._write(path, MOUNT)
+                    return
             # Other programs must fail to read a stub.
-            os.chmod(here, mode | 0o600 if kind == FILE else 0o200)
+            os.chmod(here, 0o200 if kind == STUB else mode | 0o600)
             os.utime(here, ns=(date_ns, date_ns))
         self._known[path] = self._about(here)
 
@@ -167,10 +166,9 @@ class ProjectCopy:
         if not here.startswith(self.prefix) or here[len(self.prefix) :] in self._mounts:
             return ""
         try:
-            target = self._readlink(here)
+            return self._readlink(here)
         except (OSError, ValueError):
             return ""
-        return "" if target.startswith(os.path.join(self.home, DATA)) else target
 
     def _inside(self, given: "Any", follows: bool = True) -> str:
         """The caller's name of a path; empty if it is not in the copy."""
@@ -182,9 +180,10 @@ class ProjectCopy:
         path = self._inside(given, follows)
         self._seen.add(path)
         self._missed(path)
-        # `realpath` only looks for the content.
-        if not follows and "realpath" not in sys._getframe(2).f_code.co_name:
-            self._make_real(path)
+        # The node may give data as a link. `realpath` only looks for the content.
+        is_told = not follows and path in self._mounts and "realpath" not in sys._getframe(2).f_code.co_name
+        if is_told and stat.S_ISLNK(self._lstat(self.prefix + path).st_mode):
+            self._needs_copy(path)
 
     def _missed(self, path: str, is_read: bool = False) -> None:
         """Stops the call if the caller may have a path that is not here. Hidden paths only seem not to exist."""
@@ -202,6 +201,10 @@ class ProjectCopy:
         if self._absent.get(path) in (STUB, HIDDEN):
             self._want(path)
         self._missed(path, is_read=True)
+
+    def _needs_copy(self, path: str) -> None:
+        if path in self._mounts and not os.path.isdir(self.prefix + path):
+            self._want(path)
 
     def _reads(self, path: str) -> None:
         self._needs(path)
@@ -257,6 +260,7 @@ class ProjectCopy:
                 self._unlinks(path)
 
     def _unlinks(self, path: str) -> None:
+        self._needs_copy(path)
         self._written[path] = False
         self._unlinked.add(path)
         if self._absent.get(path) == STUB:
@@ -265,7 +269,7 @@ class ProjectCopy:
     def _owns(self, event: str, *args: "Any") -> None:
         path = self._inside(args[0])
         self._needs(path)
-        self._make_real(path)
+        self._needs_copy(path)
         if event == "os.truncate":
             self._reads(path)
             self._written[path] = False
@@ -280,7 +284,7 @@ class ProjectCopy:
         for path in [source, *(self._needs_tree(source, WANTED_BYTES_MAX) if is_directory else ())]:
             self._lists(path)
             self._reads(path)
-            self._make_real(path)
+            self._needs_copy(path)
 
         is_blind = event == "os.rename" and not is_directory
         self._missed(os.path.dirname(target)) if is_blind else self._lists(target)
@@ -314,7 +318,7 @@ class ProjectCopy:
                     if path in self._absent and need != NAMES:
                         self._note("partial", top)
                     elif need == ALL:
-                        self._make_real(path)
+                        self._needs_copy(path)
 
     def _connects(self, given: "Any") -> None:
         name, options = content.database_name(given)
@@ -322,32 +326,10 @@ class ProjectCopy:
         if not path:
             return
         self._reads(path)
-        is_linked = self._entries.get(path, (GONE,))[0] == BLOB
-        if not is_linked or not ("immutable=1" in options or ("mode=ro" in options and not content.needs_log(name))):
+        is_read_only = "immutable=1" in options or "mode=ro" in options
+        if path not in self._mounts or not is_read_only or ("immutable=1" not in options and content.needs_log(name)):
+            self._needs_copy(path)
             self._databases.add(path)
-            self._make_real(path)
-
-    def _make_real(self, path: str) -> None:
-        """Copies a file that is a link to its blob."""
-        here, entry = self.prefix + path, self._entries.get(path, (GONE,))
-        if entry[0] != BLOB:
-            return
-
-        draft = f"{self.home}/{DATA}-copy-{os.urandom(8).hex()}"
-        was_on, self.guard.is_on = self.guard.is_on, False
-        try:
-            if os.path.islink(here) and not self._target(here):
-                # `shutil` takes longer to import than most files to copy.
-                with open(here, "rb") as source, open(draft, "wb") as copy:
-                    copy.writelines(iter(lambda: source.read(1 << 20), b""))
-                os.chmod(draft, entry[2] | 0o600)
-                os.utime(draft, ns=(entry[3], entry[3]))
-                os.replace(draft, here)
-                self._known[path] = self._about(here)
-        finally:
-            if os.path.exists(draft):
-                os.remove(draft)
-            self.guard.is_on = was_on
 
     def _opens(self, given: "Any", flags: int) -> None:
         path = self._inside(given)
@@ -363,6 +345,7 @@ class ProjectCopy:
             self._missed(path)
         if not flags & (os.O_WRONLY | os.O_RDWR):
             return
+        self._needs_copy(path)
         self.is_changed = self.was_changed = True
         self._written[path] = is_appended and self._written.get(path, True)
         self._opened.add(path)
@@ -372,8 +355,6 @@ class ProjectCopy:
             self._replaced.add(path)
         if is_replaced and self._absent.pop(path, None) == STUB:
             self._unlock(path)
-        else:
-            self._make_real(path)
 
     def _unlock(self, path: str) -> None:
         """Gives a stub the mode of the caller's file."""
@@ -455,10 +436,11 @@ class ProjectCopy:
 
         # An archive that stays on the device is no way back, and neither is one that a program has made of stubs.
         is_blind = self._has_run or any(map(os.path.exists, self.guard.strays - {os.devnull}))
-        seen = (self._databases - self._unlinked) | (set() if is_blind else self._read)
+        read = set() if is_blind else self._read
+        seen = (self._databases - self._unlinked) | read
         gone = [path for path in self._known if path not in found or self._has_other_type(path, found[path][0])]
         changes: list[tuple[Any, ...]] = [
-            (path, GONE, self._base(path), None, None, None, path in self._read and not is_blind, True) for path in gone
+            (path, GONE, self._base(path), path in self._replaced, None, None, path in read, True) for path in gone
         ]
         dates = {about[2] for about in self._known.values()}
         for path in gone:
@@ -510,8 +492,7 @@ class ProjectCopy:
         return self._hashes.get(path)
 
     def _base(self, path: str) -> "bytes | None":
-        is_link = stat.S_ISLNK(self._known.get(path, (0,))[0]) and self._entries.get(path, (GONE,))[0] != BLOB
-        if is_link or path in self._replaced or "/__pycache__" in path:
+        if stat.S_ISLNK(self._known.get(path, (0,))[0]) or path in self._replaced or "/__pycache__" in path:
             return None
         hashed, nearest = self._hash(path), path
         if hashed is not None or path in self._hashes:

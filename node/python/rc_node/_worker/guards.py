@@ -20,6 +20,7 @@ _SYSTEM = tuple(f"/{name}/" for name in ("bin", "dev", "etc", "lib", "lib64", "p
 # A call that misses a file so often, for so long, is waiting for it.
 _POLLS, _POLL_SECONDS = 5, 1.0
 _LINKS_MAX = 40
+_LOOKUPS = ("os", "collections.abc", "_collections_abc", "posixpath")
 
 
 def absolute(given: "Any", directory: "int | None" = None) -> str:
@@ -147,12 +148,12 @@ class PathGuard:
                 self._note("stray", name)
 
 
-def _is_users(frame: "Any", prefix: str) -> bool:
+def is_users(frame: "Any", prefix: str) -> bool:
     return bool(frame.f_code.co_filename.startswith(prefix) or frame.f_globals.get("__name__") == "__main__")
 
 
-def watch_variables(prefix: str, note: "Callable[[str, str], None]") -> None:
-    """Notes the environment variables that the user's own code misses."""
+def watch_variables(on_miss: "Callable[[str, Any], None]") -> None:
+    """Tells of each environment variable that code misses, with the frame of that code."""
 
     class WatchedEnvironment(type(os.environ)):  # type: ignore[misc]
         def __getitem__(self, name: str) -> "Any":
@@ -160,10 +161,9 @@ def watch_variables(prefix: str, note: "Callable[[str, str], None]") -> None:
                 return super().__getitem__(name)
             except KeyError:
                 frame = sys._getframe(1)
-                while frame.f_back and frame.f_globals.get("__name__") in ("os", "collections.abc", "posixpath"):
+                while frame.f_back and frame.f_globals.get("__name__") in _LOOKUPS:
                     frame = frame.f_back
-                if _is_users(frame, prefix):
-                    note("variable", name)
+                on_miss(name, frame)
                 raise
 
     os.environ.__class__ = WatchedEnvironment
@@ -175,7 +175,7 @@ def watch_hashes(prefix: str, note: "Callable[[str, str], None]") -> None:
 
     def watched(value: object) -> int:
         frame = sys._getframe(1)
-        if frame.f_code.co_name != "__hash__" and isinstance(value, (str, bytes)) and _is_users(frame, prefix):
+        if frame.f_code.co_name != "__hash__" and isinstance(value, (str, bytes)) and is_users(frame, prefix):
             note("hash", "")
         return original(value)
 

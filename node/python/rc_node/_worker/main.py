@@ -21,7 +21,7 @@ import types
 from . import pickle, rebuild
 from .content import without_prefix
 from .files import PREFIX, ProjectCopy
-from .guards import watch_hashes, watch_variables
+from .guards import is_users, watch_hashes, watch_variables
 from .output import RESULTS, CallerChannel
 from .state import ModuleState
 
@@ -87,6 +87,10 @@ class CallRunner:
         # The caller's variables replace what an import has found.
         if not self.channel.is_muted and kind in self.job.get("notes", ()):
             self.channel.note(kind, subject)
+
+    def _missed_variable(self, name: str, frame: "Any") -> None:
+        if is_users(frame, self.files.prefix):
+            self._note("variable", name)
 
     def part(self, part: "bytes | str") -> bytes:
         """Long parts of a job are files."""
@@ -154,7 +158,7 @@ class CallRunner:
             self.files.take_over(job["cwd"])
         os.chdir(self.files.prefix + job["cwd"])
         _limit_threads(job.get("processes", 1))
-        watch_variables(self.files.prefix, self._note)
+        watch_variables(self._missed_variable)
         self._late = job["late settings"]
         if job["filters"] is not None:
             rebuild.set_filters(job["filters"])
