@@ -37,6 +37,8 @@ _PARTS_MAX, LARGE_FILES_MAX = 16, 24
 _MENTIONED_BYTES_MAX = 64 << 20
 # A call that has asked for so many large files probably reads their neighbours, too.
 _SINGLE_WANTS_MAX = 4
+# Arguments of these types refer to nothing in the program. A string may be a path.
+_PLAIN = {int, float, bool, bytes, type(None)}
 
 
 @dataclass
@@ -159,7 +161,7 @@ class JobPacker:
             assigned = [key for part in parts for key in part.assigns]
         return pickled, setting.snapshot.plan(pickled.needs, assigned)
 
-    def prepare(self, function: object, calls: Sequence[object]) -> list[PreparedCall | Exception]:
+    def prepare(self, function: object, calls: Sequence[Any]) -> list[PreparedCall | Exception]:
         """Pickles a function with each of some pairs of arguments and keywords, and the variables as they are now."""
         with self._pickling:
             try:
@@ -171,14 +173,13 @@ class JobPacker:
             except Exception as error:
                 return [error] * len(calls)
 
-    def _prepared(
-        self, setting: CallSetting, function: object, calls: Sequence[object]
-    ) -> list[PreparedCall | Exception]:
+    def _prepared(self, setting: CallSetting, function: object, calls: Sequence[Any]) -> list[PreparedCall | Exception]:
         prepared: list[PreparedCall | Exception] = []
         head = self._pickled(setting, function)
         for call in calls:
             try:
-                args, plan = self._pickled(setting, call)
+                is_plain = not call[1] and _PLAIN.issuperset(map(type, call[0]))
+                args, plan = (PickledValue(pickle.dumps(call, 4)), ()) if is_plain else self._pickled(setting, call)
                 changed, setting.snapshot.changed_bytes = setting.snapshot.changed_bytes, 0
                 prepared.append(PreparedCall(setting, *head, args, plan, len(args.data) + changed))
             except SnapshotOutdated:

@@ -44,6 +44,12 @@ class StateMark:
         return self
 
 
+def is_bare(thing: Any) -> bool:
+    """Whether it is a function with nothing but its code."""
+    is_function = type(thing) is FunctionType
+    return is_function and not (thing.__defaults__ or thing.__kwdefaults__ or thing.__closure__ or vars(thing))
+
+
 def of_module(variables: dict[str, Any]) -> StateMark:
     """The names and the code of a module. ``%autoreload`` replaces the code inside of functions."""
     mark = StateMark(variables)

@@ -29,7 +29,8 @@ _FILTERS = [("default", "", ("builtins", "DeprecationWarning"), "__main__", 0)] 
     for name in ("Deprecation", "PendingDeprecation", "Import", "Resource")
 ]
 # A call sends these to itself. The handlers of the others belong to the main program.
-_SIGNALS = ("SIGALRM", "SIGVTALRM", "SIGPROF", "SIGUSR1", "SIGUSR2")
+_SIGNAL_NAMES = ("SIGALRM", "SIGVTALRM", "SIGPROF", "SIGUSR1", "SIGUSR2")
+_SIGNALS = {name: getattr(signal, name) for name in _SIGNAL_NAMES if hasattr(signal, name)}
 _SIGNALLING = {"signal", "alarm", "setitimer", "raise_signal", *_SIGNALS}
 
 
@@ -44,9 +45,8 @@ def hooks(is_own: Callable[[str], bool]) -> list[tuple[set[str], tuple[Any, ...]
     calls.append(("logging", "setLoggerClass", (logging.getLoggerClass(),)))
     calls.append(("logging", "setLogRecordFactory", (logging.getLogRecordFactory(),)))
     found = [(set[str](), call) for call in calls if is_own(str(getattr(call[2][-1], "__module__", "")))]
-    for name in _SIGNALS:
-        # Systems number signals differently. The public function takes ten times as long.
-        handler = sys.modules["_signal"].getsignal(getattr(signal, name)) if hasattr(signal, name) else None
+    # The public function takes ten times as long.
+    for name, handler in zip(_SIGNALS, map(sys.modules["_signal"].getsignal, _SIGNALS.values())):
         if handler not in (None, signal.SIG_DFL):
             found.append((_SIGNALLING, (f"{PACKAGES[1]}.rebuild", "set_handler", (name, handler))))
 

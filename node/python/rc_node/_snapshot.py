@@ -42,7 +42,7 @@ from ._picklers import (
 )
 from ._worker import rebuild
 from ._worker.reduce import is_cached, is_definition, is_dispatcher, is_named
-from ._worker.state import CACHE, IMPORT, MAKE, DeletedValue, ImportedPart, imported_like, kind_of
+from ._worker.state import CACHE, IMPORT, MAKE, SOURCE, DeletedValue, ImportedPart, imported_like, kind_of
 
 #: Segments in the order in which they are read, and whether the call cannot do without each.
 Plan = tuple[tuple[Key, bool, PickledValue], ...]
@@ -104,6 +104,7 @@ class Snapshot:
         self._bound: dict[int, Key] = {}
         self._libraries: dict[str, dict[int, str]] = {}
         self._plans: dict[frozenset[tuple[Key, bool]], tuple[dict[Key, bool], Plan]] = {}
+        self._by_name: dict[Key, PickledValue] = {}
         self._loaded = 0
         self._patched = _modules.patched(sys.modules["__main__"])
         self._assigned = {path[-1] for path in _modules.assigned(_modules.script_trees())}
@@ -200,6 +201,10 @@ class Snapshot:
 
     def dumps(self, value: Any) -> PickledValue:
         """Pickles a function or arguments."""
+        if type(value) in (FunctionType, BuiltinFunctionType) and is_named(value):
+            # Its pickle is only its name.
+            key = value.__module__, value.__qualname__
+            return self._by_name.get(key) or self._by_name.setdefault(key, self._dumped(CallPickler, value)[0])
         made = self._dumped(CallPickler, value)[0]
         return self._dumped(PathPickler, value)[0] if any(mark in made.data for mark in self._marks) else made
 
@@ -447,7 +452,8 @@ class Snapshot:
         asked = frozenset(needs.items())
         while True:
             reached, plan = self._plans.get(asked) or (self._reached(needs), None)
-            changed = {key for key in reached if key not in self._checked and self._has_changed(key)}
+            unchecked = (key for key in reached if key[0] != SOURCE and key not in self._checked)
+            changed = set(filter(self._has_changed, unchecked))
             if not changed:
                 break
             self._forget(changed)
@@ -501,6 +507,8 @@ class Snapshot:
         value = self._globals(key[0]).get(name, DeletedValue)
         if value is DeletedValue or type(value) in _marks.IMMUTABLE or name in _NO_VARIABLES:
             return StateMark(value)
+        if _marks.is_bare(value) and not key[1].endswith(CACHE):
+            return StateMark(value, value.__code__)
         if not key[1].endswith(CACHE):
             return StateMark(value).with_content(self._parts(key, value) if is_definition(value) else value, self)
 
