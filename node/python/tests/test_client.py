@@ -65,6 +65,16 @@ class Tasks(NodeCase):
         self.client.cancel(slow)
         self.assertEqual([result.status for result in results], ["cancelled"])
 
+    def test_a_line_break_cannot_leave_its_header(self):
+        with self.assertRaises(ValueError):
+            self.client.submit("echo", idempotency_key="a\r\nb: c")
+
+    def test_the_blocking_client_works_inside_an_event_loop(self):
+        async def notebook():
+            return [line.data for line in self.client.logs(self.client.submit("echo"))], self.client.call("echo", 1)
+
+        self.assertEqual(asyncio.run(notebook())[1], 1)
+
     def test_a_key_makes_a_request_safe_to_repeat(self):
         first = self.client.submit("echo", 1, idempotency_key="one")
         self.assertEqual(self.client.submit("echo", 1, idempotency_key="one"), first)
@@ -401,6 +411,62 @@ class Away(NodeCase):
         self.assertEqual(caught.exception.code, "no_node")
         self.assertIsInstance(rc_node.NoNode("x"), rc_node.Error)
         self.assertTrue(issubclass(ConnectionLost, ConnectionError))
+
+
+class OtherServers(unittest.TestCase):
+    """Answers that today's node does not give: those of a proxy, of a node that dies, and of the first release."""
+
+    def ask(self, answer, *args):
+        """The values or the errors' codes that both clients get from `call`."""
+
+        class Server(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.wfile.write(answer(self.rfile.read(int(self.headers["Content-Length"]))))
+
+        async def aio(url):
+            async with rc_node.AsyncClient(url, token="x") as client:
+                return await client.call(*args)
+
+        def sync(url):
+            with rc_node.Client(url, token="x") as client:
+                return client.call(*args)
+
+        found = []
+        with http.server.HTTPServer(("127.0.0.1", 0), Server) as server:
+            threading.Thread(target=server.serve_forever, args=[0.01]).start()
+            try:
+                for way in (sync, lambda url: asyncio.run(aio(url))):
+                    try:
+                        found.append(way(f"http://127.0.0.1:{server.server_port}"))
+                    except rc_node.Error as error:
+                        found.append(error.code)
+            finally:
+                server.shutdown()
+        return found
+
+    DONE = b'{"task_id": "t", "status": "completed", "result": 7}'
+
+    def test_an_answer_counts_only_if_it_is_whole(self):
+        chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\n \r\n%x\r\n%b\r\n"
+        chunked %= (len(self.DONE), self.DONE)
+        for answer, expected in (
+            (b"HTTP/1.0 200 OK\r\n\r\n" + self.DONE, 7),
+            (chunked + b"0\r\n\r\n", 7),
+            (chunked, "connection_lost"),
+            (b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n" + self.DONE, "connection_lost"),
+            (b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n" + self.DONE, "connection_lost"),
+            (b"HTTP/1.1 502 Bad Gateway\r\n\r\n<html>", "unknown_answer"),
+            (b"SSH-2.0\r\n\r\n", "connection_lost"),
+        ):
+            self.assertEqual(self.ask(lambda _, answer=answer: answer, "echo"), [expected] * 2, answer)
+
+    def test_a_node_that_knows_no_keep_files_gets_the_task_without(self):
+        def answer(body):
+            refusal = b'{"title": "invalid", "detail": "`keep_files`: unknown field `keep_files`"}'
+            status, text = (400, refusal) if b"keep_files" in body else (200, self.DONE)
+            return b"HTTP/1.0 %d -\r\n\r\n%b" % (status, text)
+
+        self.assertEqual(self.ask(answer, "command", {"argv": ["wc"], "stdin_blob": "b"}), [7, 7])
 
 
 class Slow(unittest.TestCase):

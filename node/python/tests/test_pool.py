@@ -524,6 +524,14 @@ class OldDevice(PoolCase):
         lines = self.output(code, {"small": "1", "large.bin": 300_000})
         self.assertEqual(lines, ["tqdm", "tqdm", "[2, 600000]", "4 5"])
 
+    def test_the_package_works_with_a_running_node_of_an_older_release(self):
+        node = OldNode(self.home, "--allow", "command", name="alone")
+        self.addCleanup(node.stop)
+        with node.client() as client, rc_node.Executor(client) as executor:
+            client.run("cat a a > b", files={"a": b"1"}, out=["b"], out_dir=self.directory).check()
+            self.assertEqual((self.directory / "b").read_text(), "11")
+            self.assertEqual(len(executor.submit(bytes, 100_000).result(PATIENCE)), 100_000)
+
 
 class Software(PoolCase):
     options = ("--allow", "command,software")

@@ -14,6 +14,7 @@ class WayBack(PoolCase):
         import shutil, tempfile
         from pathlib import Path
         def scratch(): Path("scratch").write_text("1"); Path("scratch").read_text(); os.remove("scratch")
+        Path("scratch").write_text("scratch")
         def replace(n): Path("replaced").write_text(str(n)); Path(".hidden").write_text(str(n))
         def program(): os.system("echo 1 > program; echo 2 >> longer"); Path("program").read_text()
         def away(): shutil.move("away", tempfile.gettempdir())
@@ -28,6 +29,35 @@ class WayBack(PoolCase):
         lines = self.output(code, {name: name for name in [*kept, "longer", "edited", "moved", "unwanted"]})
         self.assertEqual((lines, self.backups()), (["edited linked longer program replaced there"], kept))
         self.assertEqual(self.errors.count("the old one is"), len(kept))
+
+    def test_a_scratch_file_leaves_an_older_file_of_its_name(self):
+        code = """
+        from pathlib import Path
+        def removed(name): Path(name).write_text("1"); os.remove(name)
+        def renamed(name): Path(name).write_text("2"); os.replace(name, "out")
+        for pool in (pool, rc_node.Executor(warm="5s")):
+            for call in (removed, renamed, removed):
+                for name in ("small", "large"): pool.submit(call, name).result()
+            print(pool.submit(lambda: Path("small").read_text()).result(), os.path.getsize("large"), open("out").read())
+        """
+        lines = self.output(code, {"small": "mine", "large": 300_000})
+        self.assertEqual((lines, self.backups()), (["mine 300000 2"] * 2, []))
+        self.assertEqual(self.errors.count("stays as it was"), 2)
+
+    def test_a_file_above_64_mib_is_a_file_to_every_program(self):
+        code = """
+        def kind(): return os.popen("stat -c '%F %a' big").read().strip(), [e.is_symlink() for e in os.scandir()]
+        def change():
+            with open("big", "r+b") as file: file.write(b"new")
+        os.chmod("big", 0o640)
+        print(*pool.submit(kind).result())
+        limited = rc_node.Executor(sandbox={"max_file_size": "1MB"})
+        print(limited.submit(lambda: len(open("big", "rb").read())).result() >> 20)
+        pool = rc_node.Executor(data=["big"])
+        print(pool.submit(os.access, "big", os.W_OK).result(), pool.submit(change).result(), open("big").read(3))
+        """
+        lines = self.output(code, {"big": 65 << 20})
+        self.assertEqual(lines, ["regular file 640 [False, False]", "65", "False None new"])
 
     def test_a_directory_with_unsent_files_is_not_lost_in_silence(self):
         code = """pool.submit(os.system, "tar cf run.tar run 2>/dev/null; rm -rf run").result()"""
