@@ -115,6 +115,10 @@ class CallPickler(ValuePickler):
             self.made.needs[thing.__module__, thing.__qualname__.partition(".")[0]] = True
         return True
 
+    def _definition(self, thing: Any) -> Any:
+        holder = self.snapshot.holder(thing)
+        return (rebuild.imported, holder) if holder else super()._definition(thing)
+
     def _may_need(self, module: str, names: list[str]) -> None:
         for name in names:
             self.made.needs.setdefault((module, name), False)

@@ -179,7 +179,8 @@ class Snapshot:
         return {(IMPORT, name): False} if name in self._own else {}
 
     def holder(self, thing: Any) -> Key | None:
-        """The variable under which a device has its own instance, such as ``os.environ`` or the state of ``random``."""
+        """The variable under which a device has its own instance, such as ``os.environ`` or the state of ``random``; or
+        a class or function that a library makes while it is imported, such as ``mpmath.mpf``."""
         if issubclass(type(thing), tuple(IMPORTED_TYPES)):
             key = self._bound.get(id(thing))
             return None if key is None or self.is_by_value(key[0]) else key
@@ -189,7 +190,17 @@ class Snapshot:
             return min(
                 (key for key in keys if not self.is_by_value(key[0])), key=lambda key: self.is_own(key[0]), default=None
             )
+        if is_definition(thing):
+            return self._variable_in(str(thing.__module__).partition(".")[0], thing)
+
         name = type(thing).__module__
+        exported = self._variable_in(name.partition(".")[0], thing)
+        # A copy of such an object, as of `mpmath.mp`, would have other classes than the library's.
+        parts = [type(thing), *getattr(thing, "__dict__", {}).values()] if exported else []
+        has_classes = any(isinstance(part, type) and not is_named(part) for part in parts)
+        return exported if has_classes else self._variable_in(name, thing)
+
+    def _variable_in(self, name: str, thing: Any) -> Key | None:
         if name not in self._libraries:
             is_library = name != "builtins" and name in sys.modules and not self.is_own(name)
             variables = list(vars(sys.modules[name]).items()) if is_library else []
@@ -341,8 +352,8 @@ class Snapshot:
         return parts
 
     def is_imported(self, thing: Any) -> bool:
-        if is_definition(thing):
-            return is_named(thing) and not self.is_by_value(thing.__module__)
+        if is_definition(thing) and is_named(thing):
+            return not self.is_by_value(thing.__module__)
         return self.holder(thing) is not None
 
     def _instead(self, key: Key, parts: tuple[Any, Any, Any], error: Exception) -> PickledValue:

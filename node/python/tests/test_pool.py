@@ -386,6 +386,17 @@ class Packages(PoolCase):
         expected = ['True tqdm Executor(software=["tqdm"]) 1', 'True sklearn Executor(software=["scikit-learn"]) 1']
         self.assertEqual(self.output(code), [*expected, "True"])
 
+    def test_what_a_library_makes_during_its_import_is_the_device_s_own(self):
+        needs("mpmath")
+        code = """
+        from mpmath import iv, mp, mpf, pi, quad, sin
+        def work(): return mpf(1) / 3, +pi, quad(sin, [0, 1]), str(iv.mpf(1)), mp.dps
+        def start(): mp.dps = 40
+        start()
+        print(rc_node.Executor(packages=["mpmath"], initializer=start).submit(work).result() == work())
+        """
+        self.assertEqual((self.output(code), self.errors), (["True"], ""))
+
     def test_software_has_the_versions_of_the_caller(self):
         needs("sklearn")
         from importlib.metadata import version
