@@ -28,7 +28,7 @@ fn interpreters_keep_to_their_share_of_a_core() {
 }
 
 #[test]
-fn the_other_limits_hold_or_are_refused() {
+fn the_other_limits_hold_or_say_that_they_do_not() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let [granted, other] = ["granted", "granted/other"].map(|name| format!("{}/{name}", dir.path().display()));
     std::fs::create_dir_all(&other).expect("room");

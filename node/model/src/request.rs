@@ -148,7 +148,7 @@ pub struct TaskRequest {
     #[serde(skip)]
     #[doc(hidden)]
     pub approvals: Option<std::sync::Arc<crate::secrets::ScheduleApprovals>>,
-    /// The task belongs to a flow or a stored schedule, where a limit that its type cannot enforce has no effect.
+    /// The task belongs to a flow or a stored schedule, which a ban on the network that it needs does not make invalid.
     #[serde(skip)]
     #[doc(hidden)]
     pub tolerates_limits: bool,

@@ -18,7 +18,6 @@ pub mod wasm;
 
 use super::payload_fields::{PayloadCheck, PayloadFields};
 use super::quantity::QuantityKind::{self, Seconds, Switch};
-use super::task_limits::{CPU, MEMORY, NETWORK};
 use rc_scheduler::WhyNot;
 use serde_json::Value;
 
@@ -77,7 +76,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         check: if_built!(all(unix, feature = "files"), files::CHECK),
         texts: &["path", "content", "destination"],
         needs: PayloadNeeds::Files,
-        refuses: &[MEMORY, CPU],
+        runs_in_node: true,
         quantities: &[("recursive", Switch), ("overwrite", Switch)],
         ..TypeDescriptor::on_request("file_operation")
     },
@@ -88,7 +87,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         text_lists: &["headers", "data"],
         example: Some(("url", "https://example.org/")),
         needs: PayloadNeeds::Host,
-        refuses: &[NETWORK, MEMORY, CPU],
+        runs_in_node: true,
         quantities: &[("timeout", Seconds)],
         ..TypeDescriptor::on_request("http_request")
     },
@@ -104,8 +103,8 @@ pub struct TypeDescriptor {
     pub(crate) side_effects: bool,
     /// Whether the handler enforces the limits of a task's sandbox on every device. If not, the device must be able to.
     pub(crate) own_limits: bool,
-    /// The limits that no device enforces for the type, so that a task with one is refused.
-    pub(crate) refuses: &'static [&'static str],
+    /// Whether its work has no process of its own, so that limits of CPU and memory have no effect.
+    pub runs_in_node: bool,
     /// Why this program cannot run the type, if it cannot.
     pub missing: Option<WhyNot>,
     /// `None` accepts any payload.
@@ -145,7 +144,7 @@ impl TypeDescriptor {
             by_default: true,
             side_effects: false,
             own_limits: true,
-            refuses: &[],
+            runs_in_node: false,
             missing: None,
             check: None,
             texts: &[],

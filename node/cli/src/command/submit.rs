@@ -17,6 +17,7 @@ use rc_node_model::api::AcceptedView;
 use rc_node_model::compat;
 use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
+use rc_node_model::task_types::built_in;
 use std::time::Duration;
 
 pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
@@ -32,6 +33,7 @@ pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8
         return print_preview(&body.preview(&files));
     }
     body.command().inspect(|payload| warn_ahead(&files.spec, &files.stager, payload));
+    warn_of_idle_limits(&args);
 
     let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
@@ -53,6 +55,19 @@ pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8
     let done = done.await;
     session.close();
     done
+}
+
+fn warn_of_idle_limits(args: &SubmitArgs) {
+    let is_limited = args.task.cpu_limit.is_some() || args.task.memory_limit.is_some();
+    if let Some(known) = args.task_type.as_deref().and_then(built_in)
+        && known.runs_in_node
+        && is_limited
+    {
+        ProgressReporter::stderr().notice(&format!(
+            "rc-node: --cpu-limit and --memory-limit have no effect on `{}`, which runs inside the node",
+            known.name
+        ));
+    }
 }
 
 async fn submit_with(

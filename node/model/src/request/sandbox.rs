@@ -4,7 +4,7 @@ use super::number::{InvalidRequest, count, scaled, text};
 use super::or_default;
 use crate::conventions::SECONDS_MAX;
 use crate::task_limits::{NETWORK, SandboxOptions};
-use crate::task_types::built_in;
+use crate::task_types::{PayloadNeeds, built_in};
 use rc_node_base::units;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -123,23 +123,16 @@ impl SandboxRequest {
 }
 
 /// The limits that a device must be able to enforce for a task of this type. Built-in interpreters and clients enforce
-/// their own limits on every device, so they need none; those that they cannot enforce are refused.
+/// their own limits on every device, so they need none; a ban on the network that they need is refused.
 pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<String>, InvalidRequest> {
     let Some(known) = built_in(task_type).filter(|known| known.own_limits) else {
         return Ok(needs.iter().copied().map(str::to_owned).collect());
     };
-    match known.refuses.iter().find(|limit| needs.contains(limit)) {
-        None => Ok(BTreeSet::new()),
-        Some(&NETWORK) => {
-            Err(InvalidRequest::new("sandbox.allow_network", format!("is false, but `{task_type}` needs the network")))
-        }
-        Some(limit) => Err(InvalidRequest::new(
-            format!("sandbox.{limit}_limit"),
-            format!(
-                "cannot be enforced for `{task_type}`, which runs inside the node; leave it out, or use a `command`"
-            ),
-        )),
+    if matches!(known.needs, PayloadNeeds::Host) && needs.contains(&NETWORK) {
+        let why = format!("is false, but `{task_type}` needs the network");
+        return Err(InvalidRequest::new("sandbox.allow_network", why));
     }
+    Ok(BTreeSet::new())
 }
 
 fn bytes(field: &str, size: Option<SizeRequest>) -> Result<Option<u64>, InvalidRequest> {
