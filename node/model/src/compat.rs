@@ -47,6 +47,11 @@ pub fn takes_inline_files(peer: &PeerReport) -> bool {
     }
 }
 
+/// Whether a field of `requirements`, `retry` or `sandbox` has a place in the list that 0.1.0 took instead of an object.
+pub(crate) fn has_position(field: &str) -> bool {
+    !["cores", "gpu_maker"].contains(&field)
+}
+
 /// Whether this is how the first release refuses the field `keep_files`.
 pub fn refuses_keep_files(message: &str) -> bool {
     message.starts_with("`keep_files`")

@@ -46,7 +46,7 @@ class ApiTest(NodeCase):
                 *("--header", f"Authorization: Bearer {token}", "--seed", "1", "--max-examples", "20"),
                 *("--generation-database", "none", "--phases", "examples,fuzzing", "--no-color"),
                 # The document gives the types of values, and the node knows more about them. It also reads a list of
-                # values as an object, as serde does.
+                # values as an object, as 0.1.0 did.
                 *("--exclude-checks", "positive_data_acceptance,negative_data_rejection"),
             ],
             cwd=self.directory,

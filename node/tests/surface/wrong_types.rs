@@ -116,7 +116,7 @@ async fn fields_are_not_filled_from_a_list_and_quantities_may_be_text() {
       try: write e.g. {"task_type": "echo", "payload": {"message": "hi"}}
     "#);
     let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
-    let listed = br#"{"task_type": "echo", "retry": [5]}"#.to_vec();
+    let listed = br#"{"task_type": "echo", "retry": ["often"]}"#.to_vec();
     let refused = client.request(Method::POST, "/v1/tasks", Some(listed)).await.expect_err("a list");
     assert!(format!("{refused:?}").contains("`retry` must be an object, not a list"), "{refused:?}");
     let needs = r#"{"timeout_seconds": "1h30m", "min_memory_gb": "512MiB", "exclusive": "ON"}"#;

@@ -1,8 +1,10 @@
 //! Lists the fields that a type deserializes, by asking its own `Deserialize` implementation, so that the list is
-//! always complete. Also reads a struct only from named fields.
+//! always complete. Also reads a struct from a list of values, as 0.1.0 did.
 
-use serde::de::value::{Error, MapAccessDeserializer, SeqAccessDeserializer};
-use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
+use crate::compat;
+use serde::de::value::{Error, MapAccessDeserializer};
+use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde_json::Value;
 use std::marker::PhantomData;
 
 /// A deserializer without data that records the requested fields.
@@ -43,7 +45,7 @@ pub(crate) fn fields_of<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     fields
 }
 
-/// Reads a struct from an object, or `None` from `null`. `serde` would also fill the fields from a list, by position.
+/// Reads a struct from an object, or `None` from `null`. A list fills the fields that 0.1.0 had, by position.
 pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
     struct ObjectVisitor<T>(PhantomData<T>);
     impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
@@ -57,12 +59,15 @@ pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: 
         fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Option<T>, A::Error> {
             T::deserialize(MapAccessDeserializer::new(fields)).map(Some)
         }
-        /// PHP and Lua write an empty object as an empty list.
+        /// PHP and Lua also write an empty object as an empty list.
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Option<T>, A::Error> {
-            match items.next_element::<IgnoredAny>()? {
-                None => T::deserialize(SeqAccessDeserializer::new(items)).map(Some),
-                Some(_) => Err(A::Error::invalid_type(Unexpected::Seq, &self)),
+            let refusal = || A::Error::invalid_type(Unexpected::Seq, &self);
+            let mut names = fields_of::<T>().iter().filter(|name| compat::has_position(name));
+            let mut fields = serde_json::Map::new();
+            while let Some(value) = items.next_element::<Value>()? {
+                fields.insert((*names.next().ok_or_else(refusal)?).to_owned(), value);
             }
+            T::deserialize(Value::Object(fields)).map(Some).map_err(|_| refusal())
         }
     }
     from.deserialize_any(ObjectVisitor(PhantomData))
@@ -90,5 +95,21 @@ mod tests {
         }
         assert_eq!(fields_of::<Some>(), ["one", "other"]);
         assert!(fields_of::<Vec<u8>>().is_empty());
+    }
+
+    #[test]
+    fn a_list_has_the_positions_of_the_first_releases() {
+        let read = |fields: &str| {
+            let task: crate::request::TaskRequest =
+                serde_json::from_str(&format!(r#"{{"task_type": "echo", {fields}}}"#)).unwrap();
+            format!("{task:?}")
+        };
+        let listed = r#""retry": [5, null, null, null, null, 2], "sandbox": [true, null, [], null, null, null, 50],
+            "requirements": [2, 4, null, null, null, null, null, ["a"], null, null, false, true, null, null, null, [],
+                false, [], [], null, 7]"#;
+        let named = r#""retry": {"max_retries": 5, "crash_limit": 2}, "sandbox": {"allow_network": true, "cpu_limit": 50},
+            "requirements": {"min_cpu_cores": 2, "min_memory_gb": 4, "required_tags": ["a"], "requires_internet": true,
+                "max_retries": 7}"#;
+        assert_eq!(read(listed), read(named));
     }
 }
