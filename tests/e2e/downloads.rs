@@ -268,7 +268,7 @@ fn a_command_reads_what_curl_gets() {
     node.start();
     assert_eq!(exec(&node, &server.url("/busy"), "./busy").out, "ran\n");
 
-    let paths = ["/daily", "/flaky/daily", "/echo?at=12:30", "/echo?q=a:b", "/echo?q='%7e'+x", "/echo#top", "/umlaut"];
+    let paths = ["/daily", "/flaky/daily", "/echo?at=12:30", "/echo?q=a:b#", "/echo?q='%7e'+x", "/echo#top", "/umlaut"];
     let login = format!("http://me:p%40ss@{}/echo", server.address);
     for is_changed in [false, true] {
         server.state.is_changed.store(is_changed, Ordering::Relaxed);
@@ -279,6 +279,10 @@ fn a_command_reads_what_curl_gets() {
             assert_eq!(exec(&node, url, "cat *").out.to_lowercase(), expected, "{url}");
         }
     }
+
+    assert_eq!(exec(&node, &server.url("/echo?q=a:b"), "cat echo").out, "/echo?q=a:b 0");
+    let said = exec(&node, &server.url("/echo?q=a:b"), "ls; cat *");
+    assert!(said.out == "b\n/echo?q=a 0" && said.err.contains("if :b belongs to the URL"), "{said:?}");
 
     let same = format!("yes /broken/large | tr -d '\\n' | head -c {LARGE_BYTES} | cmp - large");
     assert_eq!((exec(&node, &server.url("/broken/large"), &same).code, server.count("/broken/large")), (0, 10));

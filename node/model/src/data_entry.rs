@@ -53,18 +53,24 @@ impl DataEntry {
             if url.len() <= path_at || name.is_empty() || name.starts_with('/') || name.contains(['?', '&', '=', '#']) {
                 return false;
             }
-            // As in `12:30`, and in `?q=lang:rust`.
-            let is_time = url.ends_with(|c: char| c.is_ascii_digit()) && name.starts_with(|c: char| c.is_ascii_digit());
-            let is_value = url.contains('?') && !name.contains(['.', '/']) && !command.is_empty();
+            let is_time = is_in_time(url, name);
             match (is_named(name), is_named(&last)) {
                 _ if url.contains('#') => true,
                 (true, is_last_named) => !(is_last_named && (is_time || last.contains(':'))),
-                (false, is_last_named) => !is_last_named && !is_time && !is_value,
+                (false, is_last_named) => !is_last_named && !is_time,
             }
         };
         let (url, path) = word.rsplit_once(':').filter(is_name).unwrap_or((word, &last));
         Self { path: path.to_owned(), url: Some(url.to_owned()), ..Self::default() }
     }
+}
+
+/// Whether a colon stands before the minutes or seconds of a time, as in `12:30` and `12:30:00.5Z`.
+fn is_in_time(before: &str, after: &str) -> bool {
+    let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
+    let hours = before.bytes().rev().take_while(u8::is_ascii_digit).count();
+    let is_plain = after.bytes().all(|byte| b".+-%Z".contains(&byte) || byte.is_ascii_digit() || byte == b'B');
+    (1..=2).contains(&hours) && digits(after) == 2 && is_plain
 }
 
 /// The place after the host of a URL.
@@ -101,7 +107,10 @@ mod tests {
         for (rest, command, url, name) in [
             ("a.csv?from=2026-01-01T12:30:00Z", "", "a.csv?from=2026-01-01T12:30:00Z", "a.csv"),
             ("a.csv?at=12:30", "head -n 30 a.csv", "a.csv?at=12:30", "a.csv"),
-            ("tq?tqx=out:csv", "python3 a.py", "tq?tqx=out:csv", "tq"),
+            ("a?at=12:30:00.5%2B0100", "", "a?at=12:30:00.5%2B0100", "a"),
+            ("tq?tqx=out:csv", "wc tq", "tq?tqx=out:csv", "tq"),
+            ("get?id=3:model", "python3 a.py", "get?id=3", "model"),
+            ("get?id=3:10.bin", "python3 a.py", "get?id=3", "10.bin"),
             ("File:a.jpg", "file File:a.jpg", "File:a.jpg", "File:a.jpg"),
             ("get?id=7:m", "wc m", "get?id=7", "m"),
             ("get?id=7:1.bin", "wc 1.bin", "get?id=7", "1.bin"),

@@ -29,14 +29,13 @@ pub(super) fn spec(
         cwd: flags.cwd.as_ref().map(|dir| values.text(dir)),
         ..flags.clone()
     };
-    let mut spec = filled.spec("", |text, flag| {
+    let naming = filled.naming(argv, is_keyed);
+    let mut spec = filled.spec(&naming.command, |text, flag| {
         Ok(NamedInput::new(text, path_and_name(Path::new(""), &text.to_string_lossy(), flag)?))
     })?;
     let own = flags.data.iter().zip(&spec.data).filter(|(flag, _)| values.is_in(&flag.to_string_lossy()));
     spec.own_data = own.map(|(_, data)| data.name().clone()).collect();
     spec.stdin = flags.stdin.as_ref().map(|flag| stdin(text(flag))).transpose()?;
-
-    let naming = filled.naming(argv, is_keyed);
     Ok((spec.placed(&naming)?, naming))
 }
 

@@ -200,7 +200,11 @@ impl UserDialog for SilentUser {
 fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliError> {
     let local = |path: &String| cluster.folders.find(path).map(|found| NamedInput::new(path.as_ref(), found));
     let data = |word: &String| {
-        if DataEntry::is_url(word) { Ok(DataSpec::of_url(word, "")?) } else { local(word).map(DataSpec::Local) }
+        if DataEntry::is_url(word) {
+            Ok(DataSpec::of_url(word, &args.command)?)
+        } else {
+            local(word).map(DataSpec::Local)
+        }
     };
     let text = |(name, text): (&String, &String)| {
         Ok(NamedInput { source: InputSource::Bytes(text.as_bytes().into()), name: name.clone(), typed: None })

@@ -7,6 +7,7 @@ use super::stager::{InputStager, StagedInput};
 use crate::stored::LocalSource;
 use rc_node_base::units::show_size;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::data_entry::{DataEntry, without_login};
 use rc_node_tree::EntryKind;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -100,7 +101,8 @@ impl CommandSpec {
             let first = tree.ignored.first()?.display();
             Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
         });
-        misplaced.chain(copied).chain(ignored).collect()
+        let split = self.data.iter().filter_map(|data| split_notice(data, naming));
+        misplaced.chain(copied).chain(ignored).chain(split).collect()
     }
 
     /// The notice for a directory that has `data` under another name, and so copies it for each task.
@@ -113,4 +115,13 @@ impl CommandSpec {
         let text = format!("--in {dir} copies {data} for each task; to avoid that, write --data {data}:{name}");
         (real != top && self.brings(stager, input, &there)).then_some(text)
     }
+}
+
+/// The notice for a name that may be the end of its URL, as in `?q=lang:rust`.
+fn split_notice(data: &DataSpec, naming: &InputNaming) -> Option<String> {
+    let DataSpec::Url(DataEntry { url: Some(url), path, .. }) = data else { return None };
+    let is_name = url.contains('#') || path.contains(['.', '/']) || naming.mention(path).is_some();
+    (url.contains('?') && !is_name && DataEntry::of_url(url).path != *path).then(|| {
+        format!("--data downloads {} as {path}; if :{path} belongs to the URL, add # at its end", without_login(url))
+    })
 }

@@ -40,8 +40,11 @@ impl LocalFileName<'_> {
         if !self.text.starts_with(['/', '.']) {
             return None;
         }
-        let words: Vec<_> = words_of(&mut self.payload.clone()).into_iter().map(|(word, _)| as_text(word)).collect();
-        MovedInput::new(&words.join(" "), &self.text, name, self.payload.get("cwd").map(as_text).as_deref())
+        MovedInput::new(&self.command(), &self.text, name, self.payload.get("cwd").map(as_text).as_deref())
+    }
+
+    fn command(&self) -> String {
+        Vec::from_iter(words_of(&mut self.payload.clone()).into_iter().map(|(word, _)| as_text(word))).join(" ")
     }
 
     /// An error at its place in the file.
@@ -105,7 +108,7 @@ impl PlannedTask {
         let mut moved = Vec::new();
         for (at, name) in self.names(list) {
             let mut entry = match (DataEntry::is_url(&name.text), table.get(name.text.as_str())) {
-                (true, _) if list == "data" => json!(DataEntry::of_url(&name.text)),
+                (true, _) if list == "data" => json!(DataEntry::of_url_for(&name.text, &name.command())),
                 (true, _) => return Err(name.refused("an address belongs in `data`")),
                 (false, Some(entry)) => entry.to_value(),
                 (false, None) => {
@@ -205,6 +208,12 @@ mod tests {
             "env": { "RCNODE_FILES": r#"{"files":[{},{"mode":384},{}]}"# },
         });
         assert_eq!((&request["payload"], &request["blobs"]), (&expected, &json!(["1", "2"])));
+    }
+
+    #[test]
+    fn the_command_tells_whether_a_colon_belongs_to_the_url() {
+        let payload = json!({ "command": "wc File:a.jpg", "data": ["https://example.org/File:a.jpg"] });
+        assert_eq!(request(&payload, &json!(null)).unwrap()["payload"]["data"][0]["path"], "File:a.jpg");
     }
 
     #[test]
