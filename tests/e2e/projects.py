@@ -84,6 +84,8 @@ class Versions(Checkout):
         self.assertRegex(self.version("stuck").stderr, r"sourceonly 1.0 has no wheel.*older releases.*\(stuck 0.1\)")
         self.assertRegex(self.version("torch").stdout, "^cpu")
         self.assertRegex(self.version("torch", "--with build:gpu").stdout, "^2.0")
+        pinned = self.version("torch", "--with pip:torch==1.0")
+        self.assertRegex(pinned.stdout + pinned.stderr, r"(?s)^1.0.*torch 1.0 brings .* of CUDA")
 
         self.env["CONDA_OVERRIDE_CUDA"] = "13.0"
         for flags, build in [("", "cpu\n"), ("--with build:gpu", "cuda\n")]:

@@ -196,6 +196,7 @@ def build_index():
     wheel("unbuilt", "1.0")
     wheel("stuck", "0.1")
     wheel("stuck", "5.0", ["sourceonly"])
+    wheel("torch", "1.0", ["nvidia-cublas"])
     wheel("torch", "2.0", ["nvidia-cublas"])
     wheel("nvidia_cublas", "1.0")
     wheel("needssource", "1.0", ["sourceonly"])

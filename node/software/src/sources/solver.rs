@@ -167,8 +167,8 @@ impl SectionSolver<'_, '_> {
                 "the CPU build {own} of conda-forge replaces pip:torch {torch} and its {brings}; for that, add --with build:gpu"
             )));
         }
-        Err(SoftwareError::Unsolvable(format!(
-            "pip:torch {torch} brings {brings}, and no CPU build of that version fits; add --with pytorch-cpu, or --with build:gpu to take it all"
+        Ok(Some(format!(
+            "pip:torch {torch} brings {brings}, because no CPU build of that version fits; --with pytorch-cpu needs none"
         )))
     }
 
