@@ -84,6 +84,12 @@ pub fn url_setting<'a>(url: &'a str, name: &str) -> Option<&'a str> {
     url.split_once('#')?.1.split(['&', ':']).find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
 }
 
+/// The secret that a word of `--data` names. Ask before any value is filled into the word: a URL from a list must not be able
+/// to send a token to its own host.
+pub fn url_secret(word: &str) -> Option<&str> {
+    url_setting(word, "secret").filter(|_| DataEntry::is_url(word))
+}
+
 /// A URL for messages.
 pub fn without_login(url: &str) -> String {
     match url.split_once("://").zip(url[..path_start(url)].rfind('@')) {

@@ -11,6 +11,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Union
+from urllib.parse import parse_qs
 
 from . import _calls, _inputs
 from ._errors import Error, NoDevice, RequestRefused
@@ -112,6 +113,8 @@ async def _send(
             entry, _ = await _inputs.store(api, source, name, replace(options, is_data=True))
         elif isinstance(source, str):
             entry = {"path": name, "url": source}
+            for secret in parse_qs(source.partition("#")[2]).get("secret", []):
+                payload.setdefault("secrets", []).append(secret)
         else:
             entry = {"path": name, "blob": await api.put_blob(source)}
         payload.setdefault("data", []).append(entry)

@@ -10,7 +10,7 @@ use crate::software::{expand_script, expanded, resolving};
 use clap::{Args, Subcommand};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{SoftwareList, SoftwarePackageView, SoftwareUpdated, SoftwareView};
-use rc_node_model::data_entry::{DataEntry, url_setting};
+use rc_node_model::data_entry::url_secret;
 use rc_node_model::routes::{BreakageQuery, REMOVE_SOFTWARE, SOFTWARE, UPDATE_SOFTWARE};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,8 +93,7 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
         _ => return Ok(true),
     };
     super::secret::warn_of_variables(&flags.env);
-    let urls = flags.data.iter().filter_map(|word| word.to_str().filter(|word| DataEntry::is_url(word)));
-    flags.secrets.extend(urls.filter_map(|url| url_setting(url, "secret")).map(str::to_owned));
+    flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     crate::software::expand_projects(flags)?;
     Ok(!(has_only_flags && flags.with.is_empty()))
 }

@@ -122,7 +122,9 @@ async fn definition(session: &mut NodeSession, task: &str) -> Result<Box<RawValu
 /// from a device that may use them all itself. Variables can spell the name of any secret.
 pub(super) async fn to_run(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
     let flow = definition(session, task).await?;
-    if !value(&flow).to_string().contains("\"secrets\":") {
+    let text = value(&flow).to_string();
+    let has_token = text.contains("\"data\":") && text.contains("secret=");
+    if !has_token && !text.contains("\"secrets\":") {
         return Ok(flow);
     }
     let author = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?.acceptor_id.unwrap_or_default();

@@ -296,7 +296,8 @@ impl<'a> FlowPlanner<'a> {
 
                 let value_of = |name: &str| own.get(name).or(self.variables.get(name));
                 let is_given = |name: &str| own.contains_key(name) || self.set.contains(name);
-                let payload = script_values::protected(&field.value, value_of, is_given)?;
+                let mut payload = script_values::protected(&field.value, value_of, is_given)?;
+                local_files::add_url_secrets(&mut payload);
                 self.value(&payload, &own, !uses.is_empty(), true)?
             } else {
                 let mut value = self.value(&field.value, &own, false, false)?;

@@ -17,7 +17,7 @@ use rc_node_model::api::{CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
 use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
-use rc_node_model::data_entry::DataEntry;
+use rc_node_model::data_entry::{DataEntry, url_secret};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
@@ -106,10 +106,11 @@ pub(super) async fn command(
 }
 
 /// Stores the files of a command. Returns how long the call waits, and the task.
-pub(super) async fn command_task(cluster: &ToolContext, args: CommandArgs) -> Result<(Duration, Value), CliError> {
+pub(super) async fn command_task(cluster: &ToolContext, mut args: CommandArgs) -> Result<(Duration, Value), CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let mut payload = CommandPayload::of_line(args.command.clone());
+    args.secrets.extend(args.data.iter().filter_map(|word| url_secret(word)).map(str::to_owned));
     let mut names = args.secrets.iter().filter_map(|entry| entry.split(':').next());
     if let Some(name) = names.find(|name| !cluster.secrets.iter().any(|allowed| allowed == name)) {
         let hint = format!("the user can allow it: rc-node mcp --secret {name}");

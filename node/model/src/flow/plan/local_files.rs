@@ -5,7 +5,7 @@ use super::script_values::words_of;
 use super::value::{as_text, escape_all};
 use super::{FlowPlan, PlannedTask};
 use crate::command_payload::CommandPayload;
-use crate::data_entry::DataEntry;
+use crate::data_entry::{DataEntry, url_secret};
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
 use rc_node_base::shell::paths::MovedInput;
@@ -71,6 +71,18 @@ fn field_of<'a>(table: &'a mut DocumentNode, name: &str, empty: Value) -> Option
         fields.push(DocumentField { place: *place, name: name.to_owned(), value: DocumentNode::at(*place, empty) });
     }
     fields.iter_mut().find(|field| field.name == name).map(|field| &mut field.value)
+}
+
+/// Lists the secrets that the URLs of a payload name, before its variables are filled in.
+pub(super) fn add_url_secrets(payload: &mut DocumentNode) {
+    let Some(DocumentValue::List(data)) = payload.get("data").map(|data| &data.kind) else { return };
+    let named = |item: &DocumentNode| Some(DocumentNode::at(item.place, url_secret(&name_in(item, false)?)?.into()));
+    let named: Vec<_> = data.iter().filter_map(named).collect();
+    if !named.is_empty()
+        && let Some(DocumentNode { kind: DocumentValue::List(listed), .. }) = field_of(payload, "secrets", json!([]))
+    {
+        listed.extend(named);
+    }
 }
 
 impl PlannedTask {
@@ -214,6 +226,17 @@ mod tests {
     fn the_command_tells_whether_a_colon_belongs_to_the_url() {
         let payload = json!({ "command": "wc File:a.jpg", "data": ["https://example.org/File:a.jpg"] });
         assert_eq!(request(&payload, &json!(null)).unwrap()["payload"]["data"][0]["path"], "File:a.jpg");
+    }
+
+    #[test]
+    fn a_url_names_its_secret_unless_a_variable_brings_it() {
+        let secrets = |url: &str| {
+            let task = json!({ "task_type": "command", "each": ["a#secret=B"], "payload": { "data": [url] } });
+            let plan = parse_flow(json!({ "tasks": { "step": task } }).to_string().as_bytes()).unwrap();
+            plan.tasks[0].request()["payload"]["secrets"].clone()
+        };
+        assert_eq!(secrets("https://example.org/a#secret=A"), json!(["A"]));
+        assert_eq!(secrets("https://example.org/{{item}}"), json!(null));
     }
 
     #[test]
