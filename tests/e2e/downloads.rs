@@ -24,6 +24,8 @@ struct ServerState {
     is_mended: AtomicBool,
     /// Changes all ETags, which the paths below `/flaky` lack.
     is_changed: AtomicBool,
+    /// Requests get no answer while this is set.
+    is_down: AtomicBool,
 }
 
 /// A web server. Paths with `large` in them have [`LARGE_BYTES`], and all others [`PROGRAM`].
@@ -69,7 +71,9 @@ fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
     let tag = format!("\"{}\"", state.is_changed.load(Ordering::Relaxed));
     let is_known = header("if-none-match") == Some(&tag);
     state.requests.lock().expect("no panic").push(if is_known { format!("check {path}") } else { path.to_owned() });
-    if is_known && path != "/moved" {
+    if state.is_down.load(Ordering::Relaxed) {
+        return Ok(());
+    } else if is_known && path != "/moved" {
         return write!(stream, "HTTP/1.1 304 Not Modified\r\n\r\n");
     }
 
@@ -92,6 +96,7 @@ fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
         "/moved" => "302 Found\r\nLocation: /large",
         "/flaky/404" if !is_mended => "404 Not Found",
         "/flaky/503" if !is_mended => "503 Service Unavailable",
+        "/live" => "200 OK\r\nCache-Control: private, No-Cache",
         "/umlaut" => "302 Found\r\nLocation: /echo/größe",
         "/busy" if !state.is_mended.swap(true, Ordering::Relaxed) => "429 Too Many Requests\r\nRetry-After: 1",
         _ if path.starts_with("/flaky") => "200 OK",
@@ -297,6 +302,24 @@ fn a_command_reads_what_curl_gets() {
     let mut map = node.command(&["map", "-j1", "--data", &server.url("/daily"), "cat daily {}", "a", "b", "c"]);
     map.current_dir(dir.path());
     assert_eq!((finish(map, b"").out, server.count("check /daily")), ("\"true\"".repeat(3), 1));
+}
+
+#[test]
+fn a_copy_stands_in_for_its_server_only_if_the_url_is_not_known_to_change() {
+    let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access", "--http-allow", &server.address]);
+    let read_all = |node: &Device| ["/a", "/daily", "/live"].map(|path| exec(node, &server.url(path), "cat *"));
+    node.start();
+    for is_changed in [false, true] {
+        server.state.is_changed.store(is_changed, Ordering::Relaxed);
+        assert_eq!(read_all(&node).map(|said| said.code), [0; 3]);
+    }
+
+    node.kill();
+    node.start();
+    server.state.is_down.store(true, Ordering::Relaxed);
+    let said = read_all(&node).map(|said| (said.code, said.err.contains("using an earlier download")));
+    assert_eq!(said, [(0, true), (125, false), (125, false)]);
 }
 
 #[test]

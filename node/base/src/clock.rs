@@ -5,7 +5,7 @@ mod confirmation;
 mod correction;
 mod local_time;
 
-pub use ask::{learn, serve};
+pub use ask::{learn, serve, time_of};
 pub use correction::SET_MS;
 
 use confirmation::ClockConfirmation;

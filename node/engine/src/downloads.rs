@@ -18,6 +18,7 @@ use index::DownloadIndex;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::PolicyHandle;
+use rc_node_model::data_entry::url_setting;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_runner::download::UrlOpener;
 use rc_node_store::blobs::{BlobError, BlobService};
@@ -30,7 +31,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::io::InspectReader;
-use wire::{DownloadAction, DownloadState, StateStream};
+use wire::{DownloadAction, DownloadState, PastInstant, StateStream};
 
 /// Pause before the devices are asked again about a URL that another one has claimed.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -39,6 +40,13 @@ const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
 /// The blob of a URL, on this device or on a connected one.
 type Located = Result<UrlContent, DownloadError>;
+
+/// The start of a job, in milliseconds since 1970 by the clock of the device that accepted it.
+#[derive(Clone, Copy)]
+pub(crate) struct JobStart {
+    pub(crate) by: DeviceId,
+    pub(crate) wall_ms: u64,
+}
 
 /// The owner's permission to download.
 #[derive(Clone)]
@@ -97,12 +105,32 @@ impl DownloadService {
             DownloadState::Ended(located) => located.clone().ok(),
             _ => None,
         });
-        theirs.chain(self.here(url)).max_by_key(|content| (content.checked_ms, content.validator.is_some()))
+        theirs.chain(self.here(url)).max_by_key(|content| (content.checked, content.validator.is_some()))
+    }
+
+    /// A URL as a job needs it. Without a known start, the server is asked in any case.
+    pub(crate) async fn wanted(&self, url: String, token: Option<Vec<u8>>, job: Option<JobStart>) -> WantedUrl {
+        if url_setting(&url, "sha256").is_some() {
+            return WantedUrl { url, since: None, token };
+        }
+        let Some(JobStart { by, wall_ms }) = job else {
+            return WantedUrl { url, since: Some(PastInstant::now()), token };
+        };
+
+        let is_linked = self.0.network.linked().contains(&by);
+        let told = if is_linked { clock::time_of(&*self.0.network, by).await } else { None };
+        let age_ms = told.unwrap_or_else(|| clock::now().wall_ms).saturating_sub(wall_ms);
+        WantedUrl { url, since: Some(age_ms.into()), token }
     }
 
     /// The latest content on any connected device, however old it is.
-    pub(crate) async fn last_copy(&self, wanted: &WantedUrl) -> Option<UrlContent> {
-        self.newest(&wanted.url, &self.look(&WantedUrl { since_ms: 0, ..wanted.clone() }).await)
+    async fn last_copy(&self, wanted: &WantedUrl) -> Option<UrlContent> {
+        self.newest(&wanted.url, &self.look(&WantedUrl { since: None, ..wanted.clone() }).await)
+    }
+
+    /// The same, unless the URL is known to change. It stands in for a server that cannot be asked.
+    pub(crate) async fn lasting_copy(&self, wanted: &WantedUrl) -> Option<UrlContent> {
+        self.last_copy(wanted).await.filter(|content| !content.is_volatile)
     }
 
     /// Notes that the content of a URL is on this disk, so that other devices can get it here.
@@ -147,12 +175,21 @@ impl DownloadService {
         peers.sort_by_cached_key(|peer| {
             *blake3::Hasher::new().update(url.as_bytes()).update(&peer.0).finalize().as_bytes()
         });
+        let earlier = self.last_copy(wanted).await.map(|content| content.blob.hash);
         for peer in peers {
             match self.follow(peer, wanted, DownloadAction::Start, report).await {
                 Some(Err(other)) if other.is_of_device() => {
                     unable.push(peer);
                     // A device that has tried knows more than one that may not.
                     error = if other == DownloadError::not_permitted() { error } else { other };
+                }
+                // Version 0.2.0 passes on the copy that it has.
+                Some(Ok(content)) if content.checked.is_none() && wanted.since.is_some() => {
+                    if earlier != Some(content.blob.hash) {
+                        return Ok(UrlContent { checked: Some(PastInstant::now()), ..content });
+                    }
+                    unable.push(peer);
+                    error = DownloadError::not_checked();
                 }
                 Some(located) => return located,
                 None => {}
@@ -215,7 +252,11 @@ impl DownloadService {
                     set(DownloadState::Idle);
                     let report = |progress| set(DownloadState::Following(progress));
                     match self.follow(*peer, wanted, DownloadAction::Follow, &report).await {
-                        Some(located) if !located.as_ref().is_err_and(DownloadError::is_of_device) => return located,
+                        // Version 0.2.0 gives no time.
+                        Some(Ok(content)) => {
+                            return Ok(UrlContent { checked: content.checked.or(Some(PastInstant::now())), ..content });
+                        }
+                        Some(Err(error)) if !error.is_of_device() => return Err(error),
                         _ => claims = false,
                     }
                 }
@@ -246,7 +287,7 @@ impl DownloadService {
         let opened = permit.opener.open(&wanted.url, wanted.token.as_deref(), validator).await;
         let Some(body) = opened.map_err(|error| DownloadError::of(&error))? else {
             let known = known.expect("only a validator can be confirmed");
-            let content = UrlContent { checked_ms: clock::now().wall_ms, ..known };
+            let content = UrlContent { checked: Some(PastInstant::now()), ..known };
             self.remember(&wanted.url, content.clone()).await;
             return Ok(content);
         };
@@ -263,7 +304,9 @@ impl DownloadService {
             DownloadError { has_begun: true, ..error }
         })?;
         tracing::info!(blob = %blob.hash, bytes = blob.bytes, "downloaded the data of a task");
-        let content = UrlContent { blob, checked_ms: clock::now().wall_ms, validator: body.validator };
+        let is_volatile =
+            body.is_volatile || known.is_some_and(|known| known.is_volatile || known.blob.hash != blob.hash);
+        let content = UrlContent { blob, checked: Some(PastInstant::now()), validator: body.validator, is_volatile };
         self.remember(&wanted.url, content.clone()).await;
         Ok(content)
     }

@@ -12,6 +12,8 @@ pub struct DownloadBody {
     pub bytes: Option<u64>,
     /// The `ETag` or the date by which the server tells this content from others.
     pub validator: Option<String>,
+    /// The server forbids using a copy without asking it.
+    pub is_volatile: bool,
     /// Ends without an error only if the content is whole and matches its pin. Its errors hold a [`TaskError`].
     pub content: Pin<Box<dyn AsyncRead + Send>>,
 }

@@ -6,6 +6,7 @@
 use crate::network::{PeerNetwork, PeerStream};
 use crate::side_protocol::{StreamKind, within};
 use futures_util::future::join_all;
+use rc_scheduler::DeviceId;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -62,19 +63,19 @@ async fn ask_repeatedly(network: Weak<dyn PeerNetwork>) {
     }
 }
 
+/// The time by the clock of one member, if it knows it and answers.
+pub async fn time_of(network: &dyn PeerNetwork, device: DeviceId) -> Option<u64> {
+    let exchange = async {
+        let mut stream = network.open(device).await?;
+        StreamKind::Clock.begin(&mut stream, &[]).await?;
+        stream.read_u64().await
+    };
+    within(TIME_MAX, exchange).await.ok().filter(|wall_ms| *wall_ms >= super::SET_MS)
+}
+
 /// The time now, from each member that knows it.
 async fn ask(network: &dyn PeerNetwork) -> Vec<u64> {
-    let exchange = |device| async move {
-        let exchange = async {
-            let mut stream = network.open(device).await?;
-            StreamKind::Clock.begin(&mut stream, &[]).await?;
-            stream.read_u64().await
-        };
-        match within(TIME_MAX, exchange).await {
-            Ok(wall_ms @ super::SET_MS..) => Some((wall_ms, Instant::now())),
-            _ => None,
-        }
-    };
+    let exchange = |device| async move { Some((time_of(network, device).await?, Instant::now())) };
     let told = join_all(network.linked().into_iter().take(ASKED_MAX).map(exchange)).await;
     let now =
         |(wall_ms, at): (u64, Instant)| wall_ms.saturating_add(u64::try_from(at.elapsed().as_millis()).unwrap_or(0));
@@ -85,7 +86,6 @@ async fn ask(network: &dyn PeerNetwork) -> Vec<u64> {
 mod tests {
     use super::*;
     use async_trait::async_trait;
-    use rc_scheduler::DeviceId;
     use std::io;
 
     /// An old device that closes the stream, one that does not know the time, and one that does.

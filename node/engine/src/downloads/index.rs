@@ -1,5 +1,5 @@
 //! The URLs whose content this device has got, in memory and in a file with a line for each: the hash of the URL, that
-//! of the content, and its validator. The file is a cache, so it is not synced: a lost line costs one download.
+//! of the content with [`VOLATILE`], and its validator. The file is a cache, so it is not synced: a lost line costs one download.
 
 use super::wire::UrlContent;
 use rc_scheduler::{BlobHash, BlobRef};
@@ -10,6 +10,9 @@ use std::path::PathBuf;
 
 /// Lines that may be added before those of removed blobs are dropped, besides as many as there were.
 const LINES_SPARE: usize = 64;
+
+/// Follows the hash of content that is known to change.
+const VOLATILE: &str = "~";
 
 /// Tells whether a blob is on this disk.
 type BlobCheck<'a> = &'a dyn Fn(&BlobHash) -> bool;
@@ -28,15 +31,18 @@ fn key_of(url: &str) -> BlobHash {
 
 fn line((key, content): (&BlobHash, &UrlContent)) -> String {
     let validator = content.validator.iter().filter(|text| !text.contains('\n')).map(|text| format!(" {text}"));
-    format!("{key} {}{}\n", content.blob.hash, String::from_iter(validator))
+    let mark = if content.is_volatile { VOLATILE } else { "" };
+    format!("{key} {}{mark}{}\n", content.blob.hash, String::from_iter(validator))
 }
 
 /// The store knows the length, and a restart forgets the time of the last check.
 fn read_line(line: &str) -> Option<(BlobHash, UrlContent)> {
     let mut words = line.splitn(3, ' ');
     let key = words.next()?.parse().ok()?;
-    let blob = BlobRef { hash: words.next()?.parse().ok()?, bytes: 0 };
-    Some((key, UrlContent { blob, checked_ms: 0, validator: words.next().map(str::to_owned) }))
+    let hash = words.next()?;
+    let blob = BlobRef { hash: hash.trim_end_matches(VOLATILE).parse().ok()?, bytes: 0 };
+    let validator = words.next().map(str::to_owned);
+    Some((key, UrlContent { blob, checked: None, validator, is_volatile: hash.ends_with(VOLATILE) }))
 }
 
 impl DownloadIndex {
@@ -86,7 +92,8 @@ mod tests {
         let file = dir.path().join("downloads");
         let [kept, gone] = &[1, 2].map(|byte| UrlContent {
             blob: BlobRef { hash: BlobHash([byte; 32]), bytes: 0 },
-            checked_ms: 0,
+            checked: None,
+            is_volatile: true,
             validator: Some("a date".to_owned()),
         });
         let is_here = |blob: &BlobHash| *blob == kept.blob.hash;

@@ -33,13 +33,35 @@ struct DownloadRequest {
     action: DownloadAction,
 }
 
+/// A time by this device's monotonic clock, in milliseconds. It travels as its age, so no two clocks are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub(super) struct PastInstant(i128);
+
+impl From<u64> for PastInstant {
+    fn from(age_ms: u64) -> Self {
+        Self(i128::from(rc_node_base::clock::now().mono.0 / 1_000) - i128::from(age_ms))
+    }
+}
+
+impl From<PastInstant> for u64 {
+    fn from(time: PastInstant) -> Self {
+        Self::try_from(PastInstant::now().0 - time.0).unwrap_or(Self::MAX)
+    }
+}
+
+impl PastInstant {
+    pub(super) fn now() -> Self {
+        Self::from(0)
+    }
+}
+
 /// A URL whose content somebody needs.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct WantedUrl {
     pub(crate) url: String,
-    /// The server must have confirmed the content since this time, in milliseconds since 1970; 0 if any copy does.
-    #[serde(default)]
-    pub(crate) since_ms: u64,
+    /// The server must have confirmed the content since this time; `None` if any copy does.
+    pub(super) since: Option<PastInstant>,
     /// The value of its secret, which stays on this device.
     #[serde(skip)]
     pub(crate) token: Option<Vec<u8>>,
@@ -51,16 +73,16 @@ pub(crate) struct UrlContent {
     #[serde(flatten)]
     pub(crate) blob: BlobRef,
     /// When the server last sent or confirmed it.
-    #[serde(default)]
-    pub(super) checked_ms: u64,
+    pub(super) checked: Option<PastInstant>,
     pub(super) validator: Option<String>,
+    /// The URL has had other content before, or its server forbids using a copy unasked.
+    #[serde(default)]
+    pub(super) is_volatile: bool,
 }
 
 impl WantedUrl {
     pub(super) fn accepts(&self, content: &UrlContent) -> bool {
-        // A check by a clock that is far ahead would count for too long.
-        let latest_ms = rc_node_base::clock::now().wall_ms + 60_000;
-        self.since_ms == 0 || (self.since_ms..latest_ms).contains(&content.checked_ms)
+        content.checked >= self.since
     }
 }
 
@@ -118,6 +140,11 @@ impl DownloadError {
     pub(super) fn not_permitted() -> Self {
         let message = "no device that is online and works now may download for this task; \
                        start one with --allow command,network_access or --allow http_request";
+        Self::new(ErrorClass::PermissionDenied, message.to_owned())
+    }
+
+    pub(super) fn not_checked() -> Self {
+        let message = "only devices with version 0.2.0 may download, and they do not ask the server again";
         Self::new(ErrorClass::PermissionDenied, message.to_owned())
     }
 

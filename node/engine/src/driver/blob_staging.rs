@@ -8,7 +8,7 @@ use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
 use super::task_blobs;
 use super::url_data::UrlTransfers;
-use crate::downloads::{DownloadProgress, DownloadService};
+use crate::downloads::{DownloadProgress, DownloadService, JobStart};
 use crate::secrets::SecretService;
 use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
@@ -128,7 +128,7 @@ impl BlobStaging {
     }
 
     /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
-    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, since_ms: u64) {
+    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, job: Option<JobStart>) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell, kept) = (self.blobs.clone(), self.tell.clone(), self.kept.clone());
         let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
@@ -155,7 +155,7 @@ impl BlobStaging {
                 blobs: &blobs,
                 downloads: &downloads,
                 vault: &secrets.vault,
-                since_ms,
+                job,
                 current: &current,
                 progress: &progress,
             };

@@ -115,8 +115,8 @@ impl LocalAttempts {
         if self.staging.needs_fetch(&start) {
             let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
-            let since_ms = super::url_data::job_began_ms(&start, view);
-            self.staging.fetch(start, is_first, since_ms);
+            let job = super::url_data::job_start(&start, view);
+            self.staging.fetch(start, is_first, job);
         } else {
             self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);
         }

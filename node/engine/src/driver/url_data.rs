@@ -3,7 +3,7 @@
 use super::attempts;
 use super::blob_staging::{failed, waiting_for};
 use super::placeholders::PayloadError;
-use crate::downloads::{DownloadError, DownloadProgress, DownloadService, WantedUrl};
+use crate::downloads::{DownloadError, DownloadProgress, DownloadService, JobStart, WantedUrl};
 use crate::secrets::ApprovalError;
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
@@ -29,8 +29,8 @@ pub(super) struct UrlTransfers<'a> {
     pub(super) blobs: &'a BlobService,
     pub(super) downloads: &'a DownloadService,
     pub(super) vault: &'a SecretVault,
-    /// See [`job_began_ms`].
-    pub(super) since_ms: u64,
+    /// See [`job_start`].
+    pub(super) job: Option<JobStart>,
     /// The blob that is being fetched from another device.
     pub(super) current: &'a watch::Sender<Option<BlobHash>>,
     /// The download that the attempt waits for.
@@ -38,10 +38,11 @@ pub(super) struct UrlTransfers<'a> {
 }
 
 /// The time since which a server must have confirmed the content of an attempt's URLs.
-pub(super) fn job_began_ms(start: &StartAttempt, view: SchedulerView<'_>) -> u64 {
+pub(super) fn job_start(start: &StartAttempt, view: SchedulerView<'_>) -> Option<JobStart> {
     let labels = TaskMetadata::mentioning(&start.spec, BEGAN_LABEL.as_bytes()).labels.read().unwrap_or_default();
-    let submitted = || Some(view.record(start.task)?.resolve().submitted?.wall_ms);
-    labels.get(BEGAN_LABEL).and_then(|time| time.parse().ok()).or_else(submitted).unwrap_or(u64::MAX)
+    let submitted = view.record(start.task)?.resolve().submitted?;
+    let began_ms = labels.get(BEGAN_LABEL).and_then(|time| time.parse().ok());
+    Some(JobStart { by: submitted.by, wall_ms: began_ms.unwrap_or(submitted.wall_ms) })
 }
 
 impl UrlTransfers<'_> {
@@ -57,7 +58,7 @@ impl UrlTransfers<'_> {
         let mut notices = String::new();
         for entry in entries.iter_mut().filter(|entry| entry.blob.is_none()) {
             let Some(url) = entry.url.take() else { continue };
-            entry.blob = Some(self.fetch(&self.wanted(spec, url)?, &mut pins, &mut notices).await?.to_string());
+            entry.blob = Some(self.fetch(&self.wanted(spec, url).await?, &mut pins, &mut notices).await?.to_string());
             entry.executable.get_or_insert(true);
         }
         if pins.is_empty() {
@@ -70,7 +71,7 @@ impl UrlTransfers<'_> {
         Ok(payload.encode().get().into())
     }
 
-    fn wanted(&self, spec: &TaskSpec, url: String) -> Result<WantedUrl, PayloadError> {
+    async fn wanted(&self, spec: &TaskSpec, url: String) -> Result<WantedUrl, PayloadError> {
         let release = |name: &str| {
             let approval = TaskApproval::of(spec).unwrap_or_default();
             let value =
@@ -78,7 +79,7 @@ impl UrlTransfers<'_> {
             value.ok_or(PayloadError::Approval(ApprovalError::Refused("the task may not use the secret of its URL")))
         };
         let token = url_setting(&url, "secret").map(release).transpose()?;
-        Ok(WantedUrl { since_ms: if url_setting(&url, "sha256").is_some() { 0 } else { self.since_ms }, url, token })
+        Ok(self.downloads.wanted(url, token, self.job).await)
     }
 
     async fn fetch(
@@ -98,7 +99,7 @@ impl UrlTransfers<'_> {
                 Ok(content) => content,
                 Err(error)
                     if error.is_unanswered()
-                        && let Some(copy) = self.downloads.last_copy(wanted).await =>
+                        && let Some(copy) = self.downloads.lasting_copy(wanted).await =>
                 {
                     let _ = writeln!(notices, "rc-node: using an earlier download of {url}: {}", error.message);
                     copy

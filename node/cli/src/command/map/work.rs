@@ -360,7 +360,7 @@ impl FileCommand {
             watches,
             identity,
             label,
-            began_ms: rc_node_base::clock::system_ms(),
+            began_ms: rc_node_base::clock::now().wall_ms,
             differences,
             mirror: None,
             grant: None,

@@ -84,6 +84,13 @@ fn validator_of(answer: &StreamingResponse) -> Option<String> {
     validator.filter(|text| text.len() <= VALIDATOR_BYTES_MAX).map(str::to_owned)
 }
 
+/// Whether a copy must not stand in for a server that is out of reach (RFC 9111, section 4.2.4).
+fn is_volatile(answer: &StreamingResponse) -> bool {
+    let lines = answer.response.headers().get_all(header::CACHE_CONTROL).iter().flat_map(HeaderValue::to_str);
+    let mut directives = lines.flat_map(|line| line.split(',')).map(|directive| directive.trim().to_ascii_lowercase());
+    directives.any(|directive| ["no-store", "no-cache", "must-revalidate"].contains(&&*directive))
+}
+
 fn retry_after(answer: &StreamingResponse) -> Option<Duration> {
     let until = || date(answer, header::RETRY_AFTER)?.duration_since(date(answer, header::DATE)?).ok();
     let seconds = text(answer, header::RETRY_AFTER)?.trim().parse().ok();
@@ -151,6 +158,7 @@ impl UrlOpener for HttpDownloader {
             return Ok(None);
         }
 
+        let is_volatile = is_volatile(&answer);
         let bytes = answer.response.body().size_hint().exact();
         let hasher = source.url.sha256.is_some().then(|| Context::new(&SHA256));
         let body = ArrivingBody {
@@ -166,7 +174,7 @@ impl UrlOpener for HttpDownloader {
             let part = body.next().await.map_err(io::Error::other)?;
             io::Result::Ok(part.map(|part| (part, body)))
         });
-        Ok(Some(DownloadBody { bytes, validator, content: Box::pin(StreamReader::new(parts)) }))
+        Ok(Some(DownloadBody { bytes, validator, is_volatile, content: Box::pin(StreamReader::new(parts)) }))
     }
 }
 
