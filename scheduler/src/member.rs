@@ -123,6 +123,12 @@ impl MemberSet {
         }
     }
 
+    /// Whether the cluster is certified, and so can have guests.
+    #[must_use]
+    pub const fn is_certified(&self) -> bool {
+        self.certified.is_some()
+    }
+
     /// Whether the cluster is certified, and the device does not belong to it.
     #[must_use]
     pub fn is_shut_out(&self, device: DeviceId) -> bool {

@@ -1,6 +1,6 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::capabilities::CACHE_CAPABILITY;
+use rc_node_model::capabilities::{CACHE_CAPABILITY, PROJECTS_CAPABILITY};
 use rc_node_model::conventions::{
     GPU_VARIABLE, LOCAL_MAP_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE,
     keeps_files,
@@ -9,7 +9,7 @@ use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_data::job_place;
-use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
+use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
@@ -55,10 +55,17 @@ fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
     Some(view.record(start.task)?.resolve().submitted?.by)
 }
 
-/// The members share their caches, and each guest has its own.
+/// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any large
+/// batch unchecked, so they may be a guest's.
 fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let device = start.spec.required_permissions.contains(CACHE_CAPABILITY).then(|| acceptor(start, view))??;
-    Some(if view.members().may_serve(device) { String::new() } else { device.to_string() })
+    if !view.members().may_serve(device) {
+        return Some(device.to_string());
+    }
+
+    let record = super::software::record_of(view, device);
+    let has_checked = record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY));
+    Some(if has_checked || !view.members().is_certified() { "" } else { NO_CACHE_SCOPE }.to_owned())
 }
 
 fn is_local_map(start: &StartAttempt, view: SchedulerView<'_>) -> bool {

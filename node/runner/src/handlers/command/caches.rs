@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use rc_node_base::file_details::{from_nanoseconds, to_nanoseconds};
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
+use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 use rc_node_workdirs::{CacheTurn, KeptDirs};
@@ -24,7 +24,10 @@ type InputDates = BTreeMap<u64, i64>;
 
 /// The caches of one command, each with its path below the work directory.
 #[derive(Default)]
-pub(super) struct CommandCaches(Vec<(CacheTurn, PathBuf)>);
+pub(super) struct CommandCaches {
+    turns: Vec<(CacheTurn, PathBuf)>,
+    is_kept: bool,
+}
 
 /// The path of a cache below the one directory that the command cannot replace.
 fn below_top(dirs: &TaskDirs, path: &Path) -> PathBuf {
@@ -53,7 +56,7 @@ impl CommandCaches {
                 () = waiting => {}
             }
         }
-        Ok(Self(turns))
+        Ok(Self { turns, is_kept: variable(ctx, CACHE_SCOPE_VARIABLE).is_some_and(|scope| scope != NO_CACHE_SCOPE) })
     }
 
     /// Moves them into a work directory that has its inputs. After any failure, the next command may have them.
@@ -61,7 +64,7 @@ impl CommandCaches {
         &mut self,
         inputs: Result<WorkDirSnapshot, TaskError>,
     ) -> Result<WorkDirSnapshot, TaskError> {
-        let mut turns = std::mem::take(&mut self.0);
+        let mut turns = std::mem::take(&mut self.turns);
         let mut inputs = inputs?;
         if turns.is_empty() {
             return Ok(inputs);
@@ -86,15 +89,16 @@ impl CommandCaches {
         let placed = tokio::task::spawn_blocking(place).await.map_err(io::Error::other).flatten();
         let failed = |error| TaskError::new(ErrorClass::ResourceExhausted, format!("cannot provide a cache: {error}"));
         let (turns, inputs) = placed.map_err(failed)?;
-        self.0 = turns;
+        self.turns = turns;
         Ok(inputs)
     }
 
     /// Takes them out of the work directory, after the command's end.
     pub(super) async fn keep(self, dirs: &TaskDirs) {
-        if !self.0.is_empty() {
+        if self.is_kept && !self.turns.is_empty() {
             let dirs = dirs.clone();
-            let keep = move || self.0.into_iter().for_each(|(turn, dir)| turn.keep(&dirs.top, &below_top(&dirs, &dir)));
+            let keep =
+                move || self.turns.into_iter().for_each(|(turn, dir)| turn.keep(&dirs.top, &below_top(&dirs, &dir)));
             // An error means that the runtime is shutting down.
             let _ = tokio::task::spawn_blocking(keep).await;
         }
