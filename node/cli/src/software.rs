@@ -7,7 +7,7 @@ pub(super) use missing::{error_words, hint};
 pub(super) use progress::{SoftwareProgress, preparing, resolving, unavailable};
 
 use crate::args::CommandFlags;
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ApiResponse};
 use crate::error::{CliError, ExitKind};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
@@ -15,18 +15,17 @@ use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
 use rc_node_model::compat;
+use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
+use rc_node_model::routes::RESOLVE_SOFTWARE;
 use rc_node_model::software_request::{
     GPU_BUILD, InvalidSoftware, ListedSoftware, PIP_FILES, ProjectChoice, SoftwareRequest,
 };
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, OnceLock};
 
 const TOO_OLD: &str = "the running node is too old to install software";
-const NOTICES_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(3);
 const HELP: &str = "see `rc-node help software`";
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
@@ -52,7 +51,7 @@ fn is_for_gpu() -> bool {
 }
 
 /// Prints each notice once.
-fn tell(notices: &[String]) {
+pub(super) fn tell(notices: &[String]) {
     static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     for notice in notices.iter().filter(|notice| TOLD.lock().is_ok_and(|mut told| told.insert((*notice).clone()))) {
         ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
@@ -182,37 +181,9 @@ pub(super) async fn resolve(client: &ApiClient, with: &[String]) -> Result<Optio
     Ok(Some(view))
 }
 
-/// The software in the tasks of a request that names wheels, whose versions may come with notices.
-pub(super) fn wheels_in(request: &[u8]) -> BTreeSet<SoftwareRequest> {
-    let mut open = Vec::from_iter(mentions(request, b"\"pip").then(|| serde_json::from_slice(request).ok()).flatten());
-    let mut found = BTreeSet::new();
-    while let Some(value) = open.pop() {
-        match value {
-            Value::Array(items) => open.extend(items),
-            Value::Object(mut fields) => {
-                found.extend(fields.remove("with").and_then(|with| serde_json::from_value(with).ok()));
-                open.extend(fields.into_values());
-            }
-            _ => {}
-        }
-    }
-    found
-}
-
-/// Prints the notices about the versions that accepted tasks have got.
-pub(super) async fn tell_notices(client: &ApiClient, requests: BTreeSet<SoftwareRequest>) {
-    if !requests.is_empty() {
-        let mut client = client.another();
-        // A device that does not answer must not hold up the command.
-        let list = tokio::time::timeout(NOTICES_TIME_MAX, client.call(SOFTWARE.call())).await;
-        let views = list.into_iter().flatten().flat_map(|list| list.software).filter(|view| view.current);
-        let views: Vec<_> = views.collect();
-        for request in requests {
-            let find = |request: SoftwareRequest| views.iter().find(|view| view.with == request.entries());
-            let for_gpu = find(request.clone().for_gpu()).filter(|_| is_for_gpu());
-            for_gpu.or_else(|| find(request)).into_iter().for_each(|view| tell(&view.notices));
-        }
-    }
+/// The notices about the versions that the accepted tasks have got.
+pub(super) fn notices_in(answer: &ApiResponse) -> Vec<String> {
+    answer.headers.get_all(NOTICE_HEADER).iter().flat_map(|value| value.to_str()).map(str::to_owned).collect()
 }
 
 /// A client for the progress of the software that a request names; `None` if it names none.

@@ -35,6 +35,7 @@ mod troubles;
 mod unfit;
 
 pub use members::MemberChange;
+pub use software::with_software_notices;
 pub use submit::SubmitOptions;
 
 use crate::driver::{NodeHandle, ScheduleSignals};

@@ -170,6 +170,10 @@ pub const LOCAL_MAP_VARIABLE: &str = "RC_LOCAL_MAP";
 #[doc(hidden)]
 pub const BEGAN_LABEL: &str = "job_began";
 
+/// The header of an answer with a notice about the versions that the submitted tasks have got; may be repeated.
+#[doc(hidden)]
+pub const NOTICE_HEADER: &str = "rc-notice";
+
 /// The variable of a payload with lines that the runner writes to the command's standard error.
 #[doc(hidden)]
 pub const NOTICE_VARIABLE: &str = "RCNODE_NOTICE";

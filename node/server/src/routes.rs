@@ -56,6 +56,8 @@ const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Longest pause in the body of a request with large data; it may come from a slow pipe.
 const BODY_PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
+/// Most notices of one answer. Clients limit the number of headers.
+const NOTICES_MAX: usize = 32;
 
 fn table<N: NodeApi>() -> RouteTable<N> {
     RouteTable::of(&[
@@ -135,9 +137,8 @@ pub fn tcp_service<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<
 /// The routes for every client that has the token.
 fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<AppState<N>> {
     let quick = table.take(RouteClass::Quick).layer(middleware::from_fn(in_time));
-    quick
-        .merge(table.take(RouteClass::Waiting))
-        .merge(table.take(RouteClass::Bulk).layer(middleware::map_request(limit_pauses)))
+    let bulk = table.take(RouteClass::Bulk).layer(middleware::map_request(limit_pauses));
+    quick.merge(table.take(RouteClass::Waiting).merge(bulk).layer(middleware::from_fn(with_notices)))
 }
 
 fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiService<N> {
@@ -154,6 +155,16 @@ async fn method(request: Request) -> ApiProblem {
 
 async fn in_time(request: Request, next: Next) -> Result<Response, ApiProblem> {
     within(REQUEST_TIME_MAX, next.run(request)).await
+}
+
+async fn with_notices(request: Request, next: Next) -> Response {
+    let (mut response, notices) = rc_node_engine::service::with_software_notices(next.run(request)).await;
+    for notice in notices.iter().take(NOTICES_MAX) {
+        if let Ok(value) = notice.replace(|c: char| !c.is_ascii_graphic(), " ").parse() {
+            response.headers_mut().append(rc_node_model::conventions::NOTICE_HEADER, value);
+        }
+    }
+    response
 }
 
 async fn limit_pauses(request: Request) -> Request {

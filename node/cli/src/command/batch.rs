@@ -225,12 +225,11 @@ pub(super) async fn send_batch(
         warn_of_old_timeout(session, body).await;
     }
     session.client.set_trace(request::trace_of(trace));
-    let wheels = software::wheels_in(call.body.as_deref().unwrap_or_default());
     let observer = software::observer(&session.client, call.body.as_deref().unwrap_or_default());
-    let answer = async { Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?.json()?) };
-    let accepted = software::resolving(observer, answer).await?;
-    software::tell_notices(&session.client, wheels).await;
-    Ok(accepted)
+    let answer = async { Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?) };
+    let answer = software::resolving(observer, answer).await?;
+    software::tell(&software::notices_in(&answer));
+    Ok(answer.json()?)
 }
 
 /// The key travels in an HTTP header.

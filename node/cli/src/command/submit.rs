@@ -120,11 +120,10 @@ pub(super) async fn send(
     }
     let (blobs, other) = (transfers::blobs_of(progress, &body.bytes, None), session.client.another());
     let observer = software::observer(&session.client, &body.bytes);
-    let wheels = software::wheels_in(&body.bytes);
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
     let answer = async { Ok(session.client.request(call.method, &call.uri, call.body).await?) };
     let answer = software::resolving(observer, transfers::copying(progress, other, blobs, answer)).await?;
-    software::tell_notices(&session.client, wheels).await;
+    software::tell(&software::notices_in(&answer));
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
 }
 

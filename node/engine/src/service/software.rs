@@ -21,12 +21,24 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{software_of, software_permission};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
 use rc_scheduler::{Capacity, CommandRefusal, NewTask};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A node that has run for less may not be connected to all devices yet.
 const CONNECT_SECONDS: u64 = 3;
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+
+tokio::task_local! {
+    static NOTICES: RefCell<BTreeSet<String>>;
+}
+
+/// Does the work of one request, and also returns the notices about the versions that its tasks have got. The answers
+/// to a submit are released types, which can get no further field.
+#[doc(hidden)]
+pub async fn with_software_notices<T>(work: impl Future<Output = T>) -> (T, BTreeSet<String>) {
+    NOTICES.scope(RefCell::default(), async { (work.await, NOTICES.with(RefCell::take)) }).await
+}
 
 /// The locks that the tasks of one submit have got, by the name of the request and the stem of the idempotency key.
 #[derive(Default)]
@@ -111,14 +123,25 @@ pub(super) async fn require_software<N: NodeApi>(
     chosen.0.extend(found.into_iter().flatten());
     for (group, LockGroup { request, tasks: places, .. }) in groups {
         let capability = request.needs_capability().then(|| PROJECTS_CAPABILITY.to_owned());
-        let current = &mut known.entry(group.0.clone()).or_default().current;
-        let id = match chosen.0.get(&group).or(current.as_ref()).cloned() {
+        let has_wheels = !request.pip().is_empty() || request.files().next().is_some();
+        let found = known.entry(group.0.clone()).or_default();
+        let id = match chosen.0.get(&group).or(found.current.as_ref()).cloned() {
             Some(id) => id,
             None => {
                 let id = resolve(node, request, None).await;
-                current.insert(id.map_err(|error| error.problem(FIELD, |error| at(error, places[0])))?).clone()
+                let id = id.map_err(|error| error.problem(FIELD, |error| at(error, places[0])))?;
+                if has_wheels {
+                    *found = locks::known(node, &group.0).await?;
+                }
+                found.current.insert(id).clone()
             }
         };
+        if has_wheels && found.current.as_ref() == Some(&id) {
+            let notices = found.notices(node.blobs()).await;
+            // Nobody waits for the run of a schedule.
+            _ = NOTICES.try_with(|all| all.borrow_mut().extend(notices));
+        }
+
         for place in places {
             let words = [Capacity::SOFTWARE_PERMISSION.to_owned(), software_permission(&id)];
             tasks[place].spec.required_permissions.extend(words.into_iter().chain(capability.clone()));
@@ -137,7 +160,7 @@ async fn any_cuda(node: &NodeHandle) -> bool {
 /// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
 async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
     let (matches, _) = node.aliases().search(&AliasQuery { text: key.clone(), of_batch: false }).await;
-    for task in std::collections::BTreeSet::from_iter(matches.iter().map(|found| found.task)) {
+    for task in BTreeSet::from_iter(matches.iter().map(|found| found.task)) {
         let spec = node.task(task).await.ok().and_then(|report| report.spec);
         if let Some(spec) = spec.filter(|spec| spec.idempotency_key.as_ref() == Some(&key)) {
             return software_of(&spec).map(str::to_owned).filter(|id| ids.contains(id));

@@ -19,9 +19,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout};
 
 /// How long a lock stays after it was replaced.
 const RETIRED_MS: u64 = 30 * 24 * 3_600_000;
@@ -31,6 +32,8 @@ const LOCK_BYTES_MAX: u64 = 9 << 20;
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 /// After this time, a cached lock is checked beside the submit: the news of an update may have been lost.
 const REFRESH_AFTER: Duration = Duration::from_secs(60);
+/// Time for the blob of a lock to arrive, if it is only to be shown.
+const LOAD_TIME_MAX: Duration = Duration::from_secs(3);
 const CACHED_MAX: usize = 256;
 
 /// A lock with its request.
@@ -60,6 +63,11 @@ impl RequestedLock {
         let LockBlob { with, lock, attachments } = serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
         let lock = SoftwareLock::decode(lock.get().as_bytes())?;
         if lock.id == from.id { Ok(Self { with, lock, attachments }) } else { Err(unread(&"it has another id")) }
+    }
+
+    /// The same for a lock that is only to be shown.
+    pub(crate) async fn load_soon(blobs: &BlobService, from: &LockRef) -> Option<Self> {
+        timeout(LOAD_TIME_MAX, Self::load(blobs, from)).await.ok()?.ok()
     }
 
     pub(super) async fn put(&self, blobs: &BlobService) -> Result<BlobHash, SoftwareFailure> {
@@ -189,6 +197,18 @@ pub(crate) struct KnownLocks {
     pub(crate) current: Option<String>,
     /// The other locks, which earlier tasks may have.
     pub(crate) earlier: Vec<String>,
+    /// The entry of the current lock, and its notices once they were read.
+    entry: Option<(LockRef, Arc<OnceCell<BTreeSet<String>>>)>,
+}
+
+impl KnownLocks {
+    /// The notices about the versions of the current lock; none if its blob does not arrive soon.
+    pub(crate) async fn notices(&self, blobs: &BlobService) -> BTreeSet<String> {
+        let Some((entry, notices)) = &self.entry else { return BTreeSet::new() };
+        let load =
+            || async { RequestedLock::load_soon(blobs, entry).await.map(|it| it.lock.notices).unwrap_or_default() };
+        notices.get_or_init(load).await.clone()
+    }
 }
 
 /// The locks of recent requests, each with the start of the listing that found it.
@@ -216,13 +236,14 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
     let catalog = LockCatalog::list(node).await?;
     let current = catalog.current(name).map(|lock| lock.record.id.clone());
     let ids = catalog.of_request(name).iter().map(|lock| lock.record.id.clone());
-    let mut locks = KnownLocks { earlier: ids.filter(|id| Some(id) != current.as_ref()).collect(), current };
+    let entry = catalog.current(name).map(|lock| (lock.reference(), Arc::default()));
+    let mut locks = KnownLocks { earlier: ids.filter(|id| Some(id) != current.as_ref()).collect(), current, entry };
     if catalog.of_request(name).is_empty() && !catalog.is_complete {
         // The devices that store the entry may all be offline.
         let cached = locked(&node.software().cache.0).get(name).map(|(_, known)| known.clone());
         locks = match cached {
             Some(known) => known,
-            None => KnownLocks { current: packed_for(node, name).await, earlier: Vec::new() },
+            None => KnownLocks { current: packed_for(node, name).await, ..KnownLocks::default() },
         };
     }
     let mut cache = locked(&node.software().cache.0);

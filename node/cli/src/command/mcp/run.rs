@@ -13,7 +13,7 @@ use crate::files::{CommandSpec, DataSpec, InputNaming, InputSource, InputStager,
 use crate::stored::SendOptions;
 use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_client::{LocalNode, UserDialog};
-use rc_node_model::api::{CancelledView, ResultView};
+use rc_node_model::api::{AcceptedView, CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
 use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL};
@@ -241,11 +241,13 @@ async fn submit(
     }
     // Resolving software may take minutes. Other requests are answered at once, and then their task is cancelled.
     let has_software = task["payload"].get("with").is_some();
-    let id = tokio::select! {
+    let request = SUBMIT.call();
+    let answer = tokio::select! {
         biased;
-        accepted = client.call(SUBMIT.call().body(task.to_string().into_bytes())) => accepted?.task_id,
+        answer = client.request(request.method, &request.uri, Some(task.to_string().into_bytes())) => answer?,
         () = call.cancelled(), if has_software => return Err(given_up()),
     };
+    let id = answer.json::<AcceptedView>()?.task_id;
     let mut other = client.another();
     cluster.track(&id, true);
     let settled = call.run_until_cancelled(settle(client, &id, patience)).await;
@@ -260,7 +262,11 @@ async fn submit(
             stop(&mut other, &id).await?;
             Ok(ToolReply { text: format!("no device can run this now, so it was cancelled\n{why}"), is_error: true })
         }
-        Some(Ok((view, false))) => Ok(report(&view)),
+        Some(Ok((view, false))) => {
+            let mut reply = report(&view);
+            reply.text.extend(crate::software::notices_in(&answer).iter().map(|notice| format!("\nrc-node: {notice}")));
+            Ok(reply)
+        }
         Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
         None => {
             stop(&mut other, &id).await?;

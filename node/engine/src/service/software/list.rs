@@ -14,11 +14,6 @@ use rc_node_model::api::{
 use rc_node_model::problem::ApiProblem;
 use rc_node_software::{LockSection, SoftwareLock};
 use std::cmp::Reverse;
-use std::time::Duration;
-use tokio::time::timeout;
-
-/// Time for the blob of a lock to arrive; after it, the lock is shown without its packages.
-const LOAD_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The catalog, and the answers of the devices.
 struct SoftwareSurvey {
@@ -37,7 +32,7 @@ impl SoftwareSurvey {
 
     async fn view(&self, node: &NodeHandle, stored: StoredLock) -> SoftwareView {
         let (mut view, id) = (SoftwareView::default(), &stored.record.id);
-        if let Ok(Ok(loaded)) = timeout(LOAD_TIME_MAX, RequestedLock::load(node.blobs(), &stored.reference())).await {
+        if let Some(loaded) = RequestedLock::load_soon(node.blobs(), &stored.reference()).await {
             view.with = loaded.with.entries();
             view.platforms = loaded.lock.sections.iter().map(platform).collect();
             view.notices = loaded.lock.notices.into_iter().collect();

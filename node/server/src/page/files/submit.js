@@ -57,7 +57,9 @@ function common(peers) {
 }
 
 async function send(task) {
-  const accepted = await (await ask("POST", "/v1/tasks", task)).json()
+  const answer = await ask("POST", "/v1/tasks", task)
+  if (answer.headers.has("rc-notice")) notice(answer.headers.get("rc-notice"))
+  const accepted = await answer.json()
   go({ view: "task", id: accepted.task_id })
 }
 
