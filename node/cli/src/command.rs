@@ -300,11 +300,8 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         ));
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
-    let is_for_gpu =
-        verb.as_mut().and_then(name_lists::task_flags).is_some_and(|task| task.requirements.has_gpu_flag());
-    let place =
-        NodePaths::of(&global, launcher).inspect(|place| crate::software::set_context(&place.data_dir, is_for_gpu));
-    let needs_software = verb.as_mut().map_or(Ok(false), software::expand_flags)?;
+    let place = NodePaths::of(&global, launcher);
+    let needs_software = verb.as_mut().map_or(Ok(false), |verb| software::expand_flags(verb, place.as_ref().ok()))?;
     let place = place.map(|place| place.with_software(needs_software));
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let (Ok(place), false) = (&place, lists.is_empty()) {

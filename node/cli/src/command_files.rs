@@ -85,6 +85,7 @@ impl CommandFlags {
                 .clone()
                 .map(|dir| (dir, self.checkpoint_every.map(|every| every.as_secs_f64()))),
             with: self.with.clone(),
+            needs_gpu: self.needs_gpu,
             cwd: self.cwd.clone(),
             ..CommandSpec::default()
         })
@@ -169,7 +170,7 @@ impl CommandFiles {
     /// Uploads the files, directories and input that do not fit into the task.
     pub(crate) async fn upload(&mut self, node: &LocalNode) -> Result<(), CliError> {
         if self.stager.bytes() > SLOW_UPLOAD_BYTES {
-            crate::software::resolve(&ApiClient::new(&node.socket), &self.spec.with).await?;
+            crate::software::resolve(&ApiClient::new(&node.socket), &self.spec.with, self.spec.needs_gpu).await?;
         }
         Ok(self.stager.upload(node).await?)
     }

@@ -11,43 +11,24 @@ use crate::client::{ApiClient, ApiResponse};
 use crate::error::{CliError, ExitKind};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
+use crate::session::NodePaths;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
 use rc_node_model::compat;
 use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::RESOLVE_SOFTWARE;
-use rc_node_model::software_request::{
-    GPU_BUILD, InvalidSoftware, ListedSoftware, PIP_FILES, ProjectChoice, SoftwareRequest,
-};
+use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
+use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, ProjectChoice, SoftwareRequest};
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
 const TOO_OLD: &str = "the running node is too old to install software";
 const HELP: &str = "see `rc-node help software`";
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), HELP)
-}
-
-/// The facts that all requests of this process share.
-struct SoftwareContext {
-    /// The place for lock files and their like.
-    data_dir: PathBuf,
-    is_for_gpu: bool,
-}
-
-static CONTEXT: OnceLock<SoftwareContext> = OnceLock::new();
-
-/// Call it before any file of packages is read.
-pub(super) fn set_context(data_dir: &Path, is_for_gpu: bool) {
-    CONTEXT.get_or_init(|| SoftwareContext { data_dir: data_dir.to_owned(), is_for_gpu });
-}
-
-fn is_for_gpu() -> bool {
-    CONTEXT.get().is_some_and(|context| context.is_for_gpu)
 }
 
 /// Prints each notice once.
@@ -58,10 +39,11 @@ pub(super) fn tell(notices: &[String]) {
     }
 }
 
-fn entries(listed: ListedSoftware) -> Result<Vec<String>, CliError> {
+/// Leaves the bulk of a file in the data directory of the node at `place`.
+fn entries(listed: ListedSoftware, place: Option<&NodePaths>) -> Result<Vec<String>, CliError> {
     tell(&listed.notices);
     // Without a data directory, the verb fails for that reason.
-    let Some(SoftwareContext { data_dir: dir, .. }) = CONTEXT.get() else { return Ok(listed.entries) };
+    let Some(dir) = place.map(|place| &place.data_dir) else { return Ok(listed.entries) };
     listed.stored_in(dir).map_err(|error| CliError::file("store the list of packages in", dir.display(), &error))
 }
 
@@ -70,19 +52,20 @@ fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
 }
 
 /// The entries that the values of `--with` stand for, in their normal form.
-pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
-    normalised(with_files(values, |file| ListedSoftware::of_file(&in_home(file)))?)
+pub(super) fn expanded(values: &[String], place: &NodePaths) -> Result<Vec<String>, CliError> {
+    normalised(with_files(values, Some(place), |file| ListedSoftware::of_file(&in_home(file)))?)
 }
 
 /// The values with the entries of each `@FILE` in its place.
 pub(super) fn with_files(
     values: &[String],
+    place: Option<&NodePaths>,
     mut read: impl FnMut(&str) -> Result<ListedSoftware, InvalidSoftware>,
 ) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match value.strip_prefix('@') {
-            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?)?),
+            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?, place)?),
             None => all.push(value.clone()),
         }
     }
@@ -90,17 +73,18 @@ pub(super) fn with_files(
 }
 
 /// Replaces `--project` and the files of `--with` by entries, and sends the projects along that they install.
-pub(super) fn expand_projects(flags: &mut CommandFlags) -> Result<(), CliError> {
+pub(super) fn expand_projects(flags: &mut CommandFlags, place: Option<&NodePaths>) -> Result<(), CliError> {
     let mut dirs = BTreeSet::new();
     if std::mem::take(&mut flags.project) {
         let choice = ProjectChoice { is_whole: true, extras: flags.extras.clone(), groups: flags.groups.clone() };
-        flags.with.extend(entries(ListedSoftware::of_project(&choice).map_err(|error| invalid("--project", &error))?)?);
+        let listed = ListedSoftware::of_project(&choice).map_err(|error| invalid("--project", &error))?;
+        flags.with.extend(entries(listed, place)?);
         dirs.insert(String::new());
     }
     let read = |file: &str| {
         ListedSoftware::of_file(&in_home(file)).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)))
     };
-    flags.with = normalised(with_files(&flags.with, read)?)?;
+    flags.with = normalised(with_files(&flags.with, place, read)?)?;
 
     if !dirs.is_empty() {
         flags.env.extend(version_by_git().map(|version| format!("{PROJECT_VERSION_VARIABLE}={version}")));
@@ -138,7 +122,11 @@ fn in_home(file: &str) -> PathBuf {
 }
 
 /// Replaces `--script` with the command, the file and the software that it stands for.
-pub(super) fn expand_script(flags: &mut CommandFlags, argv: &mut Vec<String>) -> Result<(), CliError> {
+pub(super) fn expand_script(
+    flags: &mut CommandFlags,
+    argv: &mut Vec<String>,
+    place: Option<&NodePaths>,
+) -> Result<(), CliError> {
     let Some(path) = flags.script.take() else { return Ok(()) };
     if path.as_os_str() == "-" || path.metadata().is_ok_and(|about| !about.is_file()) {
         return Err(CliError::usage(
@@ -148,7 +136,7 @@ pub(super) fn expand_script(flags: &mut CommandFlags, argv: &mut Vec<String>) ->
     }
     let listed = ListedSoftware::of_script(&path).map_err(|error| invalid("--script", &error))?;
     let CommandFlags { with, ins, .. } = flags;
-    with.extend(entries(listed)?);
+    with.extend(entries(listed, place)?);
     // In its place, it finds the modules beside it that `--in` sends.
     let below: PathBuf = path.components().filter(|part| *part != Component::CurDir).collect();
     let name = if is_below(&below) { below.as_os_str() } else { path.file_name().unwrap_or_default() };
@@ -166,15 +154,17 @@ pub(super) fn expand_script(flags: &mut CommandFlags, argv: &mut Vec<String>) ->
 }
 
 /// Has the node choose the versions now, so that a mistake shows before the first task. `None` without software.
-pub(super) async fn resolve(client: &ApiClient, with: &[String]) -> Result<Option<SoftwareView>, CliError> {
+pub(super) async fn resolve(
+    client: &ApiClient,
+    with: &[String],
+    needs_gpu: bool,
+) -> Result<Option<SoftwareView>, CliError> {
     if with.is_empty() {
         return Ok(None);
     }
-    // The node adds this to a task for a GPU. Without it, PyTorch would be replaced or refused.
-    let has_wheels = with.iter().any(|entry| entry.starts_with("pip:") || entry.starts_with(PIP_FILES));
-    let with = with.iter().cloned().chain((has_wheels && is_for_gpu()).then(|| GPU_BUILD.to_owned())).collect();
-    let body = serde_json::to_vec(&SoftwareResolveRequest { with }).expect("it has only strings");
-    let answer = async { Ok(client.another().call(RESOLVE_SOFTWARE.call().body(body)).await?) };
+    let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
+    let call = RESOLVE_SOFTWARE.call().query(&ResolveQuery { gpu: needs_gpu.then_some(true) }).body(body);
+    let answer = async { Ok(client.another().call(call).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
     let view = progress::resolving_until(client.another(), answer, std::future::pending()).await?;
     tell(&view.notices);

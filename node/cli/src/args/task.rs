@@ -85,6 +85,9 @@ pub(crate) struct CommandFlags {
     /// Only show the command, the files that would go along, and those that are left out
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) dry_run: bool,
+    /// The flags of the task ask for a GPU.
+    #[arg(skip)]
+    pub(crate) needs_gpu: bool,
 }
 
 /// The flag of all verbs that write the files of commands.

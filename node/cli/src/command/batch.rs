@@ -178,7 +178,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         Some(body) => send_batch(&mut session, call.body(body), key, args.task.traceparent).await,
         None => {
             check_key(key)?;
-            software::resolve(&session.client, &args.files.with).await?;
+            software::resolve(&session.client, &args.files.with, args.files.needs_gpu).await?;
             let answer = post_pieces(&place.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
             answer.and_then(|answer| answer.json()).map_err(CliError::from)
         }

@@ -34,7 +34,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
     };
     match args.verb {
         FlowVerb::Validate { file, set } => {
-            let (_, plan, _) = read(&file, &set)?;
+            let (_, plan, _) = read(&file, &set, place().ok().as_ref())?;
             check_types(place().ok(), &file, &plan.tasks).await?;
             let edges: usize = plan.tasks.iter().map(|task| task.after.len() + task.ids.len()).sum();
             let count = plan.tasks.iter().filter(|task| !task.is_barrier()).count();
@@ -45,12 +45,12 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Graph { file, set, output } => {
-            let (_, plan, _) = read(&file, &set)?;
+            let (_, plan, _) = read(&file, &set, place().ok().as_ref())?;
             FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Run { file, set, run: flags, yes, dry_run } => {
-            let (root, plan, files) = read(&file, &set)?;
+            let (root, plan, files) = read(&file, &set, place().ok().as_ref())?;
             if dry_run {
                 return crate::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
             }
@@ -98,11 +98,15 @@ fn shown(file: &str) -> &str {
 }
 
 /// Reads a flow from a file and checks all that can be checked without a node.
-pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
+pub(super) fn read(
+    file: &str,
+    set: &SetFlags,
+    place: Option<&NodePaths>,
+) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
-    files::expand_software(&mut root, file)?;
+    files::expand_software(&mut root, file, place)?;
     let plan = plan(&root, set)?.map_err(refused)?;
     let files = FlowFiles::find(file, &plan).map_err(refused)?;
     let table = files.table(&mut InputStager::default())?.map(|table| DocumentNode::at(root.place, table));
@@ -142,7 +146,7 @@ pub(super) async fn read_template(place: &NodePaths, file: &str) -> Result<Docum
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |refused: FlowFileError| not_valid(&format!("{}:{refused}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
-    files::expand_software(&mut root, file)?;
+    files::expand_software(&mut root, file, Some(place))?;
     let tasks =
         FlowDefinition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
     check_types(Some(place.clone()), file, &tasks).await?;

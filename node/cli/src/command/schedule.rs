@@ -145,7 +145,7 @@ async fn work(
 ) -> Result<(OptionalJson, OptionalJson), CliError> {
     let submitter = args.task.submitter.as_ref();
     let flow = match (&args.flow, &args.template) {
-        (Some(file), _) => Some(flow::read(file, &args.set).map(|(flow, _, files)| (flow, Some(files)))?),
+        (Some(file), _) => Some(flow::read(file, &args.set, Some(place)).map(|(flow, _, files)| (flow, Some(files)))?),
         (None, Some(name)) => {
             let task = template::find(session, name).await?;
             let stored = template::to_run(session, &task).await?;
@@ -190,7 +190,7 @@ async fn work(
     let submit = as_submit(args);
     let input = SubmitInput::read(place, &submit).await?;
     let (mut files, _) = listed(place, &submit, &input)?;
-    crate::software::resolve(&session.client, &files.spec.with).await?;
+    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
     files.upload(place).await?;
     let body = request::of_submit(&submit, &input, &files)?;
     if body.many {
@@ -221,7 +221,7 @@ async fn scheduled_map(place: &NodePaths, args: &ScheduleAddArgs) -> Result<Opti
     let parsed = super::CliArgs::try_parse_from(&args.argv)
         .map_err(|error| CliError::usage(error.to_string().trim_start_matches("error: ").trim_end(), ""))?;
     let Some(mut verb) = parsed.verb else { return Ok(None) };
-    super::software::expand_flags(&mut verb)?;
+    super::software::expand_flags(&mut verb, Some(place))?;
     super::name_lists::rejoin(place, super::name_lists::of(&mut verb)).await;
     let super::CliVerb::Map(mut map) = verb else { return Ok(None) };
     // Each run does what is new.
@@ -247,7 +247,7 @@ fn listed(place: &NodePaths, submit: &SubmitArgs, input: &SubmitInput) -> Result
 /// The command or the flow with its files, if the schedule has one.
 async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
     if let Some(file) = &args.flow {
-        let (_, plan, files) = flow::read(file, &args.set)?;
+        let (_, plan, files) = flow::read(file, &args.set, Some(place))?;
         return files.preview(place, &plan, args.files.yes);
     }
     if args.argv.is_empty() || scheduled_map(place, args).await?.is_some() {

@@ -227,7 +227,7 @@ fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, Strin
 /// Stores the files of a service, and returns the request for it.
 async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
     let (mut files, _) = listed(place, args)?;
-    crate::software::resolve(&session.client, &files.spec.with).await?;
+    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
     transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place)).await?;
     let (mut request, invalid) = (ServiceRequest::default(), |error| CliError::usage(format!("{error}"), ""));
     request.task = serde_json::from_slice(&task(args, &files)?.bytes).map_err(invalid)?;

@@ -56,7 +56,8 @@ struct EntryArgs {
 
 /// Replaces `--script` and the files of `--with` in a verb's flags with what they stand for. Returns whether the verb may
 /// need software.
-pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
+pub(super) fn expand_flags(verb: &mut CliVerb, place: Option<&NodePaths>) -> Result<bool, CliError> {
+    let needs_gpu = super::name_lists::task_flags(verb).is_some_and(|task| task.requirements.has_gpu_flag());
     let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
     let flags = match verb {
         CliVerb::Submit(args) | CliVerb::Plan(args) if args.files.script.is_some() => {
@@ -66,45 +67,54 @@ pub(super) fn expand_flags(verb: &mut CliVerb) -> Result<bool, CliError> {
             ));
         }
         CliVerb::Submit(args) | CliVerb::Plan(args) => &mut args.files,
-        CliVerb::Exec(args) => with_script(&mut args.files, &mut args.argv)?,
+        CliVerb::Exec(args) => with_script(&mut args.files, &mut args.argv, place)?,
         CliVerb::Map(args) => {
             // As in `map --script resize.py *.jpg`, which has no command.
             if args.each.files.script.is_some() && Path::new(&args.command).exists() {
                 args.names.insert(0, std::mem::take(&mut args.command).into());
             }
-            with_script_in_line(&mut args.each.files, &mut args.command)?
+            with_script_in_line(&mut args.each.files, &mut args.command, place)?
         }
         CliVerb::Watch(args) => match &mut args.argv[..] {
-            [line] => with_script_in_line(&mut args.each.files, line)?,
-            _ => with_script(&mut args.each.files, &mut args.argv)?,
+            [line] => with_script_in_line(&mut args.each.files, line, place)?,
+            _ => with_script(&mut args.each.files, &mut args.argv, place)?,
         },
         CliVerb::Batch(args) => match &mut args.verb {
-            BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv)?,
+            BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv, place)?,
             _ => return Ok(true),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
-            ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv)?,
+            ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv, place)?,
             _ => return Ok(true),
         },
         CliVerb::Serve(args) => match args.added() {
-            Some(args) => with_script(&mut args.files, &mut args.argv)?,
+            Some(args) => with_script(&mut args.files, &mut args.argv, place)?,
             None => return Ok(true),
         },
         _ => return Ok(true),
     };
     super::secret::warn_of_variables(&flags.env);
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
-    crate::software::expand_projects(flags)?;
+    flags.needs_gpu = needs_gpu;
+    crate::software::expand_projects(flags, place)?;
     Ok(!(has_only_flags && flags.with.is_empty()))
 }
 
-fn with_script<'a>(flags: &'a mut CommandFlags, argv: &mut Vec<String>) -> Result<&'a mut CommandFlags, CliError> {
-    expand_script(flags, argv).map(|()| flags)
+fn with_script<'a>(
+    flags: &'a mut CommandFlags,
+    argv: &mut Vec<String>,
+    place: Option<&NodePaths>,
+) -> Result<&'a mut CommandFlags, CliError> {
+    expand_script(flags, argv, place).map(|()| flags)
 }
 
-fn with_script_in_line<'a>(flags: &'a mut CommandFlags, line: &mut String) -> Result<&'a mut CommandFlags, CliError> {
+fn with_script_in_line<'a>(
+    flags: &'a mut CommandFlags,
+    line: &mut String,
+    place: Option<&NodePaths>,
+) -> Result<&'a mut CommandFlags, CliError> {
     let mut words = Vec::new();
-    expand_script(flags, &mut words)?;
+    expand_script(flags, &mut words, place)?;
     line.insert_str(0, &words.iter().map(|word| format!("{} ", rc_scheduler::shell_word(word))).collect::<String>());
     Ok(flags)
 }
@@ -113,7 +123,7 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
     let (SoftwareVerb::Ls { software: typed, output }
     | SoftwareVerb::Update(EntryArgs { software: typed, output })
     | SoftwareVerb::Rm(EntryArgs { software: typed, output })) = &args.verb;
-    let (with, mut out) = (expanded(typed)?, FormatPrinter::stdout(output.output));
+    let (with, mut out) = (expanded(typed, place)?, FormatPrinter::stdout(output.output));
     // A device on which `exec` has run without a node has software, too.
     let mut session = NodeSession::daemon_or_embedded(place, true).await?;
     let done = async {

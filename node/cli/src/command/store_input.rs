@@ -48,7 +48,7 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
     if args.as_software {
-        let with = crate::software::expanded(&[format!("@{}", args.path.display())])?;
+        let with = crate::software::expanded(&[format!("@{}", args.path.display())], place)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     }
 

@@ -232,12 +232,14 @@ impl<N: NodeApi> ClusterService<N> {
 
     /// Chooses the versions for a request, unless that was done before.
     #[doc(hidden)]
-    pub async fn resolve_software(&self, with: &[String]) -> Result<SoftwareView, ApiProblem> {
+    pub async fn resolve_software(&self, with: &[String], needs_gpu: bool) -> Result<SoftwareView, ApiProblem> {
         let node = self.software_node()?;
         let request = SoftwareRequest::parse(with).map_err(|error| InvalidRequest::new("with", error.to_string()))?;
         if request.is_empty() {
             return Err(InvalidRequest::new("with", "names no package").into());
         }
+
+        let request = if needs_gpu && any_cuda(node).await { request.for_gpu() } else { request };
         let id = match known_locks(node, &locks::name_of(&request)).await?.current {
             Some(id) => id,
             None => resolve(node, request, None).await.map_err(|error| error.problem("with", |error| error))?,

@@ -5,7 +5,8 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{SoftwareList, SoftwareResolveRequest, SoftwareUpdated, SoftwareView, parse_json};
@@ -25,11 +26,12 @@ async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Softwar
 
 async fn resolve<N: NodeApi>(
     State(app): State<AppState<N>>,
+    query: Result<Query<routes::ResolveQuery>, QueryRejection>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SoftwareView>, ApiProblem> {
     let request: SoftwareResolveRequest = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok(Json(app.resolve_software(&request.with).await?))
+    Ok(Json(app.resolve_software(&request.with, query?.gpu == Some(true)).await?))
 }
 
 async fn update<N: NodeApi>(

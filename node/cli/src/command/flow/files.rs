@@ -54,18 +54,18 @@ fn directory_of(file: &str) -> &Path {
 }
 
 /// Replaces `@FILE` in the `with` of each command by the packages that the file lists.
-pub(super) fn expand_software(node: &mut DocumentNode, file: &str) -> Result<(), CliError> {
+pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option<&NodePaths>) -> Result<(), CliError> {
     let is_command = node.get("argv").or(node.get("command")).is_some();
     match &mut node.kind {
-        DocumentValue::List(items) => items.iter_mut().try_for_each(|item| expand_software(item, file)),
+        DocumentValue::List(items) => items.iter_mut().try_for_each(|item| expand_software(item, file, place)),
         DocumentValue::Map(fields) => fields.iter_mut().try_for_each(|DocumentField { name, value, .. }| {
             if !is_command || name != "with" {
-                return expand_software(value, file);
+                return expand_software(value, file, place);
             }
             let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
             if entries.iter().any(|entry| entry.starts_with('@')) {
                 let read = |name: &str| ListedSoftware::of_file(&directory_of(file).join(name));
-                let all = crate::software::with_files(&entries, read)?;
+                let all = crate::software::with_files(&entries, place, read)?;
                 *value = DocumentNode::at(value.place, json!(all));
             }
             Ok(())

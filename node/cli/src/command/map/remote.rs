@@ -289,7 +289,7 @@ impl RemoteMap {
             input.stored = Some(source.store(place, String::new()).await?);
         }
         // The agent cannot read the files that list packages.
-        crate::software::resolve(&session.client, &self.args.each.files.with).await?;
+        crate::software::resolve(&session.client, &self.args.each.files.with, self.args.each.files.needs_gpu).await?;
 
         let blobs: Vec<_> =
             self.work.inputs.iter().filter_map(|input| Some(input.stored.as_ref()?.blob.clone())).collect();

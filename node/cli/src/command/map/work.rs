@@ -333,6 +333,7 @@ impl FileCommand {
             stdin: files.stdin,
             env: files.env,
             with: files.with,
+            needs_gpu: files.needs_gpu,
             caches: files.caches,
             secrets: files.secrets,
             checkpoint: files.checkpoint,
@@ -372,7 +373,8 @@ impl FileCommand {
 
     /// Stores what all commands get. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<InputCache, CliError> {
-        let software = crate::software::resolve(&ApiClient::new(&place.socket), &self.input.spec.with).await?;
+        let spec = &self.input.spec;
+        let software = crate::software::resolve(&ApiClient::new(&place.socket), &spec.with, spec.needs_gpu).await?;
         self.versions = software.map(|software| software.id).unwrap_or_default();
         let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
         inputs.prepare(place, &flags.common_trees.iter().chain(&flags.common_data).collect::<Vec<_>>()).await?;

@@ -219,7 +219,7 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
         env: args.env.clone(),
         secrets: args.secrets.clone(),
         checkpoint: args.checkpoint.clone().map(|dir| (dir, None)),
-        with: crate::software::with_files(&args.with, |file| cluster.folders.software_in(file))?,
+        with: crate::software::with_files(&args.with, Some(&cluster.place), |file| cluster.folders.software_in(file))?,
         cwd: args.cwd.clone(),
         ..CommandSpec::default()
     };

@@ -57,6 +57,8 @@ pub struct CommandSpec {
     pub checkpoint: Option<(String, Option<f64>)>,
     /// The entries of `--with`.
     pub with: Vec<String>,
+    /// The task requires a GPU, and so may get other builds of that software.
+    pub needs_gpu: bool,
     /// The directory to start in.
     pub cwd: Option<String>,
     /// The path below the work directory that stands for the current directory. [`Self::placed`] sets it.
