@@ -13,6 +13,12 @@ pub const PROJECT_BASE_VARIABLE: &str = "RCNODE_PROJECT_BASE";
 /// The variable of a command with the version for a build that would ask git, whose files do not travel.
 pub const PROJECT_VERSION_VARIABLE: &str = "RCNODE_PROJECT_VERSION";
 
+/// The name of a Python project or of an extra in the spelling of PEP 503.
+#[must_use]
+pub fn normalised_name(name: &str) -> String {
+    Vec::from_iter(name.split(['.', '_', '-']).filter(|word| !word.is_empty())).join("-").to_ascii_lowercase()
+}
+
 /// The content of one entry `pip-files:HASH`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -170,9 +170,10 @@ impl ListedSoftware {
         }
 
         if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == json) {
-            let draft = dir.join(std::process::id().to_string());
-            std::fs::write(&draft, json)?;
-            std::fs::rename(draft, dir.join(&hash))?;
+            // Another command may store the same files at this moment.
+            let turn = File::create(dir.join("lock"))?;
+            turn.lock()?;
+            rc_node_base::durable::replace(&dir.join(&hash), &json, |_| Ok(()))?;
         }
         self.entries.push([PIP_FILES, &hash].concat());
         Ok(self.entries)

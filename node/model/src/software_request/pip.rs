@@ -1,6 +1,7 @@
 //! Reads a requirement of PEP 508 without a URL: a name, extras, versions of PEP 440, and a marker.
 
 use super::{NAMES_ONLY, is_file_name, split_name};
+use rc_node_base::pip_files::normalised_name;
 use std::collections::BTreeSet;
 
 /// The comparisons, each before those that it begins with.
@@ -62,9 +63,8 @@ pub(super) fn constraint(text: &str) -> Result<String, String> {
 
 pub(super) fn canonical(name: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric();
-    let words: Vec<_> = name.split(['.', '_', '-']).filter(|word| !word.is_empty()).collect();
     (name.starts_with(is_plain) && name.ends_with(is_plain) && split_name(name).1.is_empty())
-        .then(|| words.join("-").to_ascii_lowercase())
+        .then(|| normalised_name(name))
 }
 
 /// Whether an index is the usual one, for which the owner's mirror stands.

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rc_node_base::pip_files::normalised_name;
+
 use super::cache::link_or_copy;
 use super::python_tools::{self, failed, pip, run, tool};
 use super::solver::is_requirement;
@@ -54,7 +56,7 @@ async fn build_wheel(session: &ToolSession<'_>, name: &str, version: &str) -> Bu
     Ok(made.and_then(|wheel| {
         let file = wheel.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         // A wheel with another name would stand for that project.
-        let project = file.split('-').next().unwrap_or_default().replace(['_', '.'], "-");
+        let project = normalised_name(file.split('-').next().unwrap_or_default());
         match (file.ends_with("-none-any.whl"), project == name) {
             (true, true) => Ok(wheel),
             (true, false) => Err(format!("its build makes {file:.80}")),

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Component, Path};
 
-use rc_node_base::pip_files::{LocalProject, PipFiles, PipLockFile};
+use rc_node_base::pip_files::{LocalProject, PipFiles, PipLockFile, normalised_name};
 use serde::Deserialize;
 
 use super::builds::{files_in, run_pip};
@@ -160,9 +160,8 @@ async fn ask_backend(session: &ToolSession<'_>, project: &mut LocalProject) -> R
     let mut metadata =
         CoreMetadata::deserialize(&report["install"][0]["metadata"]).map_err(|error| unknown(error.to_string()))?;
 
-    let normalised = |name: &String| name.to_lowercase().replace(['_', '.'], "-");
     let requested = project.requested.clone().unwrap_or_default();
-    project.extras = metadata.provides_extra.iter().map(normalised).collect();
+    project.extras = metadata.provides_extra.iter().map(|extra| normalised_name(extra)).collect();
     if let Some(extra) = requested.iter().find(|extra| !project.extras.contains(extra)) {
         return Err(SoftwareError::Unsolvable(format!(
             "the project has no extra {extra}; it has {:?}",
@@ -174,7 +173,7 @@ async fn ask_backend(session: &ToolSession<'_>, project: &mut LocalProject) -> R
         |line: &str| line.split_once("extra ==").is_some_and(|(_, rest)| !requested.iter().any(|it| rest.contains(it)));
     metadata.requires_dist.retain(|line| is_requirement(line) || !is_unasked(line));
     (project.name, project.version, project.requires) =
-        (normalised(&metadata.name), metadata.version, metadata.requires_dist);
+        (normalised_name(&metadata.name), metadata.version, metadata.requires_dist);
     Ok(())
 }
 
