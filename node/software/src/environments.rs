@@ -16,6 +16,7 @@ mod plan;
 mod room;
 mod sharing;
 mod steps;
+mod unpacked_size;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

@@ -59,10 +59,12 @@ impl EnvironmentStore {
         progress: &ProgressSink<'_>,
     ) -> Result<(), InstallError> {
         let _turn = self.queue.lock().await;
+        let (section, dir) = (plan.section.clone(), pack.to_owned());
+        let likely = blocking(move || Ok(super::room::likely_peak(&section, &dir))).await.unwrap_or_default();
         let mut ran_short = false;
         // Each round learns more about the size, until the software fits or `make_disk_room` refuses it.
         while !self.share(lock, &plan.digest) {
-            self.make_disk_room(plan, ran_short).await?;
+            self.make_disk_room(plan, likely, ran_short).await?;
             match self.try_install(plan, pack, progress).await {
                 Ok(stored) => {
                     stored.link(lock);

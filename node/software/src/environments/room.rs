@@ -1,7 +1,7 @@
 //! Keeps the environments within the owner's limit and the free space. Unused ones go first, the longest unused first.
 
 use std::convert::Infallible;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +11,11 @@ use rc_node_base::units::{show_limit, show_size};
 use super::directory::StoredEnvironment;
 use super::error::{InstallError, InstallStop};
 use super::plan::InstallPlan;
+use super::unpacked_size::unpacked_bytes;
 use super::{EnvironmentStore, EnvironmentTable, ReadyEnvironment, blocking, files};
+use crate::{LockSection, LockedPackage};
 
-/// The space that an installation usually takes at its peak, in sizes of its pack: conda packages unpack to four times
+/// The space that a package usually takes during its installation, in its own sizes: conda packages unpack to four times
 /// their size, and micromamba copies them first.
 const PEAK_FACTOR: u64 = 6;
 /// The pause between two looks at the free space. Tools ignore some failed writes, so the disk must never get full.
@@ -28,10 +30,14 @@ pub(super) struct RoomNeeded {
     pub(super) peak: u64,
 }
 
-impl RoomNeeded {
-    fn likely_peak(self, plan: &InstallPlan) -> u64 {
-        self.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR))
-    }
+/// The space that an installation will take at its peak, apart from the work of its scripts. Blocks.
+pub(super) fn likely_peak(section: &LockSection, pack: &Path) -> u64 {
+    let peak = |(name, package): (PathBuf, &LockedPackage)| match unpacked_bytes(&pack.join(name)) {
+        // Compiled Python and the files that get the prefix add up to a half.
+        Some(bytes) => (bytes / 2).saturating_mul(3).saturating_add(package.bytes.saturating_mul(2)),
+        None => package.bytes.saturating_mul(PEAK_FACTOR),
+    };
+    section.files().map(peak).fold(0, u64::saturating_add)
 }
 
 impl EnvironmentTable {
@@ -137,13 +143,13 @@ impl EnvironmentStore {
             )));
         }
         if needed.peak >= self.possible_room() {
-            return Err(self.disk_too_full(plan, needed));
+            return Err(self.disk_too_full(needed.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR))));
         }
         Ok(needed)
     }
 
-    fn disk_too_full(&self, plan: &InstallPlan, needed: RoomNeeded) -> InstallError {
-        let wanted = needed.likely_peak(plan).saturating_add(BLOB_SPARE_BYTES);
+    fn disk_too_full(&self, peak: u64) -> InstallError {
+        let wanted = peak.saturating_add(BLOB_SPARE_BYTES);
         InstallError::NoRoom(format!(
             "the disk is too full to install the software: {} are free, and about {} must be, including a reserve \
              of {}",
@@ -153,18 +159,22 @@ impl EnvironmentStore {
         ))
     }
 
-    /// Frees the disk space that an installation will probably take, if that is possible. After a try that ran short of
+    /// Frees the disk space that an installation will `likely` take, if that is possible. After a try that ran short of
     /// space, another one makes sense only if an environment goes.
-    pub(super) async fn make_disk_room(&self, plan: &InstallPlan, ran_short: bool) -> Result<(), InstallError> {
-        let needed = self.check_room(plan)?;
-        let wanted = needed.likely_peak(plan);
+    pub(super) async fn make_disk_room(
+        &self,
+        plan: &InstallPlan,
+        likely: u64,
+        ran_short: bool,
+    ) -> Result<(), InstallError> {
+        let wanted = self.check_room(plan)?.peak.max(likely);
         if wanted > self.possible_room() {
             // The estimate may be too high, which one try shows.
-            return if ran_short { Err(self.disk_too_full(plan, needed)) } else { Ok(()) };
+            return if ran_short { Err(self.disk_too_full(wanted)) } else { Ok(()) };
         }
 
         if ran_short {
-            self.evict().ok_or_else(|| self.disk_too_full(plan, needed))?.delete_if_unused().await;
+            self.evict().ok_or_else(|| self.disk_too_full(wanted))?.delete_if_unused().await;
         }
         self.evict_while(|| self.disk_room() < Some(wanted)).await;
         Ok(())

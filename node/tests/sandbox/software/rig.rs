@@ -83,11 +83,17 @@ impl TestPack {
     }
 
     /// Adds a wheel with a module and a console script of this name, and pip.
-    pub(super) fn wheel(mut self, name: &str) -> Self {
+    pub(super) fn wheel(self, name: &str) -> Self {
+        self.wheel_with(name, String::new())
+    }
+
+    /// The same with a further file.
+    pub(super) fn wheel_with(mut self, name: &str, data: String) -> Self {
         let info = |file: &str| format!("{name}-1.0.dist-info/{file}");
         let files = [
             (format!("{name}.py"), "def main(): print('from a wheel')\n".to_owned()),
             (format!("{name}_template.py"), "not { Python\n".to_owned()),
+            (format!("{name}.data.txt"), data),
             (info("METADATA"), format!("Metadata-Version: 2.1\nName: {name}\nVersion: 1.0\n")),
             (info("WHEEL"), "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n".to_owned()),
             (info("entry_points.txt"), format!("[console_scripts]\n{name} = {name}:main\n")),

@@ -154,6 +154,11 @@ async fn a_full_disk_costs_unused_environments_and_damages_none() {
     no_room(device.install(&huge).await);
     assert_ready(&device, &[&lock_b]);
 
+    let python = [("bin/python", "->/usr/bin/python3"), ("pyvenv.cfg", "home = /usr/bin")];
+    let compressed = TestPack::of("python", &python).wheel_with("zeros", "0".repeat(80 << 20));
+    no_room(device.install(&compressed).await);
+    assert_ready(&device, &[&lock_b]);
+
     // This script ignores the failed write, as micromamba does.
     device.environments.set_needed([lock_b.id.clone()].into());
     no_room(device.install(&endless).await);
