@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 
 PYTHON = f"3.{sys.version_info.minor}"
+PACKAGE = Path(__file__).resolve().parents[2] / "node/python"
 BACKEND = '[build-system]\nrequires = ["backend"]\nbuild-backend = "backend"\n'
 PROJECT = {
     "pyproject.toml": """project = { name = "own", version = "3", requires-python = ">=3.8", \
@@ -68,6 +69,10 @@ class Projects(Checkout):
         for file in ["uv.lock", "pylock.a.toml"]:
             found = self.sh(f"rc-node exec --with @{file} --in src -- python -c 'from src import own; own.main()'")
             self.assertEqual(found.stdout, expected.replace("own=3 part=4 ", ""))
+
+        program = "import rc_node; print(rc_node.Client().run('own; echo >c/f; ls c', project=True, cache='c:c').text)"
+        self.write({"c/here": "", "run.py": program})
+        self.assertEqual(self.sh(f"PYTHONPATH={PACKAGE} {sys.executable} -B run.py").stdout, expected + "f\n\n")
 
         self.assertIn("no extra less", self.sh("rc-node exec --project --extra less -- own", 2).stderr)
         self.sh("sed -i 's/sha256:..../sha256:0000/' uv.lock")

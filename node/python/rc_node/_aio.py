@@ -175,7 +175,9 @@ class AsyncClient:
         argv: Argv,
         *,
         software: Iterable[str] = (),
+        project: bool = False,
         secrets: Iterable[str] = (),
+        cache: Iterable[str] = (),
         input: Input = None,
         files: Files = (),
         data: Files = (),
@@ -195,6 +197,7 @@ class AsyncClient:
 
         ``software`` names what the cluster installs for it, as ``--with`` does: ``["ffmpeg", "pip:pillow>=10"]``.
         ``secrets`` names secrets of the cluster, as ``--secret`` does: ``["API_KEY", "DEPLOY_KEY:id"]``.
+        ``project`` is ``--project``, and ``cache`` is ``--cache``: ``["npm:.npm"]``.
 
         ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths of files and directories,
         or a mapping from names to paths or bytes. ``data`` takes the same, and URLs; it is read-only and stays on the
@@ -207,9 +210,10 @@ class AsyncClient:
         ``checkpoint`` names a directory with the command's state, which is there again when it starts anew; it is
         copied every ``checkpoint_every`` seconds.
         """
-        payload, fields = _command.payload(argv, env, cwd, out, software, secrets), _command.fields(fields, timeout)
+        payload = _command.payload(argv, env, cwd, out, software, secrets, cache)
+        fields = _command.fields(fields, timeout)
         payload.update(_command.checkpoint(checkpoint, checkpoint_every))
-        inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
+        inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes), project)
         return await _command.run(self, payload, inputs, Path(out_dir), backup, on_log, fields)
 
     # Batches and flows

@@ -46,6 +46,7 @@ class CommandInputs:
     files: Files
     data: Files
     options: StoreOptions
+    project: bool = False
 
 
 async def _inline_room(api: AsyncClient) -> int:
@@ -77,12 +78,18 @@ async def _send(
         payload["stdin_blob"] = await api.put_blob(bytes_input(input))
     if any(entry.startswith("@") for entry in payload.get("with", [])):
         payload["with"] = await api._wire.work(_inputs.with_files, payload["with"])
+    if inputs.project:
+        found = await api._wire.work(_inputs._ask_program, Path(), options, "--as-project")
+        payload["with"] = [*payload.get("with", []), *found["with"]]
+        payload["env"] = {**found["env"], **payload.get("env", {})}
 
     words = [payload.get("command", ""), *payload.get("argv", []), *payload.get("env", {}).values(), payload.get("cwd")]
     naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
     sent, directories, data = [], [], _placed(inputs.data, naming)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
     files = _placed(inputs.files, naming)
+    if inputs.project and "." not in dict(files):
+        files.append((".", Path()))
     moved = [(source, name) for name, source in [*files, *data] if isinstance(source, Path) and source.name == name]
     _redirect(payload, [*moved, *_shorten_outs(payload, naming)], naming)
     # With a key, the task must be the same in every version.
@@ -95,7 +102,8 @@ async def _send(
             raise ValueError(f"{source} is a URL; pass it in `data`")
         path = source if isinstance(source, Path) else None
         if path and path.is_dir():
-            left_out = tuple(Path(other).relative_to(name) for other, _ in data if Path(other).is_relative_to(name))
+            others = [*dict(data), *(cache.partition(":")[2] for cache in payload.get("cache", []))]
+            left_out = tuple(Path(other).relative_to(name) for other in others if Path(other).is_relative_to(name))
             entry, inside = await _inputs.store(api, path, name, replace(options, left_out=left_out))
             directories.append(entry)
             trees.append((name, inside))
@@ -303,12 +311,12 @@ def payload(
     out: Iterable[str],
     software: Iterable[str] = (),
     secrets: Iterable[str] = (),
+    cache: Iterable[str] = (),
 ) -> Json:
     """A command's payload without its files; a text is a line for the shell."""
     fields: Json = {"command": argv, "shell": True} if isinstance(argv, str) else {"argv": [os.fspath(a) for a in argv]}
     more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, listed(out)))}
-    more["with"] = listed(software)
-    more["secrets"] = listed(secrets)
+    more.update({"with": listed(software), "secrets": listed(secrets), "cache": listed(cache)})
     return {**fields, **{name: value for name, value in more.items() if value}}
 
 

@@ -1,6 +1,7 @@
 //! `store-input`: reads a file or a directory for the Python package, and prints as JSON its `entry` in a payload and
 //! what is `listed` in it, or the `question` that `exec` would ask.
 
+use crate::args::CommandFlags;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::NodePaths;
@@ -9,6 +10,7 @@ use clap::Args;
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 #[derive(Args, Debug)]
@@ -31,6 +33,9 @@ pub(crate) struct StoreInputArgs {
     /// Print the packages that this file lists, as --with @FILE reads them
     #[arg(long)]
     as_software: bool,
+    /// Print the packages and the variables of --project, for the current directory
+    #[arg(long)]
+    as_project: bool,
     /// The file or directory
     path: PathBuf,
 }
@@ -50,6 +55,11 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
     if args.as_software {
         let with = crate::software::expanded(&[format!("@{}", args.path.display())], place)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
+    } else if args.as_project {
+        let mut flags = CommandFlags { project: true, ..CommandFlags::default() };
+        crate::software::expand_projects(&mut flags, Some(place))?;
+        let env = BTreeMap::from_iter(flags.env.iter().filter_map(|variable| variable.split_once('=')));
+        return output.json(&json!({ "with": flags.with, "env": env })).map(|()| ExitKind::Ok.code());
     }
 
     let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false, keeps_links: false }.walk(&place.data_dir);
