@@ -323,6 +323,34 @@ fn a_copy_stands_in_for_its_server_only_if_the_url_is_not_known_to_change() {
 }
 
 #[test]
+fn a_change_is_noticed_although_a_clock_is_ahead() {
+    rc_rig::needs!(Program("faketime"));
+    let server = CountingServer::start();
+    let asked = std::process::Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
+    let library = format!("LD_PRELOAD={}", String::from_utf8_lossy(&asked.expect("faketime runs").stdout).trim());
+    let trio = Trio::start_with(&["--allow", "command,network_access", "--http-allow", &server.address], |node| {
+        if node.name == NAMES[1] {
+            node.prefix = ["env", &library, "FAKETIME=+10m", "DONT_FAKE_MONOTONIC=1"].map(String::from).into();
+        }
+    });
+
+    for (turn, (from, to)) in [(0, 1), (0, 1), (1, 0), (0, 0), (1, 1), (2, 0)].into_iter().enumerate() {
+        server.state.is_changed.store(turn % 2 == 1, Ordering::Relaxed);
+        let said = trio.nodes[from].say(&[
+            "exec",
+            "--only-device",
+            NAMES[to],
+            "--data",
+            &server.url("/daily"),
+            "--",
+            "cat",
+            "daily",
+        ]);
+        assert_eq!(said.out, format!("\"{}\"", turn % 2 == 1), "turn {turn}: {said:?}");
+    }
+}
+
+#[test]
 fn a_download_takes_the_proxy_of_the_owner_only_to_allowed_addresses() {
     let (proxy, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
     let fetch = |url: &str| {
@@ -355,4 +383,17 @@ pub fn beside_release(old: &std::path::Path) {
     // A download of version 0.2.0 has no ETag, so only a second one shows whether it is current.
     let downloads = if trio.nodes[1].log().contains("downloaded the data of a task") { 1..=2 } else { 1..=1 };
     assert!(downloads.contains(&server.count("/large")), "{}", server.count("/large"));
+}
+
+/// Reads a URL twice in a cluster in which only a device with version 0.2.0 may download.
+pub fn through_release(old: &std::path::Path) {
+    let server = CountingServer::start();
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == NAMES[1] {
+            node.program = old.to_owned();
+            node.flags.extend(["--allow", "network_access", "--http-allow", &server.address].map(String::from));
+        }
+    });
+    let said = [(); 2].map(|()| exec(&trio.nodes[0], &server.url("/a"), "./a"));
+    assert_eq!(said.map(|said| (said.code, said.err.contains("using an earlier download"))), [(0, false), (0, true)]);
 }

@@ -33,6 +33,12 @@ fn upgrade(trio: &mut Trio, names: &[&str]) {
 
 #[test]
 #[ignore = "needs the program of a release"]
+fn a_copy_that_an_old_device_passes_on_unchecked_has_a_notice() {
+    crate::downloads::through_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release"]
 fn a_service_runs_again_and_takes_an_update() {
     for names in UPGRADED {
         let mut trio = old_cluster(&SERVING);
