@@ -1,10 +1,16 @@
 """Projects and files of packages, with rc-node and with uv. projects.rs gives it the program and the sources."""
 
+import http.server
+import json
 import os
+import random
 import shutil
+import ssl
 import subprocess
 import sys
 import tempfile
+import threading
+import time
 import unittest
 from pathlib import Path
 
@@ -38,6 +44,7 @@ class Checkout(unittest.TestCase):
             "UV_PYTHON": sys.executable,
             "RC_NODE_DATA_DIR": f"{self.top}/data",
             "RC_NODE_NO_MDNS": "true",
+            "RC_NODE_INTERNET_PROBE": "off",
             "RC_NODE_LISTEN": "127.0.0.1:0",
         }
         self.write(PROJECT)
@@ -52,6 +59,15 @@ class Checkout(unittest.TestCase):
         done = subprocess.run(line, shell=True, cwd=here, env=self.env, input="", text=True, capture_output=True)
         self.assertEqual(done.returncode, code, done)
         return done
+
+    def start_node(self, *flags):
+        argv = [os.environ["PROGRAM"], "run", "--http", "127.0.0.1:0", *flags]
+        node = subprocess.Popen(argv, env=self.env, stdout=subprocess.DEVNULL)
+        self.addCleanup(node.wait)
+        self.addCleanup(node.terminate)
+        while "up" not in self.sh("rc-node status >/dev/null && echo up; true").stdout:
+            self.assertIsNone(node.poll())
+            time.sleep(0.05)
 
 
 class Projects(Checkout):
@@ -77,6 +93,58 @@ class Projects(Checkout):
         self.assertIn("no extra less", self.sh("rc-node exec --project --extra less -- own", 2).stderr)
         self.sh("sed -i 's/sha256:..../sha256:0000/' uv.lock")
         self.assertIn("has a hash", self.sh("rc-node exec --project -- own", 2).stderr)
+
+
+class Generated(Checkout):
+    """RC_TEST_SEEDS=100 tries more projects."""
+
+    REQUIREMENTS = (
+        *["pure", "pure<2", "Pure==2.*", "app", "app[more]", "science", "oldscience", "arrays>=2", "extra", "lagging"],
+        *["unbuilt", "unbuilt<2", "pure;os_name=='nt'", "armonly;python_version>='3'", "part"],
+    )
+
+    def generated(self, pick):
+        """The text of a project, and the flags that choose among its parts."""
+
+        def some(most, among=self.REQUIREMENTS):
+            return json.dumps(pick.sample(among, pick.randint(0, most)))
+
+        lines = [
+            f'project = {{ name = "own", version = "3", requires-python = "=={PYTHON}.*", dependencies = {some(2)}, '
+            f"optional-dependencies = {{ a_b = {some(2)}, c = {some(1, ['own[a-b]'])} }} }}",
+            f'dependency-groups = {{ dev = {some(1)}, G = {some(2)}, h = [{{ include-group = "g" }}, "own[c]"] }}',
+            'tool.uv.sources.part.path = "parts/a"',
+            *pick.sample(
+                [
+                    f"tool.uv.default-groups = {some(2, ['dev', 'g', 'h'])}",
+                    f"tool.uv.constraint-dependencies = {some(2, ['pure<2', 'arrays<2', 'lagging<2'])}",
+                    f"tool.uv.override-dependencies = {some(2, ['pure==1.0', 'arrays==2.0'])}",
+                    f"tool.uv.exclude-dependencies = {some(1, ['arrays', 'extra'])}",
+                    'tool.uv.exclude-newer = "2001-06-01T00:00:00Z"',
+                ],
+                pick.randint(0, 3),
+            ),
+        ]
+        flags = pick.sample(["--extra a-b", "--extra c", "--group g", "--group h"], pick.randint(0, 2))
+        return "\n".join([*lines, pick.choice([BACKEND, ""])]), " ".join(flags)
+
+    def test_as_uv_run(self):
+        self.start_node("--allow", "command,software")
+        command = "python -Bc 'from src import own; own.main()'"
+        compared = 0
+        for seed in range(int(os.getenv("RC_TEST_SEEDS", "3"))):
+            pick = random.Random(seed)
+            text, flags = self.generated(pick)
+            self.write({"pyproject.toml": text})
+            with self.subTest(seed=seed, project=text, flags=flags):
+                expected = self.sh(f"rm -f uv.lock; uv run --exact {flags} {command}; true").stdout
+                # uv refuses a project if any of its parts contradict each other, also those that nobody has chosen.
+                if expected:
+                    self.sh(pick.choice(["true", "rm uv.lock"]))
+                    self.assertEqual(self.sh(f"rc-node exec --project {flags} -- {command}").stdout, expected)
+                    compared += 1
+        self.assertGreater(compared, 0)
+        print(compared, "projects were compared")
 
 
 class Versions(Checkout):
@@ -105,6 +173,75 @@ class Versions(Checkout):
         self.env["PATH"] = f"{self.top}/bin:/usr/bin"
         self.assertRegex(self.version("unbuilt").stdout, "^2.0")
         self.assertIn("curl -fL", self.sh("! rc-node exec --with hello -- hello").stderr)
+
+
+class Clients(Checkout):
+    def test_map_gets_the_build_for_the_gpu(self):
+        card, machine = "sys/devices/0000:01:00.0", self.top / "own/machine"
+        files = {f"{card}/vendor": "0x10de", f"{card}/drm/renderD128/dev": "226:128"}
+        files["proc/driver/nvidia/gpus/0000:01:00.0/information"] = "Model: A\nDevice Minor: 0"
+        files |= {f"dev/{name}": "" for name in ["dri/renderD128", "nvidia0", "nvidiactl", "nvidia-uvm"]}
+        self.write({f"machine/{path}": text for path, text in files.items()})
+        for link in ["class/drm/renderD128/device", "class/drm/card0/device", "bus/pci/devices/0000:01:00.0"]:
+            (machine / "sys" / link).parent.mkdir(parents=True)
+            (machine / "sys" / link).symlink_to(machine / card)
+        self.sh("chmod -R a+rwX machine; chmod a+x ..")
+
+        self.env |= {"RC_NODE_SENSORS": str(machine), "CONDA_OVERRIDE_CUDA": "13.0"}
+        self.start_node("--allow", "command,software,gpu")
+        line = "rc-node map --gpu --with 'trainer>1.0' 'trainer {}' pyproject.toml"
+        self.assertEqual(self.sh(line).stdout, "cuda\n")
+
+    def test_an_assistant_gets_the_notices(self):
+        greeting = {"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "a", "version": "1"}}
+        arguments = {"command": "true", "with": [f"python={PYTHON}", "pip:torch"], "wait_seconds": 0}
+        calls = {"initialize": greeting, "tools/call": {"name": "run_command", "arguments": arguments}}
+        self.start_node("--allow", "command,software")
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        with subprocess.Popen([os.environ["PROGRAM"], "mcp"], env=self.env, text=True, **pipes) as server:
+            for method, params in calls.items():
+                call = {"jsonrpc": "2.0", "id": method, "method": method, "params": params}
+                print(json.dumps(call), file=server.stdin, flush=True)
+                answer = server.stdout.readline()
+        self.assertIn("of conda-forge replaces pip:torch", answer)
+
+
+class Proxy(http.server.BaseHTTPRequestHandler):
+    """Answers in place of the host that it is asked for."""
+
+    def do_CONNECT(self):
+        self.send_response(200)
+        self.end_headers()
+        with self.server.tls.wrap_socket(self.connection, server_side=True) as inner:
+            Proxy(inner, self.client_address, self.server)
+
+    def do_GET(self):
+        self.server.seen.append(f"{self.command} {self.path} {self.headers['Authorization']}")
+        self.rfile.read(int(self.headers["Content-Length"] or 0))
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndata")
+
+    do_POST = do_GET
+
+
+class Network(Checkout):
+    def test_the_proxy_and_the_authority_of_the_owner(self):
+        new = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
+        self.sh(f"{new} -subj /CN=home -keyout ca.key -out ca.pem")
+        own = "-addext subjectAltName=IP:127.0.0.2 -addext basicConstraints=CA:FALSE"
+        self.sh(f"{new} -subj /CN=nas -keyout key -out pem -CA ca.pem -CAkey ca.key {own}")
+        proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
+        proxy.seen, proxy.tls = [], ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        proxy.tls.load_cert_chain(self.top / "own/pem", self.top / "own/key")
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+
+        address = f"http://127.0.0.1:{proxy.server_port}"
+        self.env |= {"HTTPS_PROXY": address, "NO_PROXY": "", "SSL_CERT_FILE": f"{self.top}/own/ca.pem"}
+        self.start_node("--allow", "command,network_access", "--http-allow", "127.0.0.2")
+        self.sh("rc-node notify add --format ntfy https://127.0.0.2:9/topic && rc-node notify test")
+        self.sh("echo hunter2 | rc-node secret set TOKEN")
+        program = "import rc_node; print(rc_node.Client().run('cat f', data='https://127.0.0.2:9/f#secret=TOKEN').text)"
+        self.assertEqual(self.sh(f'PYTHONPATH={PACKAGE} {sys.executable} -Bc "{program}"').stdout, "data\n")
+        self.assertEqual(proxy.seen, ["POST /topic None", "GET /f Bearer hunter2"])
 
 
 if __name__ == "__main__":

@@ -31,6 +31,24 @@ fn no_other_version_is_installed_without_a_word() {
     check("Versions");
 }
 
+#[test]
+fn map_and_assistants_get_the_builds_and_the_notices_of_exec() {
+    rc_rig::needs!(PackageManagers, Python);
+    check("Clients");
+}
+
+#[test]
+fn generated_projects_get_the_packages_of_uv_run() {
+    rc_rig::needs!(PackageManagers, Python);
+    check("Generated");
+}
+
+#[test]
+fn notifications_and_downloads_take_the_proxy_and_the_authority_of_the_owner() {
+    rc_rig::needs!(PackageManagers, Python, Program("openssl"));
+    check("Network");
+}
+
 /// The device that ran a command, and the number of commands that its cache has seen.
 fn counted(node: &Device) -> String {
     let said =

@@ -94,6 +94,7 @@ def metadata(name, version, lines=()):
 def publish(name, file, data, core_metadata=None):
     files[f"/files/{file}"] = data
     entry = dict(filename=file, url=f"/files/{file}", size=len(data), hashes={"sha256": hashlib.sha256(data).hexdigest()})
+    entry["upload-time"] = "2002-01-01T00:00:00Z" if "-2.0" in file else "2001-01-01T00:00:00Z"
     if core_metadata:
         files[f"/files/{file}.metadata"] = core_metadata
         entry["core-metadata"] = {"sha256": hashlib.sha256(core_metadata).hexdigest()}
@@ -152,6 +153,7 @@ def build_channel():
     conda("trainer", "1.1", program("trainer", "echo cuda"), ["__cuda"])
     for minor in [MINOR, MINOR + 1]:
         links = {"bin/python": f"->{PYTHON}", "bin/python3": "->python", f"bin/python3.{minor}": "->python"}
+        links[f"{site}/README.txt"] = ""
         conda("python", f"3.{minor}.0", links | {"pyvenv.cfg": "home = /usr/bin\ninclude-system-site-packages = false\n"})
         for version in ["1.0", "2.0"]:
             members = {
