@@ -102,8 +102,10 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, place: Option<&NodePaths
 fn version_by_git() -> Option<String> {
     let settings = String::from_iter(["pyproject.toml", "setup.py"].iter().flat_map(std::fs::read_to_string));
     ["scm", "vcs", "dynamic-versioning", "pbr"].iter().find(|word| settings.contains(**word))?;
-    let said =
-        std::process::Command::new("git").args(["describe", "--tags", "--long", "--match=*[0-9]*"]).output().ok()?;
+    let said = std::process::Command::new("git")
+        .args(["describe", "--tags", "--long", "--abbrev=9", "--match=*[0-9]*"])
+        .output()
+        .ok()?;
     let said = String::from_utf8(said.stdout).ok()?;
     let [commit, distance, tag] = said.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
 
