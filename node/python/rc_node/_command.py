@@ -77,7 +77,7 @@ async def _send(
     elif input is not None:
         payload["stdin_blob"] = await api.put_blob(bytes_input(input))
     if any(entry.startswith("@") for entry in payload.get("with", [])):
-        payload["with"] = await api._wire.work(_inputs.with_files, payload["with"])
+        payload["with"] = await api._wire.work(_inputs.with_files, payload["with"], options)
     if inputs.project:
         found = await api._wire.work(_inputs._ask_program, Path(), options, "--as-project")
         payload["with"] = [*payload.get("with", []), *found["with"]]

@@ -51,12 +51,12 @@ def name_of(source: str | os.PathLike[str]) -> str:
     return "." if path == Path() else Path(os.path.abspath(path)).name
 
 
-def with_files(software: list[str]) -> list[str]:
+def with_files(software: list[str], options: StoreOptions) -> list[str]:
     """The entries of ``software``, with the packages of each ``@FILE`` in its place."""
     listed = []
     for entry in software:
         if entry.startswith("@"):
-            listed += _ask_program(Path(entry[1:]).expanduser(), StoreOptions(None, False), "--as-software")["with"]
+            listed += _ask_program(Path(entry[1:]).expanduser(), options, "--as-software")["with"]
         else:
             listed.append(entry)
     return listed

@@ -14,6 +14,7 @@ import sys
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterable
 from contextlib import asynccontextmanager, closing, suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, Callable, Protocol, TypeVar
 from urllib.parse import urlsplit
@@ -21,6 +22,7 @@ from urllib.parse import urlsplit
 from . import _calls, _embedded, _paths
 from ._calls import ApiCall
 from ._errors import ConnectionLost, NoNode, RequestRefused
+from ._files import log
 from ._pipe import PipeSocket
 from ._results import TaskOutcome
 
@@ -192,6 +194,11 @@ def _lives(address: NodeAddress) -> bool:
     return False
 
 
+@cache
+def _tell_once(notice: bytes) -> None:
+    log.warning("%s", notice.decode(errors="replace"))
+
+
 class HttpExchange:
     """One request and its answer. It goes as slowly as the node does, as long as that lives."""
 
@@ -254,7 +261,10 @@ class HttpExchange:
             if error.__cause__ is None:
                 raise
 
-        first, *lines = (await self._until(b"\r\n\r\n")).lower().split(b"\r\n")
+        head = await self._until(b"\r\n\r\n")
+        for notice in head.split(b"\r\nrc-notice: ")[1:]:
+            _tell_once(notice.partition(b"\r\n")[0])
+        first, *lines = head.lower().split(b"\r\n")
         self._fields = {name: value.strip() for name, _, value in (line.partition(b":") for line in lines)}
         self._is_sent &= first.startswith(b"http/1.1") and self._fields.get(b"connection") != b"close"
         status = _number(first[9:12], 10)

@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 import rc_node
-from rc_node._inputs import with_files
+from rc_node._inputs import StoreOptions, with_files
 from rc_node._naming import InputNaming
 from rc_node._saver import decide
 from support import NodeCase
@@ -75,4 +75,4 @@ class Saving(NodeCase):
     def test_software_comes_from_a_file(self):
         listed = self.folder() / "requirements.txt"
         listed.write_text("pillow\n")
-        self.assertEqual(with_files(["ffmpeg", f"@{listed}"]), ["ffmpeg", "pip:pillow"])
+        self.assertEqual(with_files(["ffmpeg", f"@{listed}"], StoreOptions(None, False)), ["ffmpeg", "pip:pillow"])
