@@ -49,7 +49,8 @@ pub fn takes_inline_files(peer: &PeerReport) -> bool {
 
 /// Whether a field of `requirements`, `retry` or `sandbox` has a place in the list that 0.1.0 took instead of an object.
 pub(crate) fn has_position(field: &str) -> bool {
-    !["cores", "gpu_maker"].contains(&field)
+    // Two came later, and one is an alias.
+    !["cores", "gpu_maker", "retryable_errors"].contains(&field)
 }
 
 /// Whether this is how the first release refuses the field `keep_files`.

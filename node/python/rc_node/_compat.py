@@ -38,6 +38,11 @@ def for_first_release(task: Mapping[str, Any], refusal: RequestRefused) -> Json 
     return {name: value for name, value in task.items() if name != "keep_files"}
 
 
+def cannot_embed(message: str) -> bool:
+    """Whether this is how the program of fd43b88 refuses to run a node for this package."""
+    return "unrecognized subcommand" in message
+
+
 def all_take_data(devices: Iterable[Json]) -> bool:
     """Whether these devices accept read-only data and directories."""
     return not any((device.get("version") or "0.1.0").startswith("0.1.0") for device in devices)

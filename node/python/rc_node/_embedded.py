@@ -12,6 +12,7 @@ import tempfile
 import threading
 from pathlib import Path
 
+from . import _compat
 from ._errors import NoNode
 from ._paths import program
 
@@ -95,7 +96,7 @@ def _start(node: _EmbeddedNode, data: Path) -> None:
         _end(node)
         said.seek(0)
         why = said.read(4096).decode(errors="replace").strip()
-    if "unrecognized subcommand" in why:
+    if _compat.cannot_embed(why):
         raise NoNode(f"{name} is older than this package", hint="update rc-node, or start a node: rc-node")
     raise NoNode(f"the node did not start: {why or 'it said nothing'}")
 
