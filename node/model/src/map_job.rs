@@ -167,7 +167,8 @@ pub struct MapJobView {
     pub task_id: String,
     /// That task is an agent, whose output is that of the job.
     pub has_agent: bool,
-    /// The newest report.
+    /// The newest report, as it was posted.
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, Value>"))]
     pub progress: MapProgress,
     /// The completed files by the name of the device that did them; beyond 500 detached commands, an estimate.
     pub devices: BTreeMap<String, u32>,
