@@ -313,6 +313,27 @@ class PageTest(PageCase):
         self.go(page, f"task&id={shown}")
         expect(page.locator("pre").filter(has_text=f'"message": "{MARKUP}"').first).to_be_visible()
 
+    def test_a_map_is_one_job_with_the_command_as_it_was_typed(self):
+        files = [self.home / name for name in ("true", "false", "sleep 600")]
+        for file in files:
+            file.write_text(file.name)
+        self.run_node(self.nodes[0], "map", "--detach", "--name", "night", "sh {} && echo done", *map(str, files))
+
+        page = self.browser(self.nodes[1])
+        self.go(page, "batches")
+        page.get_by_role("link", name="night").click()
+        expect(page.get_by_text("rc-node map --detach --name night 'sh {} && echo done'")).to_be_visible()
+        expect(page.get_by_text("rc-node attach night on one writes the results")).to_be_visible()
+        expect(page.get_by_role("columnheader", name="Files done")).to_be_visible()
+        expect(page.get_by_role("button", name="Retry what failed")).to_be_visible()
+        self.assertEqual(self.findings(page), [])
+
+        page.get_by_role("button", name="Cancel").click()
+        expect(page.get_by_role("button", name="Cancel")).to_have_count(0)
+        self.assertEqual(self.client.batch("night")["by_status"], {"completed": 1, "failed": 1, "cancelled": 1})
+        page.get_by_role("link", name="false").click()
+        expect(page.locator("pre.command")).to_have_text("sh {} && echo done")
+
     def test_a_batch_has_outputs_and_downloads(self):
         outputs = ['{"loss": 0.10, "seed": 9007199254740993}', "=1+1", f'-2,"{MARKUP}"\n中', "-2.5"]
         tasks = [
