@@ -54,6 +54,9 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("holes", placeholders),
     ("shell_line", shell_line),
     ("sweep_table", rc_node_sweep::fuzz_tables),
+    ("device_path", |bytes| {
+        drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
+    }),
     ("database_log", rc_node_client::files::fuzz_database_log),
     ("requirements_file", rc_node_model::software_request::fuzz_requirements),
     ("script_header", rc_node_model::software_request::fuzz_script),

@@ -327,10 +327,12 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;
             vec![[&[0][..], &(head.len() as u32).to_be_bytes(), &3_u32.to_be_bytes(), head, b"out"].concat()]
         },
+        "device_path" => || texts(&["nas:/srv/a b/", "nas:/srv/12:30.txt:name"]),
         "payloads" => || {
             texts(&[
                 r#"{"argv":["a","b"],"cwd":"c","env":{"A":"b"},"stdin":"x","timeout":1.5}"#,
                 r#"{"command":"ls","shell":true}"#,
+                r#"{"argv":["a"],"map":{"paths":["/srv"],"work":{"store":["in"]}}}"#,
                 r#"{"operation":"copy","path":"a","destination":"b","overwrite":true,"recursive":false}"#,
                 r#"{"operation":"write","path":"a","content":"eA==","encoding":"base64"}"#,
                 r#"{"url":"http://a:1/b?c#d","method":"POST","headers":{"X":"y"},"json":[1],"timeout":3}"#,
