@@ -165,7 +165,7 @@ pub struct MapJobView {
     pub device: Option<String>,
     /// The task that is cancelled when the job is.
     pub task_id: String,
-    /// That task is an agent, whose output is that of the job.
+    /// The task is an agent, and has the output of the job.
     pub has_agent: bool,
     /// The newest report, as it was posted.
     #[cfg_attr(test, schemars(with = "BTreeMap<String, Value>"))]

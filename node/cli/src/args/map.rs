@@ -33,7 +33,7 @@ Examples:
   rc-node map -N 50 'python3 label.py {}' photos/*.jpg
   rc-node map -r Music --include '*.flac' --to Opus --with ffmpeg 'ffmpeg -i {} {.}.opus'
   rc-node map --detach --name films --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
-  rc-node map --detach -r nas:/srv/photos --to nas:/srv/small --with imagemagick 'magick {} {.}.webp'
+  rc-node map --detach -r nas:/srv/photos --to nas:/srv/small 'cwebp {} -o {.}.webp'
   find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
 for its directory, {/.} for its name without extension, and {#} for its number.
@@ -42,7 +42,7 @@ comes back to the place where it would be if the command had run here. With --ou
 also from a command that failed.
 DEVICE:/path names files that the owner of that device has granted with `--allow command,read_files,write_files \
 --allowed-path`; that device sends them and writes the results. `rc-node batch ls` lists each map as one job. To run one \
-every night: rc-node schedule add NAME @daily -- rc-node map --resume -r nas:/srv/photos …
+every night: rc-node schedule add NAME @daily -- rc-node map -r nas:/srv/photos …
 Exits with the number of commands that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(crate) struct MapArgs {
     /// Skip the files that earlier runs of this command in this directory have done, unless they, --in, --env or --with have changed or a result is gone

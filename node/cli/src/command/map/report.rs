@@ -153,14 +153,14 @@ impl MapReport {
     }
 
     /// The report for the cluster, while the commands of so many files are `running`.
-    pub(super) fn job_progress(&self, total: usize, running: usize) -> MapProgress {
+    pub(super) fn job_progress(&self, (total, is_final): (usize, bool), running: usize) -> MapProgress {
         let count = |files: usize| u32::try_from(files).unwrap_or(u32::MAX);
         MapProgress {
             total: count(total),
             completed: count(self.completed + self.skipped),
             failed: count(self.failed),
             running: count(running),
-            eta_seconds: self.time_left(total).map(|time| time.as_secs_f64().round()),
+            eta_seconds: self.time_left(total).filter(|_| is_final).map(|time| time.as_secs_f64().round()),
             devices: self.devices.clone(),
             // The node leaves out the last ones if they do not fit.
             commands: self.left_running.iter().chain(&self.listed).cloned().collect(),

@@ -253,7 +253,7 @@ impl<'a> MapRun<'a> {
             submitted = self.batch.submit(work, &self.report) => submitted?,
             () = interrupt.hit() => return Ok(RunEnding::Interrupted),
         };
-        let mut progress = self.report.job_progress(self.names.total().0, 0);
+        let mut progress = self.report.job_progress(self.names.total(), 0);
         progress.detached = submitted.as_ref().map(|submitted| submitted.commands.clone());
         let disks = self.record.take().ok_or_else(detach::too_old)?.end(progress).await?;
 
@@ -424,7 +424,7 @@ impl<'a> MapRun<'a> {
 
         if let Some(record) = &self.record {
             let running = self.work.tasks.borrow().len() * self.work.command.template.group_size().max(1);
-            record.update(MapProgress { oldest_task: task, ..self.report.job_progress(self.names.total().0, running) });
+            record.update(MapProgress { oldest_task: task, ..self.report.job_progress(self.names.total(), running) });
         }
         if matches!(self.role, RunRole::Collecting) && self.report.progress.is_terminal() {
             let view = super::attach::job_view(&mut session.client, &self.work.job_id()).await;
@@ -479,7 +479,7 @@ impl<'a> MapRun<'a> {
     async fn end_record(&mut self) {
         if let Some(record) = self.record.take() {
             // The files count, not the list of jobs.
-            drop(record.end(self.report.job_progress(self.names.total().0, 0)).await);
+            drop(record.end(self.report.job_progress(self.names.total(), 0)).await);
         }
     }
 

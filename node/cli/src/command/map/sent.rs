@@ -49,7 +49,7 @@ pub(super) struct SentCommand {
     /// Its task, or else its place in the batch of detached commands. Without either, it has to run again.
     pub(super) task: Option<String>,
     pub(super) place: Option<u32>,
-    /// That task was cancelled.
+    /// Its task was cancelled.
     #[serde(skip)]
     pub(super) is_cancelled: bool,
     pub(super) layout: StoredLayout,
