@@ -17,6 +17,8 @@ use std::time::Duration;
 pub const MAP_KIND: &str = "map";
 /// The label of a command with the id of its job.
 pub const JOB_LABEL: &str = "map-job";
+/// Most reports of a job: with its head, they fill a batch.
+pub const REPORTS_MAX: u32 = 9_999;
 /// Most commands that a report lists.
 pub const LISTED_COMMANDS_MAX: usize = 150;
 /// The kind of the worker process of an agent.
@@ -103,6 +105,7 @@ pub struct MapHead {
 #[serde(default)]
 pub struct MapProgress {
     /// Its place among the reports of the job, from 1.
+    #[cfg_attr(test, schemars(range(max = REPORTS_MAX)))]
     pub number: u32,
     /// All files that are known so far.
     pub total: u32,

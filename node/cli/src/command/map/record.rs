@@ -5,7 +5,7 @@ use crate::client::ApiClient;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::watch::end_of;
-use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress};
+use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress, REPORTS_MAX};
 use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, REPORT_MAP_JOB};
 use rc_scheduler::{BatchId, shell_word};
 use std::fs::File;
@@ -19,6 +19,8 @@ use tokio::time::{Instant, sleep};
 /// week has fewer than 3,000.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_SHARE: u32 = 300;
+/// Places that stay free for the end of the job and of its retries, however often its agent starts again.
+const LAST_REPORTS_MAX: u32 = 1_000;
 /// Failed commands that a report lists while the job runs.
 const EARLY_LISTED_MAX: usize = 20;
 /// The length of the command line that describes a job.
@@ -167,7 +169,7 @@ impl JobReporter {
                 }
                 let progress = updates.borrow_and_update().clone();
                 let counts = |it: &MapProgress| (it.total, it.completed, it.failed, it.running);
-                if counts(&progress) != counts(&self.sent) {
+                if counts(&progress) != counts(&self.sent) && self.sent.number < REPORTS_MAX - LAST_REPORTS_MAX {
                     // A later one takes its place.
                     drop(self.send(progress).await);
                 }
