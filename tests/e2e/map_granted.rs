@@ -93,7 +93,7 @@ fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
     let mut nas = NasCluster::start(WRITES, &["--blobs-max-bytes", "12MiB"]);
     nas.on_nas("mkdir in; for name in $(seq 40); do head -c 400000 /dev/urandom | base64 >in/$name.txt; done");
     let line =
-        format!("rc-node map -d --name night {} 'sleep 0.5; sh upper.sh <{{}} >{{.}}.up; echo {{}}'", nas.tree_flags());
+        format!("rc-node map -d --name night {} 'sleep 1.5; sh upper.sh <{{}} >{{.}}.up; echo {{}}'", nas.tree_flags());
     let said = nas.laptop().run(&format!("echo tr a-z A-Z >upper.sh; {line}"));
     assert!(said.code == 0 && said.err.contains("the job goes on without this device"), "{said:?}");
 

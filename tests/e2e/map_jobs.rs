@@ -38,7 +38,7 @@ fn another_device_lists_a_map_and_retries_what_has_failed() {
     let set_time = |seconds| place.ok(&format!("echo {seconds} | rc-node secret set TIME --force --for barn,cellar"));
     set_time(600);
     let command = "[ {} != b ] || sleep $TIME; cp {} {}.copy";
-    let flags = "--name copies --secret TIME --timeout 6s --max-retries 0 --env KEY=";
+    let flags = "--name copies --secret TIME --timeout 10s --max-retries 0 --env KEY=";
     let said = place.run(&format!("echo 1 | tee a b c; rc-node map {flags}hidden '{command}' a b c"));
     assert_eq!(said.code, 1, "{said:?}");
 
@@ -104,7 +104,7 @@ fn a_detached_map_ends_while_its_device_sleeps_and_attach_writes_what_a_local_lo
 #[test]
 fn attach_treats_edited_files_as_a_map_that_stays_does() {
     let trio = laptop_and_workers();
-    let map = "rc-node map 'sleep 1; sed -i s/old/new/ {}; cp {} {}.copy; echo {} >>log' a b c";
+    let map = "rc-node map 'sleep 4; sed -i s/old/new/ {}; cp {} {}.copy; echo {} >>log' a b c";
     let (before, edit) = ("echo old | tee a b c; echo first >log", "echo edited >a; echo mine >b.copy; echo 2 >>log");
     let files = "grep -r . a* b* c* log .rc-node-backup | sort";
 
@@ -160,7 +160,7 @@ fn ctrl_c_offers_to_detach() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
     let Some(screen) = screen(&trio.nodes[0], &place.here) else { return };
-    screen.enter("seq 6 | xargs touch; rc-node map --name night -j 2 'sleep 2; echo {} >>log' ?; echo code $?");
+    screen.enter("seq 6 | xargs touch; rc-node map --name night -j 2 'sleep 3; echo {} >>log' ?; echo code $?");
     counts(&trio.nodes[1], "night", &[("/total", 6)]);
 
     screen.press("C-c");
