@@ -284,7 +284,7 @@ class WindowsTest(unittest.TestCase):
         self.write({"dir/a": "a", "client.py": CLIENT})
         words = ["wine", "python", "client.py", windows_path(installed), windows_path(win.data)]
         said = subprocess.run(words, input=b"", capture_output=True, timeout=WAIT_SECONDS)
-        self.assertEqual((said.returncode, said.stdout.strip()), (0, b"done"), said.stderr.decode())
+        self.assertEqual((said.returncode, said.stdout.strip()), (0, b"done"), said.stderr.decode(errors="replace"))
 
     def test_service(self):
         """Wine runs no scheduled tasks. A stand-in notes the calls, and this test acts as the Task Scheduler."""

@@ -114,7 +114,10 @@ class AsyncTransport(SyncTransport):
         else:
             hint = "use asyncio's default loop, or pass url=…"
             raise NoNode("this event loop cannot open the node's pipe", hint=hint)
-        connection: LoopConnection = (await opening)[1]
+        connection: LoopConnection
+        transport, connection = await opening
+        # For a pipe, the loop does this only after it has returned.
+        connection.connection_made(transport)
         return connection
 
     def _leave_parent(self) -> None:
