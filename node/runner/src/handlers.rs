@@ -70,7 +70,7 @@ pub fn failing_types(
 #[cfg_attr(not(feature = "http"), expect(unused_variables, reason = "only HTTP has settings"))]
 pub fn url_opener(setup: &HandlerSetup<'_>) -> Result<Option<Arc<dyn crate::download::UrlOpener>>, SetupError> {
     #[cfg(feature = "http")]
-    return Ok(Some(Arc::new(setup::http(setup)?.downloader())));
+    return Ok(Some(setup::http(setup)?));
     #[cfg(not(feature = "http"))]
     Ok(None)
 }

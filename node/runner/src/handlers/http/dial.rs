@@ -57,15 +57,15 @@ pub(super) struct HttpDialler {
     allowed: Vec<AllowedTarget>,
     is_member: IsMember,
     pub(super) lookup: HostResolver,
-    /// Created when first needed, because loading the certificate authorities takes time.
-    tls: OnceLock<Arc<ClientConfig>>,
+    /// Created when first needed, because loading the certificate authorities takes time. Clones share it.
+    tls: Arc<OnceLock<Arc<ClientConfig>>>,
     roots: Option<RootCertStore>,
     proxies: Option<Arc<Matcher>>,
 }
 
 impl HttpDialler {
     pub(super) fn new(allowed: Vec<AllowedTarget>, is_member: IsMember) -> Self {
-        Self { allowed, is_member, lookup: system, tls: OnceLock::new(), roots: None, proxies: None }
+        Self { allowed, is_member, lookup: system, tls: Arc::default(), roots: None, proxies: None }
     }
 
     /// Obeys `https_proxy`, `no_proxy` and their like.
@@ -82,7 +82,7 @@ impl HttpDialler {
     /// Trusts only these certificate authorities.
     pub(super) fn trust(&mut self, roots: RootCertStore) {
         self.roots = Some(roots);
-        self.tls = OnceLock::new();
+        self.tls = Arc::default();
     }
 
     /// Connects to the host of a URL, or for `http` to its proxy.

@@ -2,7 +2,6 @@
 //! download continues where it was (RFC 9110, `Range` and `If-Range`).
 
 use std::io;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
@@ -32,18 +31,9 @@ const RESUME_PAUSES: [u64; 6] = [0, 1, 2, 4, 15, 45];
 const PATIENCE: Duration = Duration::from_secs(900);
 const VALIDATOR_BYTES_MAX: usize = 256;
 
-/// Downloads through the owner's proxy.
-pub(crate) struct HttpDownloader(Arc<HttpDialler>);
-
-impl HttpRequest {
-    pub(crate) fn downloader(&self) -> HttpDownloader {
-        HttpDownloader(Arc::new(self.dialler.clone().with_proxies()))
-    }
-}
-
 /// The parts that all requests of one download have.
 struct DownloadSource {
-    dialler: Arc<HttpDialler>,
+    dialler: HttpDialler,
     url: DataUrl,
     authorization: Option<HeaderValue>,
 }
@@ -138,8 +128,9 @@ impl DownloadSource {
     }
 }
 
+/// Downloads through the owner's proxy.
 #[async_trait]
-impl UrlOpener for HttpDownloader {
+impl UrlOpener for HttpRequest {
     async fn open(
         &self,
         url: &str,
@@ -148,7 +139,7 @@ impl UrlOpener for HttpDownloader {
     ) -> Result<Option<DownloadBody>, TaskError> {
         let url = DataUrl::read(url)?;
         let authorization = token.or(url.login.as_deref()).map(authorization).transpose()?;
-        let source = DownloadSource { dialler: Arc::clone(&self.0), url, authorization };
+        let source = DownloadSource { dialler: self.dialler.clone().with_proxies(), url, authorization };
 
         // `If-Modified-Since` would overlook a file that is replaced by an older one, so dates are compared here.
         let tag = known.filter(|known| known.ends_with('"')).map(|tag| (header::IF_NONE_MATCH, tag));
