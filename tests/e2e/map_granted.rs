@@ -110,6 +110,21 @@ fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
 }
 
 #[test]
+fn a_killed_nas_leaves_no_drafts_and_appends_each_line_once() {
+    let mut nas = NasCluster::start(WRITES, &[]);
+    nas.on_nas("echo sleep 8 >1; echo true | tee 2 3");
+    // The results of the later files wait for that of the first.
+    nas.laptop().ok(&format!("rc-node map -d -k --name night -r barn:{} '. ./{{}}; echo {{}} >>log'", nas.share));
+    let has_draft = || Some(nas.on_nas("ls -A")).filter(|names| names.contains(".part")).ok_or_else(String::new);
+    until("a draft", PATIENCE, has_draft);
+
+    nas.trio.nodes[1].kill();
+    nas.trio.nodes[1].start();
+    counts(&nas.trio.nodes[2], "night", &[("/total", 3), ("/completed", 3)]);
+    assert_eq!(nas.on_nas("ls -A; cat log"), "1\n2\n3\nlog\n1\n2\n3\n");
+}
+
+#[test]
 fn any_device_cancels_and_retries_a_map_of_the_nas() {
     let nas = NasCluster::start(WRITES, &[]);
     let laptop = nas.laptop();

@@ -32,7 +32,7 @@ pub use save::{FileSaver, backup_notice, why_none};
 pub use sent::{NO_HASH, SentFile, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
 pub use stager::{InlineShare, InputSource, InputStager, STDIN};
-pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup};
+pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup, name_drafts_after};
 
 use crate::client::ApiClient;
 use rc_node_base::file_details::out_pattern;

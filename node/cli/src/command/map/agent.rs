@@ -75,6 +75,8 @@ async fn store(place: &NodePaths, paths: &[PathBuf], flags: &[InputFlag]) -> Res
 
 async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: MapArgs) -> Result<u8, CliError> {
     let task = std::env::var("RC_TASK_ID").unwrap_or_default();
+    let epoch = std::env::var("RC_TASK_EPOCH").ok().and_then(|epoch| epoch.parse().ok());
+    rc_node_client::files::name_drafts_after(&task, epoch.unwrap_or_default());
     let job = task.parse().map(job_of_agent).unwrap_or_default();
     let mut session = NodeSession::daemon(place).await?;
     let unwritten = |error| CliError::file("write to", place.data_dir.display(), &error);

@@ -13,7 +13,7 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{LazyLock, Mutex};
+use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::SystemTime;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
@@ -97,16 +97,29 @@ pub fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
     Ok(backup)
 }
 
+/// The task and the epoch of this process, if it is an agent.
+static ATTEMPT: OnceLock<(String, u64)> = OnceLock::new();
+
+/// Names drafts after an attempt instead of this process: in a sandbox, all attempts have the same process id.
+#[doc(hidden)]
+pub fn name_drafts_after(task: &str, epoch: u64) {
+    ATTEMPT.get_or_init(|| (task.to_owned(), epoch));
+}
+
 /// Removes the drafts that killed processes have left in a directory, at the first call for it.
 fn remove_stale_drafts(dir: &Path, prefix: &str) {
     static SEARCHED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     if !SEARCHED.lock().is_ok_and(|mut searched| searched.insert(dir.to_owned())) {
         return;
     }
-    let process =
+    let writer =
         |name: &OsStr| name.to_str()?.strip_prefix(prefix)?.strip_suffix(".part")?.split_once('-')?.0.parse().ok();
+    let has_ended = |writer: u64| match ATTEMPT.get() {
+        Some((_, epoch)) => writer != *epoch,
+        None => writer.try_into().is_ok_and(system::has_ended),
+    };
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if process(&entry.file_name()).is_some_and(system::has_ended) {
+        if writer(&entry.file_name()).is_some_and(has_ended) {
             drop(fs::remove_file(entry.path()));
         }
     }
@@ -117,13 +130,14 @@ impl TempDownload {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         static PREFIX: LazyLock<String> = LazyLock::new(|| {
             // Other machines may write to the same share.
-            let host = blake3::hash(system::host_name().unwrap_or_default().as_bytes());
-            format!(".rc-node-{}-", &host.to_hex()[..8])
+            let owner = ATTEMPT.get().map(|(task, _)| task.clone()).or_else(system::host_name).unwrap_or_default();
+            format!(".rc-node-{}-", &blake3::hash(owner.as_bytes()).to_hex()[..8])
         });
         remove_stale_drafts(dir, &PREFIX);
+        let writer = ATTEMPT.get().map_or_else(|| std::process::id().into(), |(_, epoch)| *epoch);
         loop {
             let number = NEXT.fetch_add(1, Ordering::Relaxed);
-            let path = dir.join(format!("{}{}-{number}.part", *PREFIX, std::process::id()));
+            let path = dir.join(format!("{}{writer}-{number}.part", *PREFIX));
             match system::create_private(&path) {
                 // An earlier process with the same number has left it.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
