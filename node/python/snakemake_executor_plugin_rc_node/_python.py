@@ -103,7 +103,7 @@ def _pickled(job: Job, value: object) -> bytes:
             # cloudpickle drops the name of the file, by which Snakemake finds the line of an error.
             if isinstance(value, CodeType):
                 return marshal.loads, (marshal.dumps(value),)
-            # What a Snakefile defines has no module. cloudpickle sends the code of what `__main__` defines.
+            # Functions and classes of a Snakefile have no module. cloudpickle sends those of `__main__` as code.
             if isinstance(value, (FunctionType, type)) and getattr(value, "__module__", "") is None:
                 value.__module__ = "__main__"
             return super().reducer_override(value)
