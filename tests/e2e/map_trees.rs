@@ -65,9 +65,17 @@ fn results_inside_the_tree_are_not_taken_for_its_files() {
 fn an_archived_file_survives_a_new_one_of_its_name() {
     let trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);
-    let map = "rc-node map --resume -r inbox --to archive --delete gzip";
-    place.ok(&format!("mkdir inbox; echo first >inbox/a; {map}; echo second >inbox/a; {map}"));
-    assert_eq!(place.ok("ls inbox; cat archive/.rc-node-backup/* archive/a.gz | gunzip"), "first\nsecond\n");
+    for (dir, rest) in
+        [("moved", "--delete gzip"), ("named", "--delete 'gzip <{} >{}.gz; rm {}'"), ("kept", "'gzip -k'")]
+    {
+        let map = format!("rc-node map --resume -r inbox --to archive {rest}; rm -f inbox/a");
+        place.ok(&format!("mkdir -p {dir}/inbox; cd {dir}; echo first >inbox/a; {map}; echo second >inbox/a; {map}"));
+        assert_eq!(
+            place.ok(&format!("cd {dir}/archive; cat .rc-node-backup/* a.gz | gunzip")),
+            "first\nsecond\n",
+            "{dir}"
+        );
+    }
 }
 
 #[test]

@@ -284,9 +284,10 @@ impl<'a> ResultCommit<'a> {
         }
         let is_ours = owner.is_some_and(|owner| Some(owner.stamp) == now.0);
         let Some(given) = given else {
-            // With `--to`, the result for a changed file takes the place of its earlier one. With `--delete`, the earlier
-            // result is all that is left of another file with this name.
-            let is_outdated = is_ours && self.work.command.mirror.is_some() && !self.work.command.deletes;
+            // With `--to`, a result that the command names replaces its earlier version, as in a loop. With `--delete`,
+            // that version is all that is left of another file with this name.
+            let is_named = self.work.command.mirror.is_some() && self.access_to(arrival).is_some();
+            let is_outdated = is_ours && is_named && !self.work.command.deletes;
             return if is_outdated { ResultDecision::Write(OverwriteBasis::Truncated) } else { unseen };
         };
         match &given.sent {
