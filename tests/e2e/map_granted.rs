@@ -110,6 +110,18 @@ fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
 }
 
 #[test]
+fn inputs_of_the_laptop_and_of_the_nas_go_to_each_command() {
+    let nas = NasCluster::start(WRITES, &[]);
+    let (laptop, share) = (nas.laptop(), &nas.share);
+    nas.on_nas("mkdir in tools; echo 6 >in/a; echo 4 >tools/t; echo 5 >model");
+    laptop.ok("mkdir lib; echo 1 >input; echo 2 >lib/l; echo 3 >table");
+
+    let flags = format!("--stdin input --in lib --data table --in barn:{share}/tools --data barn:{share}/model");
+    let printed = laptop.ok(&format!("rc-node map -r barn:{share}/in {flags} 'cat - lib/l table tools/t model {{}}'"));
+    assert_eq!(printed, "1\n2\n3\n4\n5\n6\n");
+}
+
+#[test]
 fn a_killed_nas_leaves_no_drafts_and_appends_each_line_once() {
     let mut nas = NasCluster::start(WRITES, &[]);
     nas.on_nas("echo sleep 8 >1; echo true | tee 2 3");

@@ -34,7 +34,10 @@ const SEND_OPTIONS: SendOptions = SendOptions { is_confirmed: true, is_keyed: fa
 pub(in crate::command) async fn agent(launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
     let done = async {
         let start = connect().map_err(|error| CliError::file("reach", "the node", &error))?;
-        let place = NodePaths::of_agent(start.state_dir.clone(), launcher);
+        // The inputs lie beside it, because nothing in a data directory is sent.
+        let place = NodePaths::of_agent(start.state_dir.join("data"), launcher);
+        fs::create_dir_all(&place.data_dir)
+            .map_err(|error| CliError::file("create", place.data_dir.display(), &error))?;
         let newer = |error| CliError::usage(format!("the device has an older rc-node: {error}"), "");
         match serde_json::from_value(start.work.clone()).map_err(newer)? {
             AgentWork::Store(flags) => store(&place, &start.paths, &flags).await,
@@ -85,7 +88,7 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
 
     // The journal knows a command by the paths of its inputs, so these must be the same in each run.
     let key = String::from(ShortHash::of(&json(&(&args.command, &start.paths))));
-    let inputs = InputsDir::create(place.data_dir.join("inputs").join(key)).map_err(unwritten)?;
+    let inputs = InputsDir::create(start.state_dir.join("inputs").join(key)).map_err(unwritten)?;
     let grant = FileGrant { paths: start.granted, inputs: inputs.0.clone(), may_write: start.may_write };
     let mut paths = start.paths.into_iter();
     let dirs = Vec::from_iter(paths.by_ref().take(work.dirs));
