@@ -105,6 +105,7 @@ class AsyncTransport(SyncTransport):
 
     async def _open(self) -> LoopConnection:
         loop: Any = asyncio.get_running_loop()
+        opening: Awaitable[tuple[asyncio.BaseTransport, LoopConnection]]
         if self.address.host is not None:
             opening = loop.create_connection(LoopConnection, *self.address.host, ssl=self.address.is_tls or None)
         elif os.name != "nt":
@@ -114,7 +115,6 @@ class AsyncTransport(SyncTransport):
         else:
             hint = "use asyncio's default loop, or pass url=…"
             raise NoNode("this event loop cannot open the node's pipe", hint=hint)
-        connection: LoopConnection
         transport, connection = await opening
         # For a pipe, the loop does this only after it has returned.
         connection.connection_made(transport)
