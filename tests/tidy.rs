@@ -107,7 +107,7 @@ fn has_word(line: &str, word: &str) -> bool {
 #[test]
 fn nothing_knows_whose_machine_it_was_written_on() {
     // The socket of a data directory with a long path has to go somewhere that every system has.
-    let may = |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/config/src/paths.rs";
+    let may = |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/shared/config/src/paths.rs";
     let knows = |(name, text): &(String, String)| {
         let places = ["\"/root/", "\"/home/", "\"/tmp/"];
         let place = places.iter().find(|place| !may(name) && text.contains(**place));
@@ -124,8 +124,8 @@ fn paths_of_routes_stand_in_their_table() {
     };
     let repeats = |(name, text): &(String, String)| {
         // Traces go to other programs, which have routes of their own.
-        let may = name.starts_with("node/model/src/routes/")
-            || name == "node/model/src/openapi.rs"
+        let may = name.starts_with("node/shared/model/src/routes/")
+            || name == "node/shared/model/src/openapi.rs"
             || name.contains("/src/telemetry");
         if may || !(name.starts_with("node/") && name.contains("/src/")) || name.ends_with("tests.rs") {
             return None;
@@ -133,7 +133,7 @@ fn paths_of_routes_stand_in_their_table() {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         code.lines().find(is_route).map(|line| format!("{name}: {}", line.trim()))
     };
-    let what = "call the endpoint of node/model/src/routes instead of writing its path";
+    let what = "call the endpoint of node/shared/model/src/routes instead of writing its path";
     complain(what, sources().iter().filter_map(repeats).collect());
 }
 

@@ -1,4 +1,4 @@
-"""Answers all questions about earlier releases. ``node/model/src/compat.rs`` does the same for Rust, and lists the
+"""Answers all questions about earlier releases. ``node/shared/model/src/compat.rs`` does the same for Rust, and lists the
 stored formats that exist for them."""
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use rc_node::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
-const API: &str = include_str!("../../server/src/openapi.json");
+const API: &str = include_str!("../../daemon/server/src/openapi.json");
 
 fn wrong_values() -> Vec<Value> {
     vec![json!("x"), json!(-1), json!(1.5), json!(1_u64 << 40), json!(true), json!([[1]]), json!({"x": {}})]

@@ -318,7 +318,7 @@ fn lines(value: &Value, depth: usize) -> String {
 
 #[test]
 fn the_document_describes_the_routes_as_they_are() {
-    let (document, file) = (document(), concat!(env!("CARGO_MANIFEST_DIR"), "/../server/src/openapi.json"));
+    let (document, file) = (document(), concat!(env!("CARGO_MANIFEST_DIR"), "/../../daemon/server/src/openapi.json"));
     if std::env::var_os("UPDATE_OPENAPI").is_some() {
         fs::write(file, lines(&document, 0) + "\n").expect("a writable file");
         return;
@@ -332,7 +332,7 @@ fn the_document_describes_the_routes_as_they_are() {
         let changed: Vec<_> = names.filter(|name| differs(at, name)).collect();
         assert!(
             changed.is_empty(),
-            "{changed:?} changed: `UPDATE_OPENAPI=1 cargo test --workspace --lib openapi` writes node/server/src/openapi.json anew"
+            "{changed:?} changed: `UPDATE_OPENAPI=1 cargo test --workspace --lib openapi` writes node/daemon/server/src/openapi.json anew"
         );
     }
 }

@@ -50,7 +50,7 @@ macro_rules! page {
             topic: $topic,
             section: $section,
             summary: concat!($($summary)?),
-            markdown: include_str!(concat!("../../docs/", $topic, ".md")),
+            markdown: include_str!(concat!("../../../docs/", $topic, ".md")),
             deflated_html: include_bytes!(concat!(env!("OUT_DIR"), "/", $topic, ".html.deflate")),
         }
     };

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 /// `RC_TEST_RELEASE` names the checkout of a release, which may lack some of the documents.
 fn root() -> PathBuf {
     let release = std::env::var_os("RC_TEST_RELEASE");
-    release.map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), PathBuf::from)
+    release.map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.."), PathBuf::from)
 }
 
 fn read(path: &Path) -> String {
@@ -177,7 +177,7 @@ fn every_page_is_a_topic_and_the_readme_leads_to_them() {
     let names: BTreeSet<String> =
         names.map(|(path, _)| path.file_stem().expect("a name").to_string_lossy().into_owned()).collect();
     let topics: BTreeSet<String> = PAGES.iter().map(|page| page.topic.to_owned()).collect();
-    assert_eq!(topics, names, "PAGES in node/manual/src/lib.rs has every page of node/docs");
+    assert_eq!(topics, names, "PAGES in node/shared/manual/src/lib.rs has every page of node/docs");
     assert!(read(&root().join("README.md")).contains("(node/docs/README.md)"), "README.md links the index");
 }
 

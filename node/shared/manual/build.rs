@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let package = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").ok_or("cargo names no package")?);
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo names no directory for the output")?);
     // Relative, so that a build directory that several clones share follows the clone that is built.
-    let docs = "../docs";
+    let docs = "../../docs";
     println!("cargo::rerun-if-changed={docs}");
     for entry in fs::read_dir(package.join(docs))? {
         let path = entry?.path();

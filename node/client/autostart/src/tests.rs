@@ -109,9 +109,9 @@ fn packages_bring_the_units_that_install_writes() {
     };
     let host = host(Path::new("/"));
     let user = systemd::unit(&host, false, &start);
-    assert_eq!(user.text, include_str!("../../packaging/systemd/rc-node.service"));
+    assert_eq!(user.text, include_str!("../../../packaging/systemd/rc-node.service"));
     let system = systemd::unit(&host, true, &ServiceLaunch { user: Some("%i".to_owned()), ..start });
-    assert_eq!(system.text, include_str!("../../packaging/systemd/rc-node@.service"));
+    assert_eq!(system.text, include_str!("../../../packaging/systemd/rc-node@.service"));
 }
 
 #[test]

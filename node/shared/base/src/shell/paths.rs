@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn paths_are_redirected_as_the_shared_table_says() {
-        let table = include_str!("../../../../tests/cases/moved.json");
+        let table = include_str!("../../../../../tests/cases/moved.json");
         for (command, path, cwd, expected) in
             serde_json::from_str::<Vec<(&str, &str, Option<&str>, &str)>>(table).unwrap()
         {
