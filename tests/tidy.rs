@@ -107,7 +107,8 @@ fn has_word(line: &str, word: &str) -> bool {
 #[test]
 fn nothing_knows_whose_machine_it_was_written_on() {
     // The socket of a data directory with a long path has to go somewhere that every system has.
-    let may = |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/shared/config/src/paths.rs";
+    let may =
+        |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/shared/config/src/paths.rs";
     let knows = |(name, text): &(String, String)| {
         let places = ["\"/root/", "\"/home/", "\"/tmp/"];
         let place = places.iter().find(|place| !may(name) && text.contains(**place));

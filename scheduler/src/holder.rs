@@ -12,6 +12,7 @@ mod reserved;
 mod run;
 mod share;
 mod suspend;
+mod volumes;
 
 pub(crate) use credit::LeaseWindow;
 pub(crate) use reclaim::is_blocked;

@@ -44,6 +44,8 @@ mod task;
 mod time;
 mod timers;
 mod view;
+#[doc(hidden)]
+pub mod volume;
 mod why;
 pub mod wire;
 

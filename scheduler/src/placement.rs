@@ -16,6 +16,7 @@ mod score;
 mod speed;
 mod tie_break;
 mod unmet;
+mod unmet_volume;
 mod view;
 
 pub use candidate::PlacementCandidate;

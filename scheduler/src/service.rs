@@ -13,6 +13,7 @@ pub use stage::{ReplicaStage, TRIAL_MS};
 use crate::device::Capacity;
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::task::TaskSpec;
+use crate::volume::volume_permission;
 use crate::{Blocked, DeviceRecord};
 use alloc::string::String;
 use core::fmt;
@@ -57,7 +58,7 @@ impl<'a> ReplicaId<'a> {
 
     /// Whether this replica, which has the specification `spec`, must not join `other` on a device (rule 33b).
     pub(crate) fn excludes(self, spec: &TaskSpec, other: ReplicaId<'_>) -> bool {
-        let shares_files = spec.required_permissions.contains("write_files");
+        let shares_files = spec.required_permissions.contains("write_files") || volume_permission(spec).is_some();
         self != other && self.service == other.service && (self.revision == other.revision || shares_files)
     }
 }

@@ -8,6 +8,7 @@ use crate::id::DeviceId;
 use crate::service::listed_replicas;
 use crate::session::{PeerSession, PeerSessions};
 use crate::timers::TimerKind;
+use crate::volume::listed_volumes;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -48,8 +49,12 @@ impl Scheduler {
             let is = &self.devices.own().capacity;
             let (blocked, unplugged) = (was.blocked != is.blocked, was.mains && !is.mains);
             let has_other_replicas = !listed_replicas(&was).eq(listed_replicas(is));
+            let has_other_volumes = !listed_volumes(&was).eq(listed_volumes(is));
             self.coordinator.record_changed(self.devices.own());
-            if has_other_replicas {
+            if has_other_volumes {
+                self.stop_without_volume();
+            }
+            if has_other_replicas || has_other_volumes {
                 // Connections wait for this news, and gossip may take a second.
                 Vec::from_iter(self.peers.in_session()).into_iter().for_each(|peer| self.send_record(peer));
             }

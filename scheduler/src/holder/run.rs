@@ -193,7 +193,8 @@ impl Scheduler {
         let capacity = &self.devices.own().capacity;
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
         let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
-        if has_rival || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
+        let is_taken = has_rival || self.is_volume_held(task);
+        if is_taken || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
         }
         match refusal(spec, capacity) {

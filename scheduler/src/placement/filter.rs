@@ -12,6 +12,7 @@ use crate::id::DeviceId;
 use crate::reservation::{is_crowded_out, memory_budget};
 use crate::service::has_rival;
 use crate::task::{Role, TaskSpec};
+use crate::volume::other_user;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -130,6 +131,9 @@ fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
     state(candidate, sink)?;
     if !candidate.refused && has_rival(spec, &candidate.record.capacity) {
         sink.add(|| UnmetRequirement::Refused)?;
+    }
+    if let Some(user) = other_user(spec, &candidate.record.capacity) {
+        sink.add(|| UnmetRequirement::volume_in_use(user))?;
     }
     owner(spec, &candidate.record.capacity, sink)?;
     sandbox(spec, &candidate.record.capacity, sink)?;

@@ -218,6 +218,7 @@ impl Display for UnmetRequirement {
             Self::Permissions { .. } if self.awaited_software().is_some() => {
                 f.write_str("has not installed the software")
             }
+            Self::Permissions { .. } if self.missing_volume().is_some() => f.write_str("does not have the volume"),
             Self::Permissions { missing } => {
                 write!(f, "required_permissions {}: not granted by the device's owner", ListDisplay(missing))
             }

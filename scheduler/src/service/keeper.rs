@@ -6,6 +6,7 @@ use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
 use crate::task::{ErrorClass, TaskSpec};
+use crate::volume::volume_permission;
 use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, PeerSnapshot, SchedulerView};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -94,8 +95,10 @@ impl<'a> ReplicaState<'a> {
         Some(Self { task, id, holder, is_ready, stage, is_ending, failure, is_own_failure, has_moved, spec })
     }
 
+    /// A replica with a volume follows that instead (rule 35c).
     fn is_draining(&self) -> bool {
-        self.holder.is_some_and(|record| record.capacity.blocked.contains(&Blocked::Draining))
+        let is_free = volume_permission(self.spec).is_none();
+        is_free && self.holder.is_some_and(|record| record.capacity.blocked.contains(&Blocked::Draining))
     }
 
     /// Whether this replica cannot start on a device until one of the replicas there has ended.

@@ -322,7 +322,9 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let answer = r#"{"Ok":{"store":{"used":9,"max_bytes":10,"blobs":[{"bytes":9}]},"needs":{"used":{}}}}"#;
             vec![[request, framed(answer)].concat()]
         },
-        "log_frames" => || vec![include_bytes!("../../../node/shared/store/src/storage/tests/golden/version1.log").to_vec()],
+        "log_frames" => {
+            || vec![include_bytes!("../../../node/shared/store/src/storage/tests/golden/version1.log").to_vec()]
+        }
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;
             vec![[&[0][..], &(head.len() as u32).to_be_bytes(), &3_u32.to_be_bytes(), head, b"out"].concat()]

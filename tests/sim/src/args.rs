@@ -1,6 +1,7 @@
 //! Parses the command line of `cargo sim`.
 
 use rc_sim::mutation::hunt::{HuntOptions, SEEDS_MAX};
+use rc_sim::volumes::scenes::names as volume_scenes;
 use rc_sim::{FaultClass, RunPlan, Scenario, scenes};
 use std::path::PathBuf;
 
@@ -47,6 +48,8 @@ A failing seed prints the command that repeats it. The exit code is 0 if every p
 pub enum SeedSource {
     /// Runs of a class; `None`: the class follows from the seed.
     Class(Option<FaultClass>),
+    /// Runs of a scene with a volume.
+    Volume(&'static str),
     /// Runs of a scene.
     Scene(&'static str),
 }
@@ -164,11 +167,11 @@ impl SimArgs {
                 }
                 "--scene" => {
                     let text = value()?;
-                    let all: Vec<_> = scenes::ALL.iter().map(|scene| scene.name).collect();
+                    let all: Vec<_> = scenes::ALL.iter().map(|scene| scene.name).chain(volume_scenes()).collect();
                     let scene = all.iter().find(|name| **name == text);
-                    args.source = SeedSource::Scene(
-                        scene.ok_or_else(|| format!("{text}: unknown; possible are {}", all.join(" ")))?,
-                    );
+                    let scene = scene.ok_or_else(|| format!("{text}: unknown; possible are {}", all.join(" ")))?;
+                    let has_volume = volume_scenes().any(|name| name == text);
+                    args.source = if has_volume { SeedSource::Volume(scene) } else { SeedSource::Scene(scene) };
                 }
                 "--devices" => args.devices = Some(number(&value()?)?.clamp(1, 60) as usize),
                 "--tasks" => args.tasks = Some(number(&value()?)? as usize),
@@ -216,7 +219,7 @@ impl SimArgs {
     /// The scenario of a seed.
     pub fn scenario(&self, seed: u64) -> Scenario {
         match self.source {
-            SeedSource::Class(_) => Scenario::of(&self.plan(seed)),
+            SeedSource::Class(_) | SeedSource::Volume(_) => Scenario::of(&self.plan(seed)),
             SeedSource::Scene(name) => {
                 let scenario = scenes::draw(name, seed).expect("the name was looked up in the list of scenes");
                 Scenario { large: self.large || scenario.large, ..scenario }
@@ -228,7 +231,7 @@ impl SimArgs {
     pub fn place(&self, seed: u64) -> String {
         match self.source {
             SeedSource::Class(_) => self.plan(seed).class.to_string(),
-            SeedSource::Scene(name) => name.to_owned(),
+            SeedSource::Scene(name) | SeedSource::Volume(name) => name.to_owned(),
         }
     }
 
@@ -236,7 +239,7 @@ impl SimArgs {
     pub fn again(&self, seed: u64) -> String {
         match self.source {
             SeedSource::Class(_) => self.plan(seed).to_string(),
-            SeedSource::Scene(name) => {
+            SeedSource::Scene(name) | SeedSource::Volume(name) => {
                 format!("--seed {seed} --scene {name}{}", if self.large { " --large" } else { "" })
             }
         }

@@ -1,6 +1,7 @@
 //! The promises of the protocol, one file each, named as a sentence. Each check takes the world and returns what is
 //! wrong; this file decides when it runs.
 
+pub mod a_command_never_starts_on_an_older_volume;
 pub mod a_copy_is_only_made_of_a_straggler_that_asked;
 pub mod a_copy_never_runs_on_battery;
 pub mod a_copy_that_nobody_asked_for_is_harmless;
@@ -33,6 +34,9 @@ pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;
 pub mod a_task_starts_after_its_dependencies;
 pub mod a_task_that_crashes_devices_fails;
+pub mod a_volume_ends_with_one_home_and_its_copies;
+pub mod a_volume_loses_no_write;
+pub mod a_volume_stays_with_the_side_that_stayed;
 pub mod after_healing_everything_settles;
 pub mod an_annotation_reaches_every_copy;
 pub mod an_isolated_device_stops_before_others_start;
@@ -56,6 +60,7 @@ pub mod no_due_time_runs_twice_without_a_split;
 pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
 pub mod nothing_runs_long_after_its_end;
+pub mod one_attempt_has_a_volume;
 pub mod one_fault_at_a_time_never_two_holders_at_once;
 pub mod only_real_crashes_fail_a_task;
 pub mod only_reported_tasks_are_purged;
@@ -75,10 +80,12 @@ pub mod waiting_for_data_costs_nothing;
 pub mod what_a_revoked_device_held_ends_elsewhere;
 pub mod without_faults_every_due_time_runs;
 pub mod without_faults_every_task_starts_once;
+pub mod writes_set_aside_never_return;
 
 use self::batch_reports_are_true::BatchSnapshot;
 use crate::clock::TrueMicros;
 use crate::oracle::{DeviceSet, ObservedStart};
+use crate::volumes::VolumeWorld;
 use crate::world::SimWorld;
 use rc_scheduler::{
     CommandReply, Effect, Epoch, Fact, FactRecord, FoundTask, SettledFact, StartAttempt, Status, StopReason, TaskId,
@@ -95,6 +102,19 @@ macro_rules! require {
     };
 }
 
+/// Checks before a command gets a volume.
+pub(crate) fn volume_used(world: &mut VolumeWorld, device: usize) {
+    require!(world, a_command_never_starts_on_an_older_volume, device);
+}
+
+/// Checks a volume after healing.
+pub(crate) fn volume_settled(world: &mut VolumeWorld) {
+    require!(world, a_volume_loses_no_write);
+    require!(world, writes_set_aside_never_return);
+    require!(world, a_volume_stays_with_the_side_that_stayed);
+    require!(world, a_volume_ends_with_one_home_and_its_copies);
+}
+
 /// Checks before an attempt starts.
 pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: ObservedStart) {
     require!(world, a_lease_is_started_once, start, started);
@@ -107,6 +127,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
     require!(world, a_device_runs_one_replica_of_a_revision, start, started);
+    require!(world, one_attempt_has_a_volume, start, started);
     require!(world, a_task_goes_to_its_data, start, started);
     require!(world, a_task_goes_to_the_fastest_idle_device, start, started);
     require!(world, a_copy_that_nobody_asked_for_is_harmless, start, started);

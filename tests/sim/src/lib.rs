@@ -26,6 +26,7 @@ pub mod scenario;
 pub mod scenes;
 pub mod shrink;
 pub mod trace;
+pub mod volumes;
 pub mod workload;
 pub mod world;
 

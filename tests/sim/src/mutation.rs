@@ -43,6 +43,7 @@ mod services;
 mod speed;
 mod stragglers;
 mod switch;
+mod volumes;
 pub mod weave;
 
 pub use measured::CatchingRun;
@@ -82,13 +83,15 @@ pub enum HuntTarget {
     Class(FaultClass),
     /// Seeds of a scene.
     Scene(&'static str),
+    /// Seeds of a scene with a volume.
+    Volume(&'static str),
 }
 
 impl fmt::Display for HuntTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Class(class) => f.pad(class.word()),
-            Self::Scene(name) => f.pad(name),
+            Self::Scene(name) | Self::Volume(name) => f.pad(name),
         }
     }
 }
@@ -114,6 +117,7 @@ pub fn all() -> Vec<SourceMutation> {
         jobs::ALL,
         services::ALL,
         away::ALL,
+        volumes::ALL,
     ]
     .concat()
 }

@@ -21,7 +21,7 @@ mod stragglers;
 mod year;
 
 pub(crate) use away::LAPTOP;
-pub(crate) use services::{FOR_EVER, replica};
+pub(crate) use services::{FOR_EVER, VOLUME, replica};
 pub(crate) use year::{DUE, EVENING, NAS};
 
 use crate::class::FaultClass;
@@ -414,6 +414,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "runs-by-hand", about: "a user starts runs beside long ones", draw: schedules::runs_by_hand },
     Scene { name: "a-paused-schedule", about: "a paused schedule is added again", draw: schedules::a_paused_schedule },
     Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
+    Scene { name: "commands-with-a-volume", about: "commands share a volume that moves", draw: services::with_volume },
     Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
     Scene {
         name: "service-half-updated",

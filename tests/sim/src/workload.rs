@@ -150,6 +150,8 @@ pub enum ServiceRole {
     SleepingReplica(TrueMicros, TrueMicros),
     /// No task: a user drains the script's device at this time.
     Drain(TrueMicros),
+    /// No task: the script's device lists the volume between these times.
+    VolumeHome(TrueMicros, TrueMicros),
 }
 
 /// The part of a script in a schedule, other than a due time or its log.

@@ -52,6 +52,16 @@ fn every_scene_keeps_every_promise() {
 }
 
 #[test]
+fn every_scene_with_a_volume_keeps_every_promise() {
+    let runs = rc_sim::volumes::scenes::names().flat_map(|scene| (0..40).map(move |seed| (scene, seed)));
+    for (scene, seed) in sampled(runs) {
+        if let Some(failure) = rc_sim::volumes::run(scene, seed).unwrap().failure {
+            panic!("cargo sim --scene {scene} --seed {seed} -v\n    {}: {}", failure.invariant, failure.text);
+        }
+    }
+}
+
+#[test]
 fn a_trace_of_another_version_or_with_errors_is_refused() {
     let scenario = Scenario::of(&RunPlan::of_seed(1));
     let text = RegressionCase::new("a test".to_owned(), "nothing".to_owned(), None, scenario).text();

@@ -2,19 +2,28 @@
 
 use crate::args::{SeedSource, SimArgs};
 use rc_sim::world::InvariantFailure;
-use rc_sim::{RunReport, TraceDetail, invariants, play, run};
+use rc_sim::{RunReport, TraceDetail, invariants, play, run, volumes};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+fn report_of(args: &SimArgs, seed: u64, detail: TraceDetail) -> RunReport {
+    match args.source {
+        SeedSource::Class(_) => run(&args.plan(seed), detail, args.only.clone()),
+        SeedSource::Scene(_) => play(&args.scenario(seed), detail, args.only.clone()),
+        SeedSource::Volume(name) => {
+            let report = volumes::run(name, seed).expect("the name was looked up in the list of scenes");
+            report.tail.iter().filter(|_| detail == TraceDetail::Print).for_each(|line| println!("{line}"));
+            report
+        }
+    }
+}
+
 /// Runs one seed and prints its events and result.
 pub fn one(args: &SimArgs, seed: u64) -> bool {
     let detail = if args.verbose { TraceDetail::Print } else { TraceDetail::Tail };
-    let report = match args.source {
-        SeedSource::Class(_) => run(&args.plan(seed), detail, args.only.clone()),
-        SeedSource::Scene(_) => play(&args.scenario(seed), detail, args.only.clone()),
-    };
+    let report = report_of(args, seed, detail);
     tell(&format!("seed {seed}"), &report, args.verbose)
 }
 
@@ -49,10 +58,7 @@ pub fn many(args: &SimArgs) -> bool {
                     if seed >= args.start + args.seeds || enough {
                         return;
                     }
-                    let again = || match args.source {
-                        SeedSource::Class(_) => run(&args.plan(seed), TraceDetail::Hash, None),
-                        SeedSource::Scene(_) => play(&args.scenario(seed), TraceDetail::Hash, None),
-                    };
+                    let again = || report_of(args, seed, TraceDetail::Hash);
                     let mut report = again();
                     if args.twice && report.failure.is_none() {
                         let again = again();

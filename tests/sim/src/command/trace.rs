@@ -9,6 +9,9 @@ use std::path::Path;
 
 /// Reduces a failing run and saves it.
 pub fn shrink(args: &SimArgs, seed: u64, file: &Path) -> Result<bool, String> {
+    if matches!(args.source, crate::args::SeedSource::Volume(_)) {
+        return Err("a run of this scene has no trace to shrink; -v prints all its steps".to_owned());
+    }
     let scenario = args.scenario(seed);
     let Some(failure) = play(&scenario, TraceDetail::Hash, None).failure else {
         return Err(format!("{} keeps every promise; there is nothing to shrink", args.again(seed)));

@@ -9,9 +9,9 @@ use crate::plan::RunPlan;
 use crate::regression::{self, RegressionCase};
 use crate::run::{RunReport, play, run};
 use crate::scenario::Scenario;
-use crate::scenes;
 use crate::shrink::shrink;
 use crate::trace::TraceDetail;
+use crate::{scenes, volumes};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -106,7 +106,8 @@ impl HuntOptions {
             return vec![mutation.place];
         }
         let classes = FaultClass::ALL.iter().map(|class| HuntTarget::Class(*class));
-        classes.chain(scenes::ALL.iter().map(|scene| HuntTarget::Scene(scene.name))).collect()
+        let scenes = scenes::ALL.iter().map(|scene| HuntTarget::Scene(scene.name));
+        classes.chain(scenes).chain(volumes::scenes::names().map(HuntTarget::Volume)).collect()
     }
 
     /// The first seed that notices the mutation. If the same run also fails without it, it is added to `unjust`.
@@ -134,18 +135,22 @@ impl HuntOptions {
     }
 }
 
-fn scenario(place: HuntTarget, seed: u64) -> Scenario {
+/// `None` for a run with a volume, which cannot be saved.
+fn scenario(place: HuntTarget, seed: u64) -> Option<Scenario> {
     match place {
-        HuntTarget::Class(class) => Scenario::of(&RunPlan::of_seed(seed).with_class(class)),
-        HuntTarget::Scene(name) => scenes::draw(name, seed).expect("the tests draw every scene that is named"),
+        HuntTarget::Class(class) => Some(Scenario::of(&RunPlan::of_seed(seed).with_class(class))),
+        HuntTarget::Scene(name) => scenes::draw(name, seed),
+        HuntTarget::Volume(_) => None,
     }
 }
 
 fn at(place: HuntTarget, seed: u64) -> RunReport {
-    match place {
-        HuntTarget::Class(class) => run(&RunPlan::of_seed(seed).with_class(class), TraceDetail::Hash, None),
-        HuntTarget::Scene(_) => play(&scenario(place, seed), TraceDetail::Hash, None),
-    }
+    let report = match place {
+        HuntTarget::Class(class) => Some(run(&RunPlan::of_seed(seed).with_class(class), TraceDetail::Hash, None)),
+        HuntTarget::Scene(_) => scenario(place, seed).map(|scenario| play(&scenario, TraceDetail::Hash, None)),
+        HuntTarget::Volume(name) => volumes::run(name, seed),
+    };
+    report.expect("the tests draw every scene that is named")
 }
 
 fn breaks(number: Option<usize>, scenario: &Scenario) -> Option<&'static str> {
@@ -160,7 +165,8 @@ fn keep(room: &Path, number: usize, mutation: &SourceMutation, measured: &Catchi
     let broke = |scenario: &Scenario| {
         breaks(Some(number), scenario).is_some_and(|broke| broke == measured.broke) && breaks(None, scenario).is_none()
     };
-    let small = shrink(&scenario(mutation.place, measured.seed), broke);
+    let Some(scenario) = scenario(mutation.place, measured.seed) else { return };
+    let small = shrink(&scenario, broke);
     let about = format!("Mutation: {}.", mutation.name);
     let name = regression::file_name(mutation.name);
     let regression = RegressionCase::new(about, measured.broke.clone(), Some(mutation.name.to_owned()), small);

@@ -40,7 +40,7 @@ pub fn table(found: &[(SourceMutation, Option<CatchingRun>)]) -> String {
     for (mutation, measured) in found {
         let place = match mutation.place {
             HuntTarget::Class(class) => format!("class {class}"),
-            HuntTarget::Scene(name) => format!("scene {name}"),
+            HuntTarget::Scene(name) | HuntTarget::Volume(name) => format!("scene {name}"),
         };
         let (broke, seeds) = measured.as_ref().map_or_else(
             || ("**nothing**".to_owned(), "–".to_owned()),

@@ -13,7 +13,7 @@ mutations! {
     }
 
     "two revisions of a service write the same files" breaks "33b" in Scene("service-updates") => {
-        "service.rs": "let shares_files = spec" => "let shares_files = !MUTANT && spec";
+        "service.rs": "spec.required_permissions.contains(\"write_files\")" => "!MUTANT && spec.required_permissions.contains(\"write_files\")";
     }
 
     "a service stays on the devices that store any task" breaks "33c" in Scene("service-on-the-last-device") => {

@@ -13,6 +13,8 @@ use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
 /// Time between two changes, at the end of which the replicas are counted.
 const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
+/// The permission that stands for a volume.
+pub(crate) const VOLUME: &str = "volume:db";
 pub(crate) const FOR_EVER: TrueMicros = 100_000 * SECOND;
 
 /// The time of the change with this number.
@@ -93,6 +95,29 @@ pub(super) fn updates(seed: u64) -> Scenario {
             ServiceRole::Drain(step(2)),
             TaskScript { device: rng.index(devices), ..Scenario::nothing() },
         );
+    }
+    scenario
+}
+
+/// A service with a volume is updated, its volume moves, and a revision fails. For every second seed, several tasks want
+/// the volume instead.
+pub(super) fn with_volume(seed: u64) -> Scenario {
+    let replicas = seed as usize % 2;
+    let (mut scenario, mut rng) = service(seed, FaultClass::Gossip, 3, replicas, 4);
+    for (number, revision) in [(1, 2), (2, 2), (3, 3)] {
+        define(&mut scenario, step(number), rng.index(3), revision, replicas);
+    }
+    for _ in 0..6 * (1 - replicas) {
+        let spec = TaskSpec { idempotency_key: None, required_permissions: [].into(), ..replica(0, 0) };
+        let (at, device) = (step(2) - rng.between(5, 20) * SECOND, rng.index(3));
+        let task = TaskScript { at, device, spec, length: 8 * SECOND, ..Scenario::nothing() };
+        scenario.scripts.insert(scenario.scripts.len(), task);
+    }
+
+    let commands = scenario.scripts.values_mut().filter(|script| script.spec.task_type == "sleep");
+    commands.for_each(|script| _ = script.spec.required_permissions.insert(VOLUME.to_owned()));
+    for (device, from, until) in [(0, 0, step(2)), (1, step(2) + 10 * SECOND, FOR_EVER)] {
+        add(&mut scenario, ServiceRole::VolumeHome(from, until), TaskScript { device, ..Scenario::nothing() });
     }
     scenario
 }

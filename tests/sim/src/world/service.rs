@@ -7,6 +7,7 @@ use super::event::SimEvent;
 use super::{AttemptStage, SimAttempt, SimWorld};
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
+use crate::scenes::VOLUME;
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
     KeeperStep, READY_WORDS, ReplicaId, ReplicaStage, ReplicaState, SERVE_PERMISSION, SERVICES_CAPABILITY,
@@ -109,6 +110,12 @@ impl SimWorld {
         if self.has_service() && self.scripts.iter().any(|script| script.device == device && drains(script.in_service))
         {
             has.blocked.insert(Blocked::Draining);
+        }
+        let is_home =
+            |role| matches!(role, Some(ServiceRole::VolumeHome(from, until)) if (from..until).contains(&self.now));
+        has.permissions.remove(VOLUME);
+        if self.scripts.iter().any(|script| script.device == device && is_home(script.in_service)) {
+            has.permissions.insert(VOLUME.to_owned());
         }
         std::mem::replace(&mut self.devices[device].capacity, has) != self.devices[device].capacity
     }

@@ -1,0 +1,222 @@
+//! Simulates one volume with the rules of `scheduler/src/volume`, without tasks: a command runs wherever the rules let
+//! one, and writes numbered rows. Steps take time, so faults strike in their middle.
+
+mod device;
+pub mod scenes;
+
+use crate::invariants;
+use crate::rng::SimRng;
+use crate::run::RunReport;
+use crate::world::{InvariantFailure, RunStats};
+pub(crate) use device::VolumeDevice;
+use rc_scheduler::volume::{DeviceCondition, VolumeSettings, VolumeState, VolumeWish};
+use rc_scheduler::{BlobHash, BlobRef};
+use scenes::{VolumeFault, VolumeScript};
+use std::collections::{BTreeMap, BTreeSet};
+
+const TICK_MS: u64 = 500;
+/// The time after healing in which everything must settle.
+const SETTLE_MS: u64 = 300_000;
+
+/// The content of a directory: the numbers of its rows.
+pub(crate) type Rows = BTreeSet<usize>;
+
+/// The devices, and what the invariants remember.
+pub struct VolumeWorld {
+    pub(crate) script: VolumeScript,
+    pub(crate) now_ms: u64,
+    pub(crate) devices: Vec<VolumeDevice>,
+    /// The content of each snapshot.
+    pub(crate) contents: BTreeMap<BlobRef, Rows>,
+    /// The device that has written each row, and when; `None` if it was lost with a disk.
+    pub(crate) writers: Vec<Option<(usize, u64)>>,
+    /// The rows that users were told the volume lacks.
+    pub(crate) reported: Rows,
+    /// The snapshots for which they were told so.
+    reports: BTreeSet<BlobRef>,
+    /// The takeovers, and those among them by a device that had missed a later term.
+    pub(crate) takeovers: (usize, usize),
+    /// The ledgers that one device still has to send to another one.
+    unsent: BTreeSet<(usize, usize)>,
+    backups: BTreeMap<usize, (VolumeState, Option<Rows>)>,
+    rng: SimRng,
+    failure: Option<InvariantFailure>,
+    trace: Vec<String>,
+}
+
+/// Runs a seed of a scene.
+#[must_use]
+pub fn run(scene: &str, seed: u64) -> Option<RunReport> {
+    let mut rng = SimRng::new(seed);
+    let mut world = VolumeWorld::new(scenes::draw(scene, &mut rng)?, rng);
+    let healed_ms = world.script.faults.iter().map(|(at_ms, _)| *at_ms).max().unwrap_or(0) + 60_000;
+    while world.now_ms < healed_ms + SETTLE_MS && world.failure.is_none() {
+        world.now_ms += TICK_MS;
+        if world.now_ms.abs_diff(healed_ms) < TICK_MS {
+            world.heal();
+        }
+        world.tick();
+    }
+    invariants::volume_settled(&mut world);
+
+    let stats = RunStats { steps: world.now_ms / TICK_MS, ..RunStats::default() };
+    let hash = world
+        .trace
+        .iter()
+        .flat_map(|line| line.bytes())
+        .fold(0, |hash: u64, byte| hash.wrapping_mul(31) ^ u64::from(byte));
+    Some(RunReport {
+        hash,
+        failure: world.failure,
+        stats,
+        excused: 0,
+        accepted: world.writers.len(),
+        tail: world.trace,
+    })
+}
+
+impl VolumeWorld {
+    fn new(script: VolumeScript, rng: SimRng) -> Self {
+        let devices = (0..script.devices).map(|_| VolumeDevice::new(script.devices)).collect();
+        let (contents, writers, reported, reports, takeovers, unsent, backups, failure, trace) = Default::default();
+        let mut world = Self {
+            script,
+            now_ms: 0,
+            devices,
+            contents,
+            writers,
+            reported,
+            reports,
+            takeovers,
+            unsent,
+            backups,
+            rng,
+            failure,
+            trace,
+        };
+
+        let mut settings = VolumeSettings::default();
+        (settings.every_ms, settings.failover_ms) = (world.script.every_ms, world.script.failover_ms);
+        let here = world.situation(0);
+        world.devices[0].state.declare(settings, &here.me, &here);
+        world
+    }
+
+    /// Notes the first promise that is broken.
+    pub(crate) fn fail(&mut self, invariant: &'static str, text: String) {
+        self.failure.get_or_insert(InvariantFailure { invariant, text });
+    }
+
+    /// The devices that one can reach, and has not asked yet.
+    pub(crate) fn unasked_by(&self, device: usize) -> impl Iterator<Item = usize> {
+        let links = self.devices[device].links.iter().enumerate();
+        links.filter(|(_, link)| link.is_some_and(|(_, is_asked)| !is_asked)).map(|(other, _)| other)
+    }
+
+    fn note(&mut self, device: usize, text: impl std::fmt::Display) {
+        self.trace.push(format!("{:>8.1} d{device} {text}", self.now_ms as f64 / 1e3));
+    }
+
+    fn are_linked(&self, one: usize, other: usize) -> bool {
+        let [first, second] = [&self.devices[one], &self.devices[other]];
+        one != other && first.is_awake() && second.is_awake() && first.side == second.side
+    }
+
+    fn tick(&mut self) {
+        let is_due = |(at_ms, _): &&(u64, VolumeFault)| (self.now_ms - TICK_MS..self.now_ms).contains(at_ms);
+        for (_, fault) in Vec::from_iter(self.script.faults.iter().filter(is_due).copied()) {
+            self.inject(fault);
+        }
+
+        let count = self.devices.len();
+        for (one, other) in (0..count).flat_map(|one| (0..count).map(move |other| (one, other))) {
+            let is_linked = self.are_linked(one, other);
+            let (now_ms, link) = (self.now_ms, &mut self.devices[one].links[other]);
+            *link = is_linked.then(|| link.unwrap_or((now_ms, false)));
+            let is_unasked = link.is_some_and(|(_, is_asked)| !is_asked);
+            if is_linked && (is_unasked || self.unsent.contains(&(one, other))) && self.rng.chance(600_000) {
+                self.exchange(one, other);
+            }
+        }
+        for device in 0..count {
+            if self.devices[device].is_awake() {
+                self.act(device);
+                self.note_reports(device);
+            }
+        }
+    }
+
+    fn exchange(&mut self, one: usize, other: usize) {
+        for (from, to) in [(one, other), (other, one)] {
+            let ledger = self.devices[from].state.ledger.clone();
+            self.change(to, |state, here| state.merge(ledger, here));
+            self.devices[to].links[from].iter_mut().for_each(|(_, is_asked)| *is_asked = true);
+        }
+        self.unsent.remove(&(one, other));
+    }
+
+    fn note_reports(&mut self, device: usize) {
+        let ledger = &self.devices[device].state.ledger;
+        let kept: Rows = ledger.history().flat_map(|it| &self.contents[&it.root]).copied().collect();
+        for snapshot in ledger.set_aside().filter(|it| self.reports.insert(it.root)) {
+            self.reported.extend(self.contents[&snapshot.root].difference(&kept));
+        }
+    }
+
+    /// The blob of a directory with these rows.
+    fn root_of(&mut self, rows: Rows) -> BlobRef {
+        let known = self.contents.iter().find(|(_, content)| **content == rows).map(|(root, _)| *root);
+        let root = known.unwrap_or(BlobRef { hash: BlobHash(self.rng.bytes()), bytes: 1 });
+        self.contents.insert(root, rows);
+        root
+    }
+
+    fn inject(&mut self, fault: VolumeFault) {
+        let (VolumeFault::Off(at)
+        | VolumeFault::On(at)
+        | VolumeFault::Sleep(at)
+        | VolumeFault::Side(at, _)
+        | VolumeFault::Becomes(at, _)
+        | VolumeFault::FullDisk(at, _)
+        | VolumeFault::MoveTo(at)
+        | VolumeFault::Force(at)
+        | VolumeFault::BackUp(at)
+        | VolumeFault::Restore(at)) = fault;
+        self.note(at, format!("{fault:?}"));
+        let (now_ms, device) = (self.now_ms, &mut self.devices[at]);
+        match fault {
+            VolumeFault::Off(_) => device.stop(),
+            VolumeFault::Sleep(_) => device.sleep(),
+            VolumeFault::On(_) => device.awake_since = device.awake_since.or(Some(now_ms)),
+            VolumeFault::Side(_, side) => device.side = side,
+            VolumeFault::Becomes(_, condition) => device.condition = condition,
+            VolumeFault::FullDisk(_, is_full) => device.is_full = is_full,
+            VolumeFault::Force(_) => device.keeper.ask(VolumeWish::TakeOver),
+            VolumeFault::MoveTo(_) => {
+                let homes = self.devices.iter_mut().filter(|it| it.state.current().is_some());
+                homes.for_each(|home| home.keeper.ask(VolumeWish::MoveTo(device::id_of(at))));
+            }
+            VolumeFault::BackUp(_) => drop(self.backups.insert(at, (device.state.clone(), device.rows.clone()))),
+            VolumeFault::Restore(_) => {
+                device.stop();
+                let lost = device.rows.take().unwrap_or_default();
+                (device.state, device.rows) = self.backups[&at].clone();
+                device.blobs.clear();
+                let copies = self.devices.iter().flat_map(|it| &it.blobs).flat_map(|root| &self.contents[root]);
+                let copied: Rows = copies.copied().collect();
+                lost.difference(&copied).for_each(|row| self.writers[*row] = None);
+            }
+        }
+    }
+
+    /// Ends all faults; a device that is drained stays so.
+    fn heal(&mut self) {
+        for device in &mut self.devices {
+            device.awake_since = device.awake_since.or(Some(self.now_ms));
+            (device.side, device.is_full) = (0, false);
+            if device.condition != DeviceCondition::Draining {
+                device.condition = DeviceCondition::Working;
+            }
+        }
+    }
+}

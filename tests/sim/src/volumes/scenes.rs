@@ -1,0 +1,199 @@
+//! Draws the runs of a volume. Device 0 is its first home.
+
+use crate::rng::SimRng;
+use VolumeFault::{BackUp, Becomes, Force, FullDisk, MoveTo, Off, On, Restore, Side, Sleep};
+use rc_scheduler::volume::DeviceCondition;
+use std::ops::Range;
+
+const SECOND: u64 = 1_000;
+const FAILOVER: u64 = 40 * SECOND;
+
+/// Something that happens to a device.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum VolumeFault {
+    Off(usize),
+    Sleep(usize),
+    /// It boots or wakes.
+    On(usize),
+    Side(usize, usize),
+    Becomes(usize, DeviceCondition),
+    FullDisk(usize, bool),
+    MoveTo(usize),
+    Force(usize),
+    BackUp(usize),
+    Restore(usize),
+}
+
+/// A run.
+#[derive(Default)]
+pub(crate) struct VolumeScript {
+    pub(crate) devices: usize,
+    pub(crate) every_ms: u64,
+    pub(crate) failover_ms: Option<u64>,
+    /// The commands end by themselves, like the runs of a schedule.
+    pub(crate) has_tasks: bool,
+    /// Each with its time in milliseconds.
+    pub(crate) faults: Vec<(u64, VolumeFault)>,
+    /// The writes that must end up in the volume: those of these devices, from this time on.
+    pub(crate) stayed: (Range<usize>, u64),
+    /// The home is never lost while devices take over in ignorance of each other.
+    pub(crate) keeps_its_home: bool,
+}
+
+type DrawScene = fn(&mut VolumeScript, &mut SimRng);
+
+const SCENES: [(&str, DrawScene); 9] = [
+    ("volume-moves", moves),
+    ("volume-failover", failover),
+    ("volume-commuting-laptop", commuting_laptop),
+    ("volume-home-goes-away", home_goes_away),
+    ("volume-stale-device-boots-first", stale_device_boots_first),
+    ("volume-old-home-boots-first", old_home_boots_first),
+    ("volume-two-takeovers", two_takeovers),
+    ("volume-forced", forced),
+    ("volume-old-backup", old_backup),
+];
+
+/// The names of the scenes.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SCENES.into_iter().map(|(name, _)| name)
+}
+
+pub(super) fn draw(name: &str, rng: &mut SimRng) -> Option<VolumeScript> {
+    let mut script = VolumeScript {
+        devices: 2 + rng.index(4),
+        every_ms: rng.between(5, 20) * SECOND,
+        failover_ms: Some(FAILOVER),
+        has_tasks: rng.chance(300_000),
+        ..VolumeScript::default()
+    };
+    SCENES.into_iter().find(|(known, _)| *known == name)?.1(&mut script, rng);
+    Some(script)
+}
+
+impl VolumeScript {
+    fn at(&mut self, second: u64, faults: impl IntoIterator<Item = VolumeFault>) {
+        self.faults.extend(faults.into_iter().map(|fault| (second * SECOND, fault)));
+    }
+}
+
+/// Faults of every kind that overlap, and in the end one device is drained.
+fn failover(script: &mut VolumeScript, rng: &mut SimRng) {
+    for _ in 0..rng.between(4, 24) {
+        let (device, at) = (rng.index(script.devices), rng.between(5, 600));
+        let (fault, end) = match rng.index(8) {
+            0 | 1 => (Off(device), On(device)),
+            2 => (Sleep(device), On(device)),
+            3 => (Side(device, 1 + rng.index(2)), Side(device, 0)),
+            4 => {
+                let condition =
+                    rng.pick(&[DeviceCondition::Blocked, DeviceCondition::Draining, DeviceCondition::Leaving]);
+                (Becomes(device, condition), Becomes(device, DeviceCondition::Working))
+            }
+            5 => (FullDisk(device, true), FullDisk(device, false)),
+            _ => (MoveTo(device), MoveTo(rng.index(script.devices))),
+        };
+        script.at(at, [fault]);
+        script.at(at + rng.skewed(1, 200), [end]);
+    }
+    script.at(810, [Becomes(rng.index(script.devices), DeviceCondition::Draining)]);
+}
+
+/// The same without a failover.
+fn moves(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.failover_ms = None;
+    failover(script, rng);
+}
+
+/// The last device leaves three times, works elsewhere, and comes back. The home restarts meanwhile.
+fn commuting_laptop(script: &mut VolumeScript, rng: &mut SimRng) {
+    let laptop = script.devices - 1;
+    script.stayed = (0..laptop, 0);
+    for day in 0..3 {
+        let at = 100 + day * 400 + rng.between(0, 20);
+        script.at(at, [Side(laptop, 1)]);
+        if rng.chance(500_000) {
+            script.at(at + 60, [Off(0)]);
+            script.at(at + 65, [On(0)]);
+        }
+        if rng.chance(500_000) {
+            script.at(at + 200, [Sleep(laptop)]);
+        }
+        script.at(at + 250, [Side(laptop, 0), On(laptop)]);
+    }
+}
+
+/// The home is the laptop. It is cut off or asleep, and the others go on; one of them may be off at first.
+fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.devices = script.devices.max(3);
+    script.stayed = (1..script.devices, 0);
+    if script.devices == 3 && rng.chance(500_000) {
+        script.at(90, [Off(2)]);
+        script.at(250, [On(2)]);
+    }
+    script.at(100, [Side(0, 1)]);
+    if rng.chance(500_000) {
+        script.at(rng.between(100, 300), [Sleep(0)]);
+    }
+    script.at(400, [Side(0, 0), On(0)]);
+}
+
+/// A device has been off for long. After a power cut it boots first, and the others before its failover time is over.
+fn stale_device_boots_first(script: &mut VolumeScript, rng: &mut SimRng) {
+    let stale = script.devices - 1;
+    script.stayed = (0..script.devices, 0);
+    script.at(60, [Off(stale)]);
+    script.at(300, (0..stale).map(Off));
+    script.at(400, [On(stale)]);
+    for device in 0..stale {
+        script.at(400 + rng.between(1, FAILOVER / SECOND - 5), [On(device)]);
+    }
+}
+
+/// The home is off, and another device takes over. After a power cut, the old home boots first.
+fn old_home_boots_first(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.stayed = (1..script.devices, 0);
+    script.at(60, [Off(0)]);
+    script.at(300, (1..script.devices).map(Off));
+    script.at(400, [On(0)]);
+    script.at(400 + rng.between(1, 30), (1..script.devices).map(On));
+}
+
+/// Two devices get the home's last snapshots and are switched off. The others take over without those, and report them. The
+/// two then take over by themselves, from the reported snapshots.
+fn two_takeovers(script: &mut VolumeScript, rng: &mut SimRng) {
+    (script.devices, script.keeps_its_home, script.stayed) = (5, true, (3..5, 0));
+    script.at(20, [Off(1), Off(2)]);
+    script.at(100, [Side(3, 1), Side(4, 1), On(1), On(2)]);
+    script.at(130 + rng.between(0, 5), [Off(0), Off(1), Off(2)]);
+    script.at(200, [Side(0, 1), On(0)]);
+    script.at(260, [Off(0), On(1), On(2)]);
+    script.at(330, [MoveTo(1)]);
+    script.at(360, [MoveTo(2)]);
+    script.at(420, [Side(3, 0), Side(4, 0)]);
+}
+
+/// The home is cut off with other devices, and moves the volume among them. A user forces a takeover on the last device.
+fn forced(script: &mut VolumeScript, rng: &mut SimRng) {
+    let last = script.devices - 1;
+    script.failover_ms = script.failover_ms.filter(|_| rng.chance(500_000));
+    (script.has_tasks, script.stayed) = (false, (last..last + 1, 100 * SECOND));
+    script.at(50, [MoveTo(last)]);
+    script.at(70, [MoveTo(0)]);
+    script.at(100, [Side(last, 1)]);
+    script.at(110, [Force(last)]);
+    for second in [150, 180, 210] {
+        script.at(second, [MoveTo(rng.index(last))]);
+    }
+    script.at(300, [Side(last, 0)]);
+}
+
+/// The home's disk dies, and is restored from a backup.
+fn old_backup(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.failover_ms = script.failover_ms.filter(|_| rng.chance(500_000));
+    script.stayed = (0..script.devices, 0);
+    script.at(60, [BackUp(0)]);
+    script.at(200, [Restore(0)]);
+    script.at(205, [On(0)]);
+    script.at(300, script.failover_ms.is_none().then_some(Force(1)));
+}
