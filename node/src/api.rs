@@ -5,16 +5,20 @@ pub use rc_node_config::paths::TOKEN_FILE;
 pub use rc_node_engine::node::api::NodeApi;
 pub use rc_node_model::problem::{ApiProblem, ErrorCode};
 pub use rc_node_server::{
-    ApiService, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, serve_http, serve_https,
-    serve_socket, socket_service, tcp_service,
+    ApiFrontend, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, serve_http, serve_https,
+    serve_socket, socket_frontend, tcp_frontend,
 };
 
 // The names of earlier releases.
 pub use rc_node_model::problem::{ApiProblem as Problem, ErrorCode as Code};
 pub use rc_node_server::{
-    ApiService as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate,
-    socket_service as door_socket, tcp_service as door_http,
+    ApiFrontend as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate,
+    socket_frontend as door_socket, socket_frontend as socket_service, tcp_frontend as door_http,
+    tcp_frontend as tcp_service,
 };
+/// The earlier name of [`ApiFrontend`].
+#[deprecated(since = "0.3.0", note = "use `ApiFrontend`")]
+pub type ApiService<N> = ApiFrontend<N>;
 
 /// The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
 /// words and limits, but nothing about HTTP, sockets or terminals.

@@ -8,8 +8,8 @@ use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
 use rc_node_server::{
-    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, agent_service, serve_https, serve_socket,
-    serve_tunnels, socket_service, tcp_service,
+    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, agent_frontend, serve_https, serve_socket,
+    serve_tunnels, socket_frontend, tcp_frontend,
 };
 use rc_p2p::StartError;
 use std::io::Read;
@@ -94,12 +94,12 @@ impl NodeDaemon {
         let (app, stopped) = AppState::new(handle.clone());
         tokio::spawn(app.clone().record_series());
         let mut tunnels = JoinSet::new();
-        tunnels.spawn(serve_tunnels(handle.tunnels().clone(), agent_service(app.clone()), stopped.clone()));
+        tunnels.spawn(serve_tunnels(handle.tunnels().clone(), agent_frontend(app.clone()), stopped.clone()));
         let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: None, _tunnels: tunnels };
         // The socket comes last, so that a node that answers has started for good.
         let opened = async {
             daemon.open_http(settings, app.clone()).await?;
-            serve_socket(socket, socket_service(app), daemon.stopped.clone())
+            serve_socket(socket, socket_frontend(app), daemon.stopped.clone())
                 .await
                 .map_err(|error| socket_error(socket, error))
         };
@@ -126,7 +126,7 @@ impl NodeDaemon {
             files => Some(TlsCertificate::read(files).map_err(NodeLaunchError::Certificate)?),
         };
         let is_encrypted = certificate.is_some();
-        match serve_https(address, tcp_service(app.clone(), token), self.stopped.clone(), certificate).await {
+        match serve_https(address, tcp_frontend(app.clone(), token), self.stopped.clone(), certificate).await {
             Ok(server) => {
                 app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
                 self.http = Some(server);

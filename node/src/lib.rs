@@ -42,13 +42,16 @@ pub fn worker_main(kind: &str) -> ExitCode {
 pub mod blobs {
     pub use rc_node_base::network::{PeerNetwork, PeerStream};
     pub use rc_node_store::blobs::{
-        BlobError, BlobReader, BlobRow, BlobService, BlobStats, BodyBlobs, GROUP_BYTES, StoreLimits, StoreUsage,
+        BlobError, BlobReader, BlobRepository, BlobRow, BlobStats, BodyBlobs, GROUP_BYTES, StoreLimits, StoreUsage,
         copy_time,
     };
 
     // The names of earlier releases.
     pub use rc_node_base::network::{PeerNetwork as Network, PeerStream as Stream};
-    pub use rc_node_store::blobs::BlobService as Blobs;
+    pub use rc_node_store::blobs::BlobRepository as Blobs;
+    /// The earlier name of [`BlobRepository`].
+    #[deprecated(since = "0.3.0", note = "use `BlobRepository`")]
+    pub type BlobService = BlobRepository;
 }
 
 /// Measures this device: its hardware, load, battery and network, which peers use to place tasks.
@@ -159,11 +162,14 @@ pub mod identity {
 /// can follow it.
 pub mod live {
     pub use rc_node_model::log_event::{AttemptProgress, LogEvent};
-    pub use rc_node_runner::live::LiveService;
+    pub use rc_node_runner::live::LiveFeeds;
 
     // The names of earlier releases.
     pub use rc_node_model::log_event::AttemptProgress as LiveState;
-    pub use rc_node_runner::live::LiveService as Live;
+    pub use rc_node_runner::live::LiveFeeds as Live;
+    /// The earlier name of [`LiveFeeds`].
+    #[deprecated(since = "0.3.0", note = "use `LiveFeeds`")]
+    pub type LiveService = LiveFeeds;
 }
 
 /// This device's metrics for Prometheus: counted as things happen, formatted on request.

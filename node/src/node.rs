@@ -1,19 +1,25 @@
 //! Starts and stops a whole node in this process: identity, log, network, executor and scheduler.
 
 pub use rc_node_config::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources, TaskHooks};
-pub use rc_node_engine::node::{ClusterService, Node, NodeError};
+pub use rc_node_engine::node::{ClusterOperations, Node, NodeError};
 
 // The names of earlier releases.
 pub use crate::driver;
 pub use rc_node_config::{PolicySources as OwnerSays, TaskHooks as Hooks};
+/// The earlier name of [`ClusterOperations`].
+#[deprecated(since = "0.3.0", note = "use `ClusterOperations`")]
+pub type ClusterService<N> = ClusterOperations<N>;
 
 /// Invitations with words that people can say to each other: a device that knows them is given a ticket.
 pub mod invitations {
-    pub use rc_node_engine::node::invitations::InvitationService;
+    pub use rc_node_engine::node::invitations::InvitationIssuer;
     pub use rc_node_model::routes::InvitationReport;
 
     // The names of earlier releases.
-    pub use rc_node_engine::node::invitations::InvitationService as Invitations;
+    pub use rc_node_engine::node::invitations::InvitationIssuer as Invitations;
+    /// The earlier name of [`InvitationIssuer`].
+    #[deprecated(since = "0.3.0", note = "use `InvitationIssuer`")]
+    pub type InvitationService = InvitationIssuer;
 }
 
 /// Certified clusters: signs who belongs to the cluster, and tells the other devices.

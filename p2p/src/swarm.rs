@@ -60,7 +60,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let membership = Arc::new(membership.with_statements(config.statements.clone(), config.promised));
     let (asker, asks) = relay::channel();
     let (relay_transport, arrivals) = relay::transport::RelayTransport::new(asker.clone());
-    let relays = relay::service::RelayService::new(me, asker, arrivals);
+    let relays = relay::service::RelayServer::new(me, asker, arrivals);
     let paths = Arc::new(LocalPaths::default());
     let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
     for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {

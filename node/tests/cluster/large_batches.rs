@@ -15,13 +15,13 @@ const PADDING_BYTES: usize = 60_000;
 async fn an_embedded_node_submits_the_later_parts_of_a_batch() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(config(dir.path(), "own", &[])).await.unwrap();
-    let service = node.service();
+    let cluster = node.operations();
     let line = format!("{{\"task_type\": \"echo\", \"payload\": {{{}}}}}\n", " ".repeat(PADDING_BYTES));
     let mut lines = stream::iter([Ok(Bytes::from("{}\n".to_owned() + &line.repeat(TASKS)))]);
-    let accepted = service.submit_batch_lines(&mut lines, &SubmitOptions::default()).await.unwrap();
+    let accepted = cluster.submit_batch_lines(&mut lines, &SubmitOptions::default()).await.unwrap();
     assert!(accepted.task_ids.len() < TASKS, "the request submits only the first part");
     let completed = async || {
-        let batch = service.show_batch(&accepted.batch_id, BatchQuery::default()).await.unwrap();
+        let batch = cluster.show_batch(&accepted.batch_id, BatchQuery::default()).await.unwrap();
         if batch.completed as usize == TASKS { Ok(()) } else { Err(batch.by_status) }
     };
     eventually("all parts complete", completed).await;

@@ -15,16 +15,16 @@ fn request(when: &str) -> ScheduleRequest {
 async fn an_embedded_node_fires_a_schedule() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(config(dir.path(), "own", &[])).await.unwrap();
-    let service = node.service();
-    service.add_schedule(request("every 10s")).await.unwrap();
+    let cluster = node.operations();
+    cluster.add_schedule(request("every 10s")).await.unwrap();
     let fired = async || {
-        let runs = service.schedule_history("tick").await.unwrap();
+        let runs = cluster.schedule_history("tick").await.unwrap();
         runs.iter().find(|run| run.due_at.is_some()).and_then(|run| run.task_id.clone()).ok_or(runs)
     };
     let task = eventually("the schedule fires", fired).await;
     assert_eq!(result(&wait(&node.handle(), task.parse().unwrap()).await)["n"], 7);
-    service.remove_schedule("tick").await.unwrap();
-    assert_eq!(&*service.show_schedule("tick").await.unwrap_err().code, "schedule_not_found");
+    cluster.remove_schedule("tick").await.unwrap();
+    assert_eq!(&*cluster.show_schedule("tick").await.unwrap_err().code, "schedule_not_found");
     node.stop().await;
 }
 
@@ -34,10 +34,10 @@ async fn dropping_a_node_stops_it_with_or_without_a_schedule() {
     let start = async || Node::start(config(dir.path(), "own", &[])).await;
     drop(start().await.unwrap());
     let node = eventually("the first node frees its directory", &start).await;
-    node.service().add_schedule(request("@yearly")).await.unwrap();
+    node.operations().add_schedule(request("@yearly")).await.unwrap();
     drop(node);
     let node = eventually("the node with a schedule frees its directory", &start).await;
-    assert_eq!(node.service().list_schedules().await.unwrap().len(), 1);
+    assert_eq!(node.operations().list_schedules().await.unwrap().len(), 1);
     node.stop().await;
 }
 

@@ -2,7 +2,7 @@
 
 use crate::support::{config, result, stop, until, wait};
 use rc_node::node::Node;
-use rc_node_engine::service::{ClusterService, SubmitOptions};
+use rc_node_engine::service::{ClusterOperations, SubmitOptions};
 use rc_node_model::api::parse_tasks;
 use rc_scheduler::{Bytes, ErrorClass, NewTask, Status};
 use serde_json::json;
@@ -20,17 +20,17 @@ async fn with_approved_flow(dir: &Path) -> (Node, NewTask) {
     config.allow.extend(["command", "network_access"].map(str::to_owned));
     config.worker_program = Some(env!("CARGO_BIN_EXE_rc-node").into());
     let node = Node::start(config).await.unwrap();
-    let (handle, service) = (node.handle(), ClusterService::new(node.handle()));
+    let (handle, cluster) = (node.handle(), ClusterOperations::new(node.handle()));
     for name in ["KEY", "OTHER"] {
         let request = serde_json::from_value(json!({"value": "hunter2", "force": true})).unwrap();
-        service.set_secret(name, request).await.unwrap();
+        cluster.set_secret(name, request).await.unwrap();
     }
     let payload = json!({"argv": ["sh", "-c", "echo ${#KEY} $(cat)", "{{tasks.a.result.message}}"], "secrets": ["KEY"], "stdin": "in"});
     let flow = json!({"tasks": {
         "a": {"task_type": "echo", "payload": {"message": "mine"}},
         "b": {"task_type": "command", "payload": payload, "sandbox": {"max_file_size": 1000}},
     }});
-    let accepted = service.submit_flow(flow.to_string().into_bytes(), &SubmitOptions::default()).await.unwrap();
+    let accepted = cluster.submit_flow(flow.to_string().into_bytes(), &SubmitOptions::default()).await.unwrap();
     let report = wait(&handle, accepted.task_ids[1].parse().unwrap()).await;
     assert_eq!(result(&report)["stdout"], "7 in\n", "{report:#?}");
     let mut approved = NewTask::new(report.spec.unwrap(), report.payload);
@@ -42,12 +42,12 @@ async fn with_approved_flow(dir: &Path) -> (Node, NewTask) {
 async fn an_approval_fits_no_changed_task() {
     let dir = tempfile::tempdir().unwrap();
     let (node, approved) = with_approved_flow(dir.path()).await;
-    let (handle, service) = (node.handle(), ClusterService::new(node.handle()));
+    let (handle, cluster) = (node.handle(), ClusterOperations::new(node.handle()));
     let run = async |task: NewTask| wait(&handle, handle.submit(vec![task], None).await.unwrap().tasks[0]).await;
     assert_eq!(run(approved.clone()).await.status, Status::Completed, "the same task may be repeated");
 
     let echo = parse_tasks(br#"{"task_type": "echo", "payload": {"message": "theirs"}}"#).unwrap();
-    let theirs = service.submit_for_id(echo, &SubmitOptions::default()).await.unwrap();
+    let theirs = cluster.submit_for_id(echo, &SubmitOptions::default()).await.unwrap();
     let field = |json: &'static str| move |task: &mut NewTask| replace(&mut task.payload, "{", &format!("{{{json},"));
     let changes: [&dyn Fn(&mut NewTask); 13] = [
         &|task| replace(&mut task.payload, "${#KEY}", "$KEY"),
@@ -71,7 +71,7 @@ async fn an_approval_fits_no_changed_task() {
         assert_eq!(report.error.as_ref().map(|error| error.0), Some(ErrorClass::PermissionDenied), "{n}: {report:#?}");
         assert!(result(&report).is_null(), "{n}: it started");
     }
-    drop(service);
+    drop(cluster);
     stop(vec![node]).await;
 }
 

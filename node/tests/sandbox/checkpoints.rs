@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{TaskContext, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::SandboxTier;
-use rc_node_checkpoint::{CheckpointService, NoteShelf};
-use rc_node_store::blobs::{BlobService, StoreLimits};
+use rc_node_checkpoint::{CheckpointRepository, NoteShelf};
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
 use rc_scheduler::{DeviceId, TaskId};
 use serde_json::json;
 use std::sync::Arc;
@@ -32,8 +32,8 @@ async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &s
     let mut rig = SandboxRig::new(tier, CommandGrants::default()).await?;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let blobs =
-        BlobService::open(&dir.path().join("blobs"), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
-    let service = CheckpointService::new(
+        BlobRepository::open(&dir.path().join("blobs"), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
+    let service = CheckpointRepository::new(
         DeviceId::default(),
         NoteShelf::open(&dir.path().join("notes")),
         blobs,

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::cell::{SandboxRig, quick};
-use rc_node::blobs::{BlobService, PeerNetwork, PeerStream, StoreLimits};
+use rc_node::blobs::{BlobRepository, PeerNetwork, PeerStream, StoreLimits};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{TaskError, TaskHandler};
 use rc_node::sandbox::SandboxTier;
@@ -29,7 +29,7 @@ impl PeerNetwork for NoPeers {
 /// A sandbox with a store that has [`PROGRAM`].
 struct DataRig {
     cell: SandboxRig,
-    blobs: BlobService,
+    blobs: BlobRepository,
     blob: BlobRef,
     _dir: tempfile::TempDir,
 }
@@ -40,7 +40,7 @@ impl DataRig {
         for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
             let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
             let dir = tempfile::tempdir().expect("a temporary directory");
-            let blobs = BlobService::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
+            let blobs = BlobRepository::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
             let blob = blobs.put(PROGRAM.as_bytes(), None, u64::MAX).await.expect("room");
             all.push(Self { cell, blobs, blob, _dir: dir });
         }

@@ -4,7 +4,7 @@
 mod member;
 
 use member::peer;
-use rc_node::api::{AppState, NodeApi, SocketServer, serve_socket, socket_service};
+use rc_node::api::{AppState, NodeApi, SocketServer, serve_socket, socket_frontend};
 use rc_node::driver::{
     AcceptedTasks, AttemptReport, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation,
     TaskReport,
@@ -68,7 +68,7 @@ pub async fn serve() -> ServedFakeNode {
     let dir = tempfile::tempdir().expect("a directory");
     let (app, stopped) = AppState::new(fake.clone());
     let socket = dir.path().join("node.sock");
-    let server = serve_socket(&socket, socket_service(app.clone()), stopped.clone()).await.expect("a socket");
+    let server = serve_socket(&socket, socket_frontend(app.clone()), stopped.clone()).await.expect("a socket");
     ServedFakeNode { fake, app, dir, stopped, _server: server }
 }
 

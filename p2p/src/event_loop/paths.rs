@@ -203,7 +203,7 @@ impl EventLoop {
             let is_held = path.holds.as_ref().is_some_and(|holds| Arc::strong_count(holds) > 1);
             let is_replaced = self.links.is_connected(&path.peer) && !path.is_silent;
             if is_held && is_replaced && !self.membership.is_refused(&path.peer) {
-                // Opening a stream takes an answer of the peer. Its relay service drops one that carries no request.
+                // Opening a stream takes an answer of the peer. Its relay server drops one that carries no request.
                 let (sender, answer) = oneshot::channel();
                 self.relay_openings.wait(path.peer, id, sender);
                 self.swarm.behaviour_mut().relays.open(path.peer, id);

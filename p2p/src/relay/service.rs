@@ -66,14 +66,14 @@ impl Drop for CircuitPermit {
 
 /// Everything that serving a relay stream needs; cheap to clone.
 #[derive(Clone)]
-pub(crate) struct RelayService {
+pub(crate) struct RelayServer {
     me: PeerId,
     asker: RelayQuerySender,
     arrivals: mpsc::Sender<(Multiaddr, Stream)>,
     circuits: CircuitCounts,
 }
 
-impl RelayService {
+impl RelayServer {
     pub(crate) fn new(me: PeerId, asker: RelayQuerySender, arrivals: mpsc::Sender<(Multiaddr, Stream)>) -> Self {
         Self { me, asker, arrivals, circuits: CircuitCounts::default() }
     }

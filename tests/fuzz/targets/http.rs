@@ -4,7 +4,7 @@
 use super::Target;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Request, header};
-use rc_node::api::{AppState, NodeApi, socket_service};
+use rc_node::api::{AppState, NodeApi, socket_frontend};
 use rc_node::driver::{
     AcceptedTasks, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation, TaskReport,
 };
@@ -128,7 +128,7 @@ fn request(bytes: &[u8]) {
     }
     // An invalid request is refused before it reaches a route.
     let Ok(request) = built.body(Body::from(Bytes::copy_from_slice(body))) else { return };
-    let service = socket_service(AppState::new(EmptyNode).0);
+    let service = socket_frontend(AppState::new(EmptyNode).0);
     let answered = runtime.block_on(async {
         tokio::time::timeout(ANSWER_TIME_MAX, async {
             let answer = service.answer(request).await;

@@ -1,7 +1,7 @@
 //! Writes and removes the file that starts the service. Its second line names `install` as the author and holds a hash
 //! of the other lines, so that a file that somebody has written or changed is never replaced or removed by accident.
 
-use super::unit::ServiceUnit;
+use super::unit::AutostartUnit;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ const HASH_CHARS: usize = 16;
 
 /// The state of the service's file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServiceFileState {
+pub enum UnitFileState {
     /// No file.
     Nothing,
     /// The file as `install` wrote it.
@@ -25,22 +25,20 @@ pub enum ServiceFileState {
 }
 
 /// Looks at the file.
-pub fn find(path: &Path) -> io::Result<ServiceFileState> {
+pub fn find(path: &Path) -> io::Result<UnitFileState> {
     match fs::read(path) {
-        Ok(bytes) => {
-            Ok(String::from_utf8(bytes).ok().and_then(|text| read(&text)).unwrap_or(ServiceFileState::Changed))
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ServiceFileState::Nothing),
+        Ok(bytes) => Ok(String::from_utf8(bytes).ok().and_then(|text| read(&text)).unwrap_or(UnitFileState::Changed)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(UnitFileState::Nothing),
         Err(error) => Err(error),
     }
 }
 
-fn read(text: &str) -> Option<ServiceFileState> {
+fn read(text: &str) -> Option<UnitFileState> {
     let (first, rest) = text.split_once('\n')?;
     let (mark, rest) = rest.split_once('\n')?;
     let (hash, directories) = mark.split_once(MARK)?.1.split_once(')')?.0.split_once(", ")?;
     let directories = directories.split(' ').next()?.parse().ok()?;
-    (hash == hash_of(&format!("{first}\n{rest}"))).then_some(ServiceFileState::Own { directories })
+    (hash == hash_of(&format!("{first}\n{rest}"))).then_some(UnitFileState::Own { directories })
 }
 
 fn hash_of(text: &str) -> String {
@@ -48,7 +46,7 @@ fn hash_of(text: &str) -> String {
 }
 
 /// The unit's text with the line that marks it.
-fn marked(unit: &ServiceUnit, directories: usize) -> String {
+fn marked(unit: &AutostartUnit, directories: usize) -> String {
     let (first, rest) = unit.text.split_once('\n').unwrap_or((unit.text.as_str(), ""));
     let (open, close) = unit.comment;
     let hash = hash_of(&format!("{first}\n{rest}"));
@@ -56,10 +54,10 @@ fn marked(unit: &ServiceUnit, directories: usize) -> String {
 }
 
 /// Writes the file in place of what was found, and makes the directories that are missing.
-pub fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
+pub fn write(unit: &AutostartUnit, found: UnitFileState) -> io::Result<()> {
     let dir = unit.file.parent().unwrap_or(Path::new("/"));
     let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
-    let made_before = if let ServiceFileState::Own { directories } = found { directories } else { 0 };
+    let made_before = if let UnitFileState::Own { directories } = found { directories } else { 0 };
     fs::create_dir_all(dir)?;
     // This replaces a link, which may lead to somebody else's file.
     rc_node_base::durable::replace(&unit.file, marked(unit, missing + made_before).as_bytes(), |_file| {
@@ -74,9 +72,9 @@ pub fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
 }
 
 /// Removes the file, and the directories that were made for it unless they are in use.
-pub fn remove(path: &Path, found: ServiceFileState) -> io::Result<()> {
+pub fn remove(path: &Path, found: UnitFileState) -> io::Result<()> {
     fs::remove_file(path)?;
-    if let ServiceFileState::Own { directories } = found {
+    if let UnitFileState::Own { directories } = found {
         for dir in path.ancestors().skip(1).take(directories) {
             if fs::remove_dir(dir).is_err() {
                 break;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 /// The device and its user.
 #[derive(Debug, Clone)]
-pub struct ServiceHost {
+pub struct AutostartHost {
     /// The directory of the system's files; on Windows, that of its programs.
     pub root: PathBuf,
     /// The user's home directory.
@@ -23,7 +23,7 @@ pub struct ServiceHost {
     path: Vec<PathBuf>,
 }
 
-impl ServiceHost {
+impl AutostartHost {
     /// This device; `None` if the user has no home directory.
     pub fn new() -> Option<Self> {
         let text = |name| std::env::var(name).ok().filter(|text| !text.is_empty());

@@ -1,8 +1,8 @@
 //! Reads back from the file of a service how it starts the node.
 
-use super::unit::ServiceLaunch;
+use super::unit::UnitLaunch;
 
-impl ServiceLaunch {
+impl UnitLaunch {
     /// The program, arguments and user in the file of any service manager, as far as `install` has written them.
     pub fn read(text: &str) -> Self {
         let line = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));

@@ -1,14 +1,14 @@
 //! The service with launchd, on macOS: an agent that starts when the user logs in, or a daemon of the system.
 
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, words};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, words};
 use std::path::PathBuf;
 
 /// The directories of Homebrew, for both kinds of CPUs, and of MacPorts, after the four that launchd gives: an
 /// ordinary user owns Homebrew, and must not replace the system's programs for a node of root.
 const PATH: &str = "/usr/bin:/bin:/usr/sbin:/sbin:/opt/homebrew/bin:/opt/homebrew/sbin:/usr/local/bin:/opt/local/bin";
 
-pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
+pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> AutostartUnit {
     let dir = if system { host.root.join("Library/LaunchDaemons") } else { host.home.join("Library/LaunchAgents") };
     let file = dir.join(format!("{NAME}.plist"));
     let domain = if system { "system".to_owned() } else { format!("gui/{}", host.uid) };
@@ -16,7 +16,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
     // A daemon's user may not write to the data directory of the one who installs it.
     let log = system.then(|| PathBuf::from("/Library/Logs/rc-node.log"));
     let log_text = log.as_ref().map_or_else(|| start.log.clone(), |log| log.display().to_string());
-    ServiceUnit {
+    AutostartUnit {
         manager: "launchd",
         is_executable: false,
         comment: ("<!-- ", " -->"),
@@ -33,7 +33,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
         is_loaded: Some(words(&["launchctl", "print", &service])),
         forget: Vec::new(),
         is_running: Some(words(&["launchctl", "print", &service])),
-        log: ServiceLog::File(log),
+        log: UnitLog::File(log),
         needs: if system {
             BootPrerequisite::Nothing
         } else {
@@ -46,7 +46,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
     }
 }
 
-fn text(start: &ServiceLaunch, log: &str) -> String {
+fn text(start: &UnitLaunch, log: &str) -> String {
     let string = |text: &str| format!("<string>{}</string>", escaped(text));
     let key = |name: &str, value: &str| format!("  <key>{name}</key>\n  {value}\n");
     let command = std::iter::once(&start.program).chain(&start.args);

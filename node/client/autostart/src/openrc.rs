@@ -1,15 +1,15 @@
 //! The service with OpenRC, e.g. on Alpine and postmarketOS. It has services of the system only.
 
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, shell_line, words};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, shell_line, words};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
 
 const LOG: &str = "/var/log/rc-node.log";
 const RUNLEVEL: &str = "default";
 
-pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> ServiceUnit {
-    ServiceUnit {
+pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> AutostartUnit {
+    AutostartUnit {
         manager: "OpenRC",
         file: host.root.join("etc/init.d").join(NAME),
         is_executable: true,
@@ -22,14 +22,14 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         is_loaded: None,
         forget: Vec::new(),
         is_running: Some(words(&["rc-service", NAME, "status"])),
-        log: ServiceLog::File(Some(PathBuf::from(LOG))),
+        log: UnitLog::File(Some(PathBuf::from(LOG))),
         needs: BootPrerequisite::Nothing,
     }
 }
 
-fn text(start: &ServiceLaunch) -> String {
+fn text(start: &UnitLaunch) -> String {
     // OpenRC reads these values as shell text, so they are quoted twice.
-    let program = ServiceLaunch { program: start.program.clone(), ..ServiceLaunch::default() };
+    let program = UnitLaunch { program: start.program.clone(), ..UnitLaunch::default() };
     let arguments: Vec<_> = start.args.iter().map(|word| shell_word(word)).collect();
     let mut text = format!(
         "#!/sbin/openrc-run\n\

@@ -1,11 +1,11 @@
 //! The service with systemd: a unit file, for the system or for the user's own manager.
 
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, ServiceLaunch, ServiceLog, ServiceUnit, may, must, words};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, UnitLaunch, UnitLog, may, must, words};
 
 const FILE: &str = "rc-node.service";
 
-pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
+pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> AutostartUnit {
     let dir = if system { host.root.join("etc/systemd/system") } else { host.home.join(".config/systemd/user") };
     let call = |words: &[&'static str]| {
         let user = (!system).then_some("--user");
@@ -14,7 +14,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
     let journal = if system { ["journalctl", "--unit", FILE] } else { ["journalctl", "--user-unit", FILE] };
     let uid = host.uid.to_string();
     let linger = words(&["loginctl", "show-user", "--property=Linger", "--value", &uid]);
-    ServiceUnit {
+    AutostartUnit {
         manager: "systemd",
         file: dir.join(FILE),
         is_executable: false,
@@ -32,7 +32,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
         is_loaded: None,
         forget: vec![may(&call(&["daemon-reload"]))],
         is_running: Some(words(&call(&["is-active", "--quiet", FILE]))),
-        log: ServiceLog::Command(words(&journal)),
+        log: UnitLog::Command(words(&journal)),
         needs: if system {
             BootPrerequisite::Nothing
         } else {
@@ -44,7 +44,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
     }
 }
 
-fn text(system: bool, start: &ServiceLaunch) -> String {
+fn text(system: bool, start: &UnitLaunch) -> String {
     let mut text = String::from("[Unit]\nDescription=Node of an rc-node cluster\n");
     if system {
         text.push_str("Wants=network-online.target\nAfter=network-online.target\n");

@@ -1,21 +1,21 @@
 //! The service on Windows: a task of the Task Scheduler, which runs as the user and needs no password. With an
 //! administrator's rights it starts at boot, otherwise when the user logs in.
 
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must};
 
 /// The first argument of the program that the task starts. The log, the directory of the user's settings, and the
 /// arguments of the node follow it.
 pub(super) const SUPERVISE: &str = "__service";
 
-pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
+pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> AutostartUnit {
     // A restart registers the file again, so only administrators may change that of the system.
     let dir = if system { host.root.join(NAME) } else { host.home.join("AppData/Local").join(NAME) };
     let file: std::path::PathBuf = dir.join("service.xml").components().collect();
     let name = if system { NAME.to_owned() } else { format!("{NAME}-{}", host.sid) };
     let (rule, program) = (format!("name={NAME}-service"), format!("program={}", start.program));
     let firewall = |words: &[&str]| may(&[&["netsh", "advfirewall", "firewall"], words].concat());
-    let mut unit = ServiceUnit {
+    let mut unit = AutostartUnit {
         manager: "Task Scheduler",
         is_executable: false,
         comment: ("<!-- ", " -->"),
@@ -31,7 +31,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
         is_loaded: None,
         forget: vec![may(&["schtasks", "/Delete", "/F", "/TN", &name])],
         is_running: None,
-        log: ServiceLog::File(None),
+        log: UnitLog::File(None),
         needs: BootPrerequisite::Always(
             "it starts when you log in; to start it at boot, run `rc-node service remove`, then install it in a terminal \
              that runs as administrator",
@@ -51,7 +51,7 @@ pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> S
 }
 
 /// By default a task runs with a low priority, only on mains power, and for three days.
-fn text(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> String {
+fn text(host: &AutostartHost, system: bool, start: &UnitLaunch) -> String {
     let user = format!("<UserId>{}</UserId>", host.sid);
     let (trigger, logon) = match system {
         true => ("<BootTrigger><Enabled>true</Enabled></BootTrigger>".to_owned(), "S4U"),
@@ -128,12 +128,12 @@ mod tests {
     #[test]
     fn the_task_starts_at_boot_or_at_login_and_is_read_back() {
         let args = ["run", r"--data-dir=C:\Zoë & <co>\", r#"--name=a\"b" \\"#, "", "&#65;"].map(String::from).to_vec();
-        let start = ServiceLaunch { program: r"C:\Zoë\rc-node.exe".to_owned(), args, ..ServiceLaunch::default() };
-        let host = ServiceHost::below("root".as_ref(), 0, Vec::new());
+        let start = UnitLaunch { program: r"C:\Zoë\rc-node.exe".to_owned(), args, ..UnitLaunch::default() };
+        let host = AutostartHost::below("root".as_ref(), 0, Vec::new());
         for (system, trigger) in [(true, "<BootTrigger>"), (false, "<LogonTrigger>")] {
             let unit = unit(&host, system, &start);
             assert!(unit.text.is_ascii() && unit.text.contains(trigger), "{}", unit.text);
-            assert_eq!(ServiceLaunch::read(&unit.text), start);
+            assert_eq!(UnitLaunch::read(&unit.text), start);
             assert_eq!(unit.file.starts_with(&host.home), !system);
             assert_eq!(unit.start.iter().any(|command| command.words[0] == "netsh"), system);
         }

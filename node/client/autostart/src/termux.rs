@@ -1,17 +1,17 @@
 //! The service on a phone: a script that the app Termux:Boot runs after the phone has started.
 
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, shell_line};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, shell_line};
 use rc_scheduler::shell_word;
 
-pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> ServiceUnit {
+pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> AutostartUnit {
     let file = host.home.join(".termux/boot").join(NAME);
     // Holds the pid of the script that is in charge. Termux:Boot would run a file in its own directory.
     let claim = host.home.join(".termux/rc-node.pid").display().to_string();
     let shell = host.program("sh").map_or_else(|| "/system/bin/sh".to_owned(), |shell| shell.display().to_string());
     // Runs without the terminal, as at boot.
     let start_now = "nohup \"$0\" >/dev/null 2>&1 </dev/null &";
-    ServiceUnit {
+    AutostartUnit {
         manager: "Termux:Boot",
         is_executable: true,
         comment: ("# ", ""),
@@ -25,7 +25,7 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
         is_loaded: None,
         forget: vec![may(&["termux-wake-unlock"])],
         is_running: None,
-        log: ServiceLog::File(None),
+        log: UnitLog::File(None),
         needs: BootPrerequisite::Always(
             "it starts at boot once the app Termux:Boot is installed and has been opened; \
              see `rc-node help phone` for battery settings",
@@ -34,7 +34,7 @@ pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> 
     }
 }
 
-fn text(shell: &str, claim: &str, start: &ServiceLaunch) -> String {
+fn text(shell: &str, claim: &str, start: &UnitLaunch) -> String {
     format!(
         r#"#!{shell}
 claim={claim}

@@ -1,6 +1,6 @@
-use super::file::{self, ServiceFileState};
-use super::host::ServiceHost;
-use super::unit::{BootPrerequisite, ServiceLaunch, ServiceUnit};
+use super::file::{self, UnitFileState};
+use super::host::AutostartHost;
+use super::unit::{AutostartUnit, BootPrerequisite, UnitLaunch};
 use super::{launchd, openrc, systemd, termux};
 use rc_scheduler::shell_word;
 use std::fs;
@@ -12,14 +12,14 @@ const AWKWARD: [&str; 5] =
     ["--name=50 % of $HOME's", "--tag=a\"b\\c", "--tag=<&>", "--policy=windows=22:00-07:00; *", ""];
 
 /// A directory with a program that prints its arguments, one a line, in brackets.
-fn program() -> (tempfile::TempDir, ServiceLaunch) {
+fn program() -> (tempfile::TempDir, UnitLaunch) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("my tools/rc-node");
     fs::create_dir(file.parent().expect("a directory")).expect("room");
     script(&file, "printf '[%s]\\n' \"$@\"");
     let args = ["run"].iter().chain(&AWKWARD).map(ToString::to_string).collect();
     let log = dir.path().join("the log").display().to_string();
-    let start = ServiceLaunch { program: file.display().to_string(), args, log, ..ServiceLaunch::default() };
+    let start = UnitLaunch { program: file.display().to_string(), args, log, ..UnitLaunch::default() };
     (dir, start)
 }
 
@@ -27,8 +27,8 @@ fn script(file: &Path, text: &str) {
     rc_rig::executable::write(file, &format!("#!/bin/sh\n{text}\n"));
 }
 
-fn host(dir: &Path) -> ServiceHost {
-    ServiceHost::below(dir, 1000, vec![PathBuf::from("/bin"), PathBuf::from("/usr/bin")])
+fn host(dir: &Path) -> AutostartHost {
+    AutostartHost::below(dir, 1000, vec![PathBuf::from("/bin"), PathBuf::from("/usr/bin")])
 }
 
 fn expected() -> String {
@@ -46,7 +46,7 @@ fn shell(text: &str, path: &Path) -> String {
 #[test]
 fn systemd_gets_a_unit_that_it_understands() {
     let (dir, start) = program();
-    let system = ServiceLaunch { home: Some("/a \"home\"".to_owned()), ..start.clone() };
+    let system = UnitLaunch { home: Some("/a \"home\"".to_owned()), ..start.clone() };
     let unit = systemd::unit(&host(dir.path()), true, &system);
     assert_eq!(unit.file, dir.path().join("etc/systemd/system/rc-node.service"));
     let expected = format!(
@@ -69,8 +69,7 @@ WantedBy=multi-user.target
         start.program
     );
     assert_eq!(unit.text, expected);
-    let by_sudo =
-        systemd::unit(&host(dir.path()), true, &ServiceLaunch { user: Some("ana".to_owned()), ..start.clone() });
+    let by_sudo = systemd::unit(&host(dir.path()), true, &UnitLaunch { user: Some("ana".to_owned()), ..start.clone() });
     assert!(by_sudo.text.contains("\nUser=ana\n") && !by_sudo.text.contains("Environment"), "{}", by_sudo.text);
 
     let user = systemd::unit(&host(dir.path()), false, &start);
@@ -80,7 +79,7 @@ WantedBy=multi-user.target
     assert!(matches!(user.needs, BootPrerequisite::Unless(..)) && unit.needs == BootPrerequisite::Nothing);
     rc_rig::needs!(Program("systemd-analyze"));
     for unit in [unit, user] {
-        file::write(&unit, ServiceFileState::Nothing).expect("room");
+        file::write(&unit, UnitFileState::Nothing).expect("room");
         let said =
             Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&unit.file).output().expect("it starts");
         let said = String::from_utf8_lossy(&said.stderr).into_owned();
@@ -102,22 +101,19 @@ fn the_node_runs_as_the_user_who_owns_its_directory() {
 
 #[test]
 fn packages_bring_the_units_that_install_writes() {
-    let start = ServiceLaunch {
-        program: "/usr/bin/rc-node".to_owned(),
-        args: vec!["run".to_owned()],
-        ..ServiceLaunch::default()
-    };
+    let start =
+        UnitLaunch { program: "/usr/bin/rc-node".to_owned(), args: vec!["run".to_owned()], ..UnitLaunch::default() };
     let host = host(Path::new("/"));
     let user = systemd::unit(&host, false, &start);
     assert_eq!(user.text, include_str!("../../../packaging/systemd/rc-node.service"));
-    let system = systemd::unit(&host, true, &ServiceLaunch { user: Some("%i".to_owned()), ..start });
+    let system = systemd::unit(&host, true, &UnitLaunch { user: Some("%i".to_owned()), ..start });
     assert_eq!(system.text, include_str!("../../../packaging/systemd/rc-node@.service"));
 }
 
 #[test]
 fn launchd_gets_a_property_list() {
     let (dir, start) = program();
-    let start = ServiceLaunch { program: "/opt/my tools/rc-node".to_owned(), log: "/a & b.log".to_owned(), ..start };
+    let start = UnitLaunch { program: "/opt/my tools/rc-node".to_owned(), log: "/a & b.log".to_owned(), ..start };
     let agent = launchd::unit(&host(dir.path()), false, &start);
     assert_eq!(agent.file, dir.path().join("home/Library/LaunchAgents/rc-node.plist"));
     let expected = r#"<?xml version="1.0" encoding="UTF-8"?>
@@ -156,7 +152,7 @@ fn launchd_gets_a_property_list() {
     assert_eq!(agent.text, expected);
     assert_eq!(agent.start[1].words[..3], ["launchctl", "bootstrap", "gui/1000"]);
     let (user, home) = (Some("ana".to_owned()), Some("/var/root".to_owned()));
-    let daemon = launchd::unit(&host(dir.path()), true, &ServiceLaunch { user, home, ..start });
+    let daemon = launchd::unit(&host(dir.path()), true, &UnitLaunch { user, home, ..start });
     assert_eq!(daemon.file, dir.path().join("Library/LaunchDaemons/rc-node.plist"));
     assert!(daemon.text.contains("<key>UserName</key>\n  <string>ana</string>"), "{}", daemon.text);
     assert!(daemon.text.contains("<dict><key>HOME</key><string>/var/root</string><key>PATH"), "{}", daemon.text);
@@ -168,7 +164,7 @@ fn a_phone_gets_a_script_that_starts_the_node_again() {
     let (dir, start) = program();
     let unit = termux::unit(&host(dir.path()), false, &start);
     assert_eq!(unit.file, dir.path().join("home/.termux/boot/rc-node"));
-    file::write(&unit, ServiceFileState::Nothing).expect("room");
+    file::write(&unit, UnitFileState::Nothing).expect("room");
     for program in ["termux-wake-lock", "termux-wake-unlock"] {
         script(&dir.path().join(program), &format!("echo {program} >> \"$0.calls\""));
     }
@@ -206,10 +202,10 @@ fn a_phone_gets_a_script_that_starts_the_node_again() {
 #[test]
 fn openrc_gets_a_script_whose_values_it_reads_twice() {
     let (dir, start) = program();
-    let start = ServiceLaunch { home: Some("/my home".to_owned()), user: Some("ana".to_owned()), ..start };
+    let start = UnitLaunch { home: Some("/my home".to_owned()), user: Some("ana".to_owned()), ..start };
     let unit = openrc::unit(&host(dir.path()), true, &start);
     assert_eq!(unit.file, dir.path().join("etc/init.d/rc-node"));
-    file::write(&unit, ServiceFileState::Nothing).expect("room");
+    file::write(&unit, UnitFileState::Nothing).expect("room");
     // As OpenRC's own script starts the program.
     let read = format!(". {}; eval \"$command\" $command_args", shell_word(&unit.file.display().to_string()));
     assert_eq!(shell(&read, dir.path()), expected());
@@ -223,10 +219,10 @@ fn openrc_gets_a_script_whose_values_it_reads_twice() {
 #[test]
 fn every_file_tells_how_it_starts_the_node() {
     let (dir, start) = program();
-    let start = ServiceLaunch { user: Some("ana".to_owned()), ..start };
+    let start = UnitLaunch { user: Some("ana".to_owned()), ..start };
     for make in [systemd::unit, launchd::unit, termux::unit, openrc::unit] {
         let unit = make(&host(dir.path()), true, &start);
-        let read = ServiceLaunch::read(&unit.text);
+        let read = UnitLaunch::read(&unit.text);
         assert_eq!((&read.program, &read.args), (&start.program, &start.args), "{}", unit.manager);
         assert_eq!(read.user.as_deref(), (unit.manager != "Termux:Boot").then_some("ana"));
         assert_eq!(read.option("--name"), Some("50 % of $HOME's"));
@@ -252,26 +248,26 @@ fn tree(dir: &Path) -> Vec<(PathBuf, Option<String>)> {
 #[test]
 fn the_file_is_known_until_somebody_changes_it_and_leaves_no_trace() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (host, start) = (host(dir.path()), ServiceLaunch::default());
+    let (host, start) = (host(dir.path()), UnitLaunch::default());
     fs::create_dir_all(dir.path().join("home/.config")).expect("room");
     fs::create_dir_all(dir.path().join("etc/init.d")).expect("room");
     let before = tree(dir.path());
-    let units: [ServiceUnit; 4] =
+    let units: [AutostartUnit; 4] =
         [systemd::unit, launchd::unit, termux::unit, openrc::unit].map(|make| make(&host, false, &start));
     for unit in &units {
         let find = || file::find(&unit.file).expect("it can be read");
-        assert_eq!(find(), ServiceFileState::Nothing);
-        file::write(unit, ServiceFileState::Nothing).expect("room");
+        assert_eq!(find(), UnitFileState::Nothing);
+        file::write(unit, UnitFileState::Nothing).expect("room");
         let own = find();
-        assert!(matches!(own, ServiceFileState::Own { .. }), "{}", unit.manager);
+        assert!(matches!(own, UnitFileState::Own { .. }), "{}", unit.manager);
         // Installing again keeps count of the directories.
         file::write(unit, own).expect("room");
         assert_eq!(find(), own);
         let text = fs::read_to_string(&unit.file).expect("text");
         fs::write(&unit.file, format!("{text} ")).expect("room");
-        assert_eq!(find(), ServiceFileState::Changed, "{}", unit.manager);
+        assert_eq!(find(), UnitFileState::Changed, "{}", unit.manager);
         fs::write(&unit.file, &unit.text).expect("room");
-        assert_eq!(find(), ServiceFileState::Changed, "{}: without the line that says whose it is", unit.manager);
+        assert_eq!(find(), UnitFileState::Changed, "{}: without the line that says whose it is", unit.manager);
         fs::write(&unit.file, text).expect("room");
         file::remove(&unit.file, own).expect("it is ours");
         assert_eq!(tree(dir.path()), before, "{}", unit.manager);

@@ -1,7 +1,7 @@
 //! A service as data: its file, the commands that start and stop it, and where its log is. Each service manager has a
 //! module that makes one; nothing here reads or runs anything.
 
-use super::host::ServiceHost;
+use super::host::AutostartHost;
 use super::{launchd, openrc, systemd, task_scheduler, termux};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ pub const NAME: &str = "rc-node";
 
 /// How the service starts the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServiceLaunch {
+pub struct UnitLaunch {
     /// The program's path.
     pub program: String,
     /// Its arguments.
@@ -35,7 +35,7 @@ pub struct ManagerCommand {
 
 /// Where the node's output goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ServiceLog {
+pub enum UnitLog {
     /// A command prints it. It takes the options `-n` and `-f`.
     Command(Vec<String>),
     /// To this file; `None` is the service's own in the data directory.
@@ -55,7 +55,7 @@ pub enum BootPrerequisite {
 
 /// The service with one service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServiceUnit {
+pub struct AutostartUnit {
     /// The service manager's name.
     pub manager: &'static str,
     /// The only file that `install` writes.
@@ -81,13 +81,13 @@ pub struct ServiceUnit {
     /// Succeeds while the service runs; `None` if only the node can tell.
     pub is_running: Option<Vec<String>>,
     /// Where the output goes.
-    pub log: ServiceLog,
+    pub log: UnitLog,
     /// The step that is left to the owner.
     pub needs: BootPrerequisite,
 }
 
 /// Makes the service of one service manager, for the system or for the user.
-type UnitFactory = fn(&ServiceHost, system: bool, &ServiceLaunch) -> ServiceUnit;
+type UnitFactory = fn(&AutostartHost, system: bool, &UnitLaunch) -> AutostartUnit;
 
 /// Service managers, each with a program that only its systems have. Termux comes first, because it can also have
 /// programs of the others.
@@ -99,7 +99,7 @@ const MANAGERS: [(&str, UnitFactory); 4] = [
 ];
 
 /// The service on this device; `None` without a known service manager.
-pub fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> Option<ServiceUnit> {
+pub fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Option<AutostartUnit> {
     // Not by its program, which Linux under WSL finds, too.
     if cfg!(windows) {
         return Some(task_scheduler::unit(host, system, start));
@@ -124,7 +124,7 @@ pub(super) fn may(command: &[&str]) -> ManagerCommand {
 }
 
 /// A command line as a shell reads it back.
-pub(super) fn shell_line(start: &ServiceLaunch) -> String {
+pub(super) fn shell_line(start: &UnitLaunch) -> String {
     let words = std::iter::once(&start.program).chain(&start.args);
     words.map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")
 }

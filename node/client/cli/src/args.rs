@@ -27,7 +27,7 @@ pub(super) use map::{EachFileFlags, MapArgs, WatchArgs};
 pub(super) use mcp::McpArgs;
 pub(super) use owner::{ChangeArgs, DeviceArgs, PeersVerb, PolicyArgs, PolicyVerb};
 pub(super) use schedule::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb};
-pub(super) use service::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
+pub(super) use service::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
     AttachArgs, CancelArgs, ExecArgs, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb,

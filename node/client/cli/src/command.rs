@@ -63,9 +63,9 @@ pub(crate) use exec::hints;
 #[cfg(feature = "mcp")]
 use super::args::McpArgs;
 use super::args::{
-    AttachArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs, GlobalFlags,
-    IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs, PsArgs,
-    ResultArgs, RmArgs, SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
+    AttachArgs, AutostartArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs,
+    GlobalFlags, IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs,
+    PsArgs, ResultArgs, RmArgs, SchedArgs, ScheduleArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
     WatchArgs,
 };
 use super::error::CliError;
@@ -152,7 +152,7 @@ pub(super) enum CliVerb {
     /// Take this device out of its cluster, after its tasks have ended or moved to other devices
     Leave(LeaveArgs),
     /// Start a node at every boot or login, and keep it running without a terminal
-    Service(ServiceArgs),
+    Service(AutostartArgs),
     /// Read and change the settings in the configuration file
     Config(config::ConfigArgs),
     /// Open the cluster's web page in the browser

@@ -21,7 +21,7 @@ use rc_node_device::policy::PolicyHandle;
 use rc_node_model::data_entry::url_setting;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_runner::download::UrlOpener;
-use rc_node_store::blobs::{BlobError, BlobService};
+use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::DeviceId;
 use std::collections::HashMap;
 use std::io;
@@ -58,7 +58,7 @@ pub(crate) struct DownloadPermit {
 
 struct DownloadsInner {
     me: DeviceId,
-    blobs: BlobService,
+    blobs: BlobRepository,
     network: Arc<dyn PeerNetwork>,
     policy: PolicyHandle,
     permit: Option<DownloadPermit>,
@@ -69,11 +69,11 @@ struct DownloadsInner {
 
 /// The downloads of a node; cheap to clone.
 #[derive(Clone)]
-pub(crate) struct DownloadService(Arc<DownloadsInner>);
+pub(crate) struct UrlDownloader(Arc<DownloadsInner>);
 
-impl std::fmt::Debug for DownloadService {
+impl std::fmt::Debug for UrlDownloader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("DownloadService")
+        f.write_str("UrlDownloader")
     }
 }
 
@@ -81,11 +81,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl DownloadService {
+impl UrlDownloader {
     /// Reads the list of earlier downloads from `file`. Blocks for a moment.
     pub(crate) fn open(
         (me, network): (DeviceId, Arc<dyn PeerNetwork>),
-        (blobs, file): (BlobService, PathBuf),
+        (blobs, file): (BlobRepository, PathBuf),
         policy: PolicyHandle,
         permit: Option<DownloadPermit>,
     ) -> Self {

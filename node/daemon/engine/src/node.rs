@@ -21,7 +21,7 @@ pub(crate) mod subsystems;
 mod types;
 
 use crate::driver::NodeHandle;
-pub use crate::service::ClusterService;
+pub use crate::service::ClusterOperations;
 pub use allowed::check_allowed;
 pub use error::NodeError;
 use rc_node_base::boxed;
@@ -69,10 +69,17 @@ impl Node {
         self.handle.clone()
     }
 
-    /// Manages the cluster's schedules. Like a handle, the service keeps the node running.
+    /// The operations of the API, such as those on schedules. Like a handle, the result keeps the node running.
     #[must_use]
-    pub fn service(&self) -> ClusterService<NodeHandle> {
-        ClusterService::new(self.handle())
+    pub fn operations(&self) -> ClusterOperations<NodeHandle> {
+        ClusterOperations::new(self.handle())
+    }
+
+    /// The earlier name of [`Self::operations`].
+    #[deprecated(since = "0.3.0", note = "use `operations`")]
+    #[must_use]
+    pub fn service(&self) -> ClusterOperations<NodeHandle> {
+        self.operations()
     }
 
     /// The id of this device.

@@ -18,20 +18,20 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The notifier of a node, with the place of its state.
 #[derive(Clone)]
-pub(crate) struct NotifyService {
+pub(crate) struct NodeNotifier {
     pub(crate) notifier: Notifier,
     file: Arc<(PathBuf, DeviceIdentity)>,
     /// The owner lets this device send to the targets of the cluster.
     takes_part: bool,
 }
 
-impl std::fmt::Debug for NotifyService {
+impl std::fmt::Debug for NodeNotifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("NotifyService")
+        f.write_str("NodeNotifier")
     }
 }
 
-impl NotifyService {
+impl NodeNotifier {
     /// Reads the state of the last run. If that is damaged, the other devices replace it.
     pub(crate) fn open(config: &NodeConfig, identity: DeviceIdentity, network: Arc<dyn PeerNetwork>) -> Self {
         let path = config.data_dir.join(NOTIFICATIONS_FILE);
@@ -68,7 +68,7 @@ impl NotifyHost for NodeHandle {
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), String> {
-        let file = Arc::clone(&self.notify_service().file);
+        let file = Arc::clone(&self.node_notifier().file);
         let write = move || {
             let sealed = SealedValue::seal(&state, SEAL_CONTEXT, &[file.1.key()]).map_err(io::Error::other)?;
             write_private(&file.0, &serde_json::to_vec(&sealed)?)
@@ -82,9 +82,9 @@ impl NotifyHost for NodeHandle {
     }
 
     fn trusts(&self, device: DeviceId) -> bool {
-        let (service, registrar) = (self.notify_service(), self.registrar());
+        let (own, registrar) = (self.node_notifier(), self.registrar());
         let role = || registrar.roles().get(&device).and_then(|(role, _)| *role);
-        (service.takes_part || device != service.notifier.device())
+        (own.takes_part || device != own.notifier.device())
             && (!registrar.is_certified() || matches!(role(), Some(MembershipRole::Member | MembershipRole::Worker)))
     }
 

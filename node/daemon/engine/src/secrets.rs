@@ -8,7 +8,7 @@ mod check;
 pub(crate) use check::ApprovalError;
 
 use crate::driver::NodeHandle;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::software::peers::trust;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
@@ -53,10 +53,10 @@ pub(crate) enum SecretCall {
 }
 
 /// The state of a node's work on secrets.
-pub(crate) struct SecretService {
+pub(crate) struct SecretDistributor {
     pub(crate) vault: Arc<SecretVault>,
     network: Arc<dyn PeerNetwork>,
-    /// The driver starts after the services, and must not keep itself alive through them.
+    /// The driver starts after the subsystems, and must not keep itself alive through them.
     node: watch::Sender<Weak<NodeHandle>>,
     /// The catalog may have changed since the last look.
     is_stale: AtomicBool,
@@ -76,13 +76,13 @@ pub(crate) struct KnownSecrets {
     pub(crate) entries: Vec<CatalogEntry<SecretKind>>,
 }
 
-impl std::fmt::Debug for SecretService {
+impl std::fmt::Debug for SecretDistributor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SecretService")
+        f.write_str("SecretDistributor")
     }
 }
 
-impl SecretService {
+impl SecretDistributor {
     pub(crate) fn new(vault: Arc<SecretVault>, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
         let (node, (has_rivals, wake, looking, changing)) = (watch::Sender::new(Weak::new()), Default::default());
         Arc::new(Self { vault, network, node, is_stale: AtomicBool::new(true), has_rivals, wake, looking, changing })
@@ -122,7 +122,7 @@ pub(crate) fn guests(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
 
 /// Reads the catalog, and accepts the new versions that concern this device.
 pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> {
-    let (secrets, service) = (node.secrets(), ClusterService::new(node.detached()));
+    let (secrets, cluster) = (node.secrets(), ClusterOperations::new(node.detached()));
     let _looking = secrets.looking.lock().await;
     secrets.is_stale.store(false, Ordering::Relaxed);
     let listed = node.open_of(SECRET_KEPT_AS.to_owned()).await;
@@ -141,7 +141,7 @@ pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> 
         while let Some(head) = secrets.vault.newest(&name, versions.iter().map(|entry| &entry.metadata)) {
             let mut is_adopted = false;
             for entry in versions.iter().filter(|entry| entry.metadata == head && secrets.vault.wants(&head)) {
-                match service.catalog().payload(entry).await {
+                match cluster.catalog().payload(entry).await {
                     Ok(content) => is_adopted |= adopt(node, SecretVersion { head: head.clone(), content }).await?,
                     Err(_) => is_complete = false,
                 }
@@ -200,12 +200,12 @@ pub(crate) async fn run(node: NodeHandle) {
 
 /// Keeps the changes of devices from the versions that have lost to another one.
 async fn merge_rivals(node: &NodeHandle) -> Result<(), ApiProblem> {
-    let (known, service, is_guest) = (look(node).await?, ClusterService::new(node.detached()), guests(node));
+    let (known, cluster, is_guest) = (look(node).await?, ClusterOperations::new(node.detached()), guests(node));
     for entry in &known.entries {
         let (head, held) = (&entry.metadata, node.secrets().vault.head(&entry.metadata.name));
         if held.is_some_and(|held| held != *head) && !is_guest(head.author.id()) {
-            let content = service.catalog().payload(entry).await?;
-            service.merge_secret(&SecretVersion { head: head.clone(), content }).await?;
+            let content = cluster.catalog().payload(entry).await?;
+            cluster.merge_secret(&SecretVersion { head: head.clone(), content }).await?;
         }
     }
     Ok(())
@@ -223,7 +223,7 @@ pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn Peer
         let done = match call {
             SecretCall::Changed => look(&node).await.map(drop),
             SecretCall::Share { name, devices, force } => {
-                ClusterService::new(node).share_for(peer, &name, &devices, force).await.map(drop)
+                ClusterOperations::new(node).share_for(peer, &name, &devices, force).await.map(drop)
             }
         };
         Ok(done.map_err(|problem| problem.detail))

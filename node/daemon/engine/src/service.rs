@@ -41,7 +41,7 @@ pub use submit::SubmitOptions;
 use crate::driver::{NodeHandle, ScheduleSignals};
 use crate::node::api::NodeApi;
 use known_devices::DeviceCache;
-use rc_node_store::blobs::{BlobService, StoreLimits};
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
 use registered::ModuleLookup;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -49,25 +49,25 @@ use tokio::task::JoinSet;
 /// The operations that the command line and the HTTP API offer, for any node; cheap to clone.
 #[derive(Clone)]
 #[non_exhaustive]
-pub struct ClusterService<N>(Arc<ServiceState<N>>);
+pub struct ClusterOperations<N>(Arc<OperationsState<N>>);
 
-struct ServiceState<N> {
+struct OperationsState<N> {
     node: N,
     devices: DeviceCache,
     modules: ModuleLookup,
     schedule_signals: Arc<ScheduleSignals>,
 }
 
-impl<N: NodeApi> ClusterService<N> {
-    /// Creates the service for `node`.
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Creates the operations for `node`.
     #[must_use]
     pub fn new(node: N) -> Self {
         let schedule_signals = node.driver_handle().map(NodeHandle::schedule_signals).cloned().unwrap_or_default();
         let (devices, modules) = Default::default();
-        Self(Arc::new(ServiceState { node, devices, modules, schedule_signals }))
+        Self(Arc::new(OperationsState { node, devices, modules, schedule_signals }))
     }
 
-    /// The node below the service.
+    /// The node on which the operations act.
     #[doc(hidden)]
     pub fn node(&self) -> &N {
         &self.0.node
@@ -77,25 +77,25 @@ impl<N: NodeApi> ClusterService<N> {
     #[doc(hidden)]
     pub fn payload_bytes_max(&self) -> u64 {
         let default = || StoreLimits::default().payload_bytes_max;
-        self.0.node.blobs().map_or_else(default, BlobService::payload_bytes_max)
+        self.0.node.blobs().map_or_else(default, BlobRepository::payload_bytes_max)
     }
 }
 
 /// Starts running schedules, services with their ports, large batches, notifications and the work on software,
 /// until the result is dropped. The runners do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
-    let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
-    runners.spawn(service.clone().run_schedules());
-    runners.spawn(service.clone().watch_jobs());
-    runners.spawn(service.clone().watch_devices());
+    let (cluster, mut runners) = (ClusterOperations::new(handle.detached()), JoinSet::new());
+    runners.spawn(cluster.clone().run_schedules());
+    runners.spawn(cluster.clone().watch_jobs());
+    runners.spawn(cluster.clone().watch_devices());
     runners.spawn(handle.notifier().clone().deliver(handle.detached()));
-    runners.spawn(services::keep_services(service.clone()));
+    runners.spawn(services::keep_services(cluster.clone()));
     runners.spawn(services::publish_replicas(handle.detached()));
     for rule in ports {
         runners.spawn(services::keep_port(handle.detached(), rule));
     }
-    runners.spawn(service.clone().watch_map_processes());
-    runners.spawn(service.run_large_batches());
+    runners.spawn(cluster.clone().watch_map_processes());
+    runners.spawn(cluster.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));
     runners

@@ -31,7 +31,7 @@ use packs::PackShelf;
 use rc_node_base::network::PeerNetwork;
 use rc_node_config::NodeConfig;
 use rc_node_software::{PackageSources, SoftwarePlatform};
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, DeviceId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -52,7 +52,7 @@ pub(crate) type LocalEnvironments = Arc<rc_node_software::EnvironmentStore>;
 pub(crate) type LocalEnvironments = std::convert::Infallible;
 
 /// The state of a node's work on software.
-pub(crate) struct SoftwareService {
+pub(crate) struct SoftwareProvisioner {
     me: DeviceId,
     network: Arc<dyn PeerNetwork>,
     signals: Arc<SoftwareSignals>,
@@ -96,18 +96,18 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl std::fmt::Debug for SoftwareService {
+impl std::fmt::Debug for SoftwareProvisioner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SoftwareService")
+        f.write_str("SoftwareProvisioner")
     }
 }
 
-impl SoftwareService {
+impl SoftwareProvisioner {
     /// Reads the list of packs, if the owner allows software.
     pub(crate) async fn open(
         config: &NodeConfig,
         (me, network): (DeviceId, Arc<dyn PeerNetwork>),
-        blobs: &BlobService,
+        blobs: &BlobRepository,
         environments: Option<LocalEnvironments>,
     ) -> Result<Arc<Self>, tokio::task::JoinError> {
         let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());

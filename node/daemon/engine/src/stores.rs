@@ -13,7 +13,7 @@ use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_node_model::api::{StoreView, UnreachedReason};
 use rc_node_model::reports::DriverError;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{BlobHash, DeviceId, Fact, TaskId};
 use serde::{Deserialize, Serialize};
@@ -90,7 +90,7 @@ pub(crate) trait LocalRecords: Send + Sync {
 #[derive(Clone)]
 pub(crate) struct StoreExchange {
     me: DeviceId,
-    blobs: BlobService,
+    blobs: BlobRepository,
     kept: KeptDirs,
     network: Arc<dyn PeerNetwork>,
     records: Arc<OnceLock<Box<dyn LocalRecords>>>,
@@ -103,11 +103,11 @@ impl std::fmt::Debug for StoreExchange {
 }
 
 impl StoreExchange {
-    pub(crate) fn new(me: DeviceId, blobs: BlobService, kept: KeptDirs, network: Arc<dyn PeerNetwork>) -> Self {
+    pub(crate) fn new(me: DeviceId, blobs: BlobRepository, kept: KeptDirs, network: Arc<dyn PeerNetwork>) -> Self {
         Self { me, blobs, kept, network, records: Arc::default() }
     }
 
-    /// Connects the driver, which starts after the services.
+    /// Connects the driver, which starts after the subsystems.
     pub(crate) fn set_records(&self, records: Box<dyn LocalRecords>) {
         self.records.get_or_init(|| records);
     }

@@ -63,7 +63,7 @@ pub trait LeaseLookup: Send + Sync {
 /// Wakes the task that sends copies, and names the attempts with new data.
 type PendingCopies = (Arc<Notify>, HashSet<AttemptKey>);
 
-struct LiveServiceInner {
+struct LiveFeedsInner {
     me: DeviceId,
     runtime: Runtime,
     network: Arc<dyn PeerNetwork>,
@@ -81,11 +81,11 @@ struct LiveServiceInner {
 
 /// The live data of a node; a cheap clone.
 #[derive(Clone)]
-pub struct LiveService(Arc<LiveServiceInner>);
+pub struct LiveFeeds(Arc<LiveFeedsInner>);
 
-impl std::fmt::Debug for LiveService {
+impl std::fmt::Debug for LiveFeeds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("LiveService").field(&self.0.me).finish()
+        f.debug_tuple("LiveFeeds").field(&self.0.me).finish()
     }
 }
 
@@ -94,11 +94,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl LiveService {
+impl LiveFeeds {
     /// For the device `me`, within a tokio runtime.
     #[doc(hidden)]
     pub fn new(me: DeviceId, network: Arc<dyn PeerNetwork>) -> Self {
-        Self(Arc::new(LiveServiceInner {
+        Self(Arc::new(LiveFeedsInner {
             me,
             runtime: Runtime::current(),
             network,
@@ -219,7 +219,7 @@ impl LiveService {
 
 /// Receives the live data of one attempt.
 struct LiveWriter {
-    live: LiveService,
+    live: LiveFeeds,
     /// As it started: it may have another name by now.
     key: AttemptKey,
 }

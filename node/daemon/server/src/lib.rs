@@ -18,8 +18,8 @@ mod serve;
 mod state;
 mod token;
 
-pub use middleware::ApiService;
-pub use routes::{agent_service, socket_service, tcp_service};
+pub use middleware::ApiFrontend;
+pub use routes::{agent_frontend, socket_frontend, tcp_frontend};
 pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket, serve_tunnels};
 pub use state::AppState;
 pub use token::{ApiToken, TokenError};

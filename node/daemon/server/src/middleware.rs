@@ -14,12 +14,12 @@ use rc_node_model::problem::{ApiProblem, ErrorCode};
 
 /// The API behind one of its listeners.
 #[derive(Clone)]
-pub struct ApiService<N> {
+pub struct ApiFrontend<N> {
     app: AppState<N>,
     routes: TowerToHyperService<Router>,
 }
 
-impl<N: NodeApi> ApiService<N> {
+impl<N: NodeApi> ApiFrontend<N> {
     pub(super) fn new(app: AppState<N>, routes: Router<AppState<N>>) -> Self {
         let routes = TowerToHyperService::new(routes.with_state(app.clone()));
         Self { app, routes }

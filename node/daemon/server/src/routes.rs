@@ -35,7 +35,7 @@ mod tasks;
 mod wait;
 
 use super::guard;
-use super::middleware::ApiService;
+use super::middleware::ApiFrontend;
 use super::route_table::RouteTable;
 use super::state::AppState;
 use super::token::ApiToken;
@@ -98,7 +98,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
 }
 
 /// All routes, for the unix socket.
-pub fn socket_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
+pub fn socket_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
     let mut table = table();
     finish(
         common(&mut table)
@@ -109,14 +109,14 @@ pub fn socket_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
 }
 
 /// The routes for the agents of `map`, which run in a sandbox.
-pub fn agent_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
+pub fn agent_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
     let mut table = table().only(maps::is_for_agents);
     let all = common(&mut table).merge(table.take(RouteClass::Owner));
     finish(all.layer(middleware::from_fn_with_state(app.clone(), maps::limit_agent::<N>)), app)
 }
 
 /// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
-pub fn tcp_service<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<N> {
+pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiFrontend<N> {
     let keys = guard::AccessSecrets {
         token,
         page: Arc::clone(app.page()),
@@ -141,8 +141,8 @@ fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<AppState<N>> {
     quick.merge(table.take(RouteClass::Waiting).merge(bulk).layer(middleware::from_fn(with_notices)))
 }
 
-fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiService<N> {
-    ApiService::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
+fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiFrontend<N> {
+    ApiFrontend::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
 }
 
 async fn no_route(request: Request) -> ApiProblem {

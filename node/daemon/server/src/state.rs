@@ -5,19 +5,19 @@ use super::page::WebPage;
 use super::series::MetricSeries;
 use rc_node_config::PageReach;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_engine::service::ClusterService;
+use rc_node_engine::service::ClusterOperations;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The shared state; cheap to clone. Has all methods of the [`ClusterService`] in it.
+/// The shared state; cheap to clone. Has all methods of the [`ClusterOperations`] in it.
 #[derive(Clone)]
 pub struct AppState<N>(Arc<AppStateInner<N>>);
 
 struct AppStateInner<N> {
-    service: ClusterService<N>,
+    cluster: ClusterOperations<N>,
     stop: watch::Sender<bool>,
     page: Arc<WebPage>,
     bridge: Arc<TaskBridge>,
@@ -25,10 +25,10 @@ struct AppStateInner<N> {
 }
 
 impl<N> Deref for AppState<N> {
-    type Target = ClusterService<N>;
+    type Target = ClusterOperations<N>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0.service
+        &self.0.cluster
     }
 }
 
@@ -38,7 +38,7 @@ impl<N: NodeApi> AppState<N> {
     pub fn new(node: N) -> (Self, watch::Receiver<bool>) {
         let (stop, stopped) = watch::channel(false);
         let shared = AppStateInner {
-            service: ClusterService::new(node),
+            cluster: ClusterOperations::new(node),
             stop,
             page: Arc::default(),
             bridge: Arc::default(),
@@ -50,7 +50,7 @@ impl<N: NodeApi> AppState<N> {
     /// Submits the tasks of the schedules that this device stores, until the node stops. A real node does that by
     /// itself; then this only waits until it stops.
     pub async fn run_schedules(self) {
-        self.0.service.clone().run_schedules().await;
+        self.0.cluster.clone().run_schedules().await;
     }
 
     /// Opens the web page on the HTTP port `address`.

@@ -6,7 +6,7 @@ use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
 use crate::open_files::{BusyFile, OpenFileWatcher};
 use crate::resume::ResumePoint;
 use crate::sender::{CheckpointSender, FailingStep};
-use crate::service::CheckpointService;
+use crate::service::CheckpointRepository;
 use crate::state_dir::{SnapshotBlobs, SnapshotError, StateDirectory};
 use rc_node_base::{boxed, clock};
 use rc_node_sandbox::{FreezeGuard, SandboxedProcess, TaskProcesses};
@@ -57,7 +57,7 @@ pub struct AttemptCheckpoints {
     is_saving: bool,
 }
 
-impl CheckpointService {
+impl CheckpointRepository {
     /// Begins the checkpoints of an attempt that was [prepared](Self::prepare), one `every` so often.
     #[must_use]
     pub fn begin(&self, task: TaskId, epoch: u64, dir: StateDirectory, every: Duration) -> AttemptCheckpoints {

@@ -1,7 +1,7 @@
 //! Checkpoints: copies of a directory in which a command keeps its state, from which a later attempt resumes.
 //!
 //! A checkpoint is a directory blob with a note. Notes are no facts: they lie in a file for each task, and travel on
-//! streams of their own. [`CheckpointService`] keeps and finds them, and `AttemptCheckpoints` makes them while a command
+//! streams of their own. [`CheckpointRepository`] keeps and finds them, and `AttemptCheckpoints` makes them while a command
 //! runs. Knows neither payloads nor leases.
 
 #![forbid(unsafe_code)]
@@ -23,7 +23,7 @@ mod survey;
 #[cfg(unix)]
 pub use attempt::AttemptCheckpoints;
 pub use notes::{AttemptNote, CheckpointNote};
-pub use service::{CheckpointService, ClusterKnowledge, TroubleListener, fuzz_decode};
+pub use service::{CheckpointRepository, ClusterKnowledge, TroubleListener, fuzz_decode};
 pub use shelf::{NoteShelf, checkpointed_task};
 #[cfg(unix)]
 pub use state_dir::StateDirectory;

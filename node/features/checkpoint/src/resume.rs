@@ -2,7 +2,7 @@
 
 use crate::locked;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::CheckpointService;
+use crate::service::CheckpointRepository;
 use crate::survey::CheckpointSurvey;
 use rc_node_store::blobs::{BlobError, FetchError, PinGuard};
 use rc_scheduler::{BlobHash, TaskId};
@@ -29,7 +29,7 @@ pub(crate) struct ResumePoint {
     pub(crate) note: AttemptNote,
 }
 
-impl CheckpointService {
+impl CheckpointRepository {
     /// Fetches the checkpoint for an attempt that is about to start. `is_first`: the task had no earlier lease.
     /// `current` names the blob under way.
     ///

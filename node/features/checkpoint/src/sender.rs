@@ -2,7 +2,7 @@
 
 use crate::locked;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::{CheckpointRequest, CheckpointService};
+use crate::service::{CheckpointRepository, CheckpointRequest};
 use futures_util::future::join_all;
 use rc_node_store::blobs::copy_time;
 use rc_scheduler::{DeviceId, TaskId};
@@ -32,7 +32,7 @@ struct SenderState {
 
 /// The part of an attempt's checkpoints that works while the command runs on.
 pub(crate) struct CheckpointSender {
-    pub(crate) service: CheckpointService,
+    pub(crate) service: CheckpointRepository,
     pub(crate) task: TaskId,
     state: Mutex<SenderState>,
     pub(crate) wake: Notify,
@@ -41,7 +41,7 @@ pub(crate) struct CheckpointSender {
 impl CheckpointSender {
     /// `latest` is the checkpoint from which the attempt starts.
     pub(crate) fn new(
-        service: CheckpointService,
+        service: CheckpointRepository,
         task: TaskId,
         note: AttemptNote,
         latest: Option<CheckpointNote>,

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ pub(crate) struct HeldNotes {
 
 pub(crate) struct ServiceState {
     pub(crate) me: DeviceId,
-    pub(crate) blobs: BlobService,
+    pub(crate) blobs: BlobRepository,
     pub(crate) network: Arc<dyn PeerNetwork>,
     pub(crate) shelf: NoteShelf,
     /// The checkpoint from which the next attempt of a task starts here, with that attempt's epoch.
@@ -90,18 +90,18 @@ pub(crate) struct ServiceState {
 
 /// The checkpoints of a node; a cheap clone.
 #[derive(Clone)]
-pub struct CheckpointService(pub(crate) Arc<ServiceState>);
+pub struct CheckpointRepository(pub(crate) Arc<ServiceState>);
 
-impl std::fmt::Debug for CheckpointService {
+impl std::fmt::Debug for CheckpointRepository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("CheckpointService").field(&self.0.shelf).finish()
+        f.debug_tuple("CheckpointRepository").field(&self.0.shelf).finish()
     }
 }
 
-impl CheckpointService {
+impl CheckpointRepository {
     /// `blobs` was opened with the [claims](NoteShelf::claims) of `shelf`.
     #[must_use]
-    pub fn new(me: DeviceId, shelf: NoteShelf, blobs: BlobService, network: Arc<dyn PeerNetwork>) -> Self {
+    pub fn new(me: DeviceId, shelf: NoteShelf, blobs: BlobRepository, network: Arc<dyn PeerNetwork>) -> Self {
         let (prepared, saving, cluster, listener, grace, is_sweeping) = Default::default();
         Self(Arc::new(ServiceState {
             me,

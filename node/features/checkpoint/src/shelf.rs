@@ -2,7 +2,7 @@
 
 use crate::locked;
 use crate::notes::TaskNotes;
-use rc_node_store::blobs::{BlobService, TaskBlobs, TaskStage};
+use rc_node_store::blobs::{BlobRepository, TaskBlobs, TaskStage};
 use rc_scheduler::{BlobHash, DeviceId, FactRecord, TaskId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -43,7 +43,7 @@ fn claim(blobs: Vec<BlobHash>) -> TaskBlobs {
 
 /// Lets blobs give way as soon as nothing claims them. One that has just arrived would wait minutes for its task, and
 /// old checkpoints and failed copies would fill the store.
-pub(crate) fn end_waiting(blobs: &BlobService, task: TaskId, arrived: Vec<BlobHash>) {
+pub(crate) fn end_waiting(blobs: &BlobRepository, task: TaskId, arrived: Vec<BlobHash>) {
     blobs.refer(claimant(task, ADDED), claim(arrived));
     blobs.forget(claimant(task, ADDED));
 }
@@ -92,7 +92,7 @@ impl NoteShelf {
     /// the change is on disk. Blocks.
     pub(crate) fn change(
         &self,
-        blobs: &BlobService,
+        blobs: &BlobRepository,
         task: TaskId,
         change: impl FnOnce(&mut TaskNotes),
     ) -> (Vec<BlobHash>, io::Result<()>) {

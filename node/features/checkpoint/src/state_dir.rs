@@ -5,7 +5,7 @@ use crate::locked;
 use crate::shelf::end_waiting;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_sandbox::removal::remove_path;
-use rc_node_store::blobs::{BlobError, BlobService, PinGuard};
+use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_node_tree::{
     BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, UnpackOptions, UploadSource, WalkOptions, unpack,
 };
@@ -83,7 +83,7 @@ impl StateDirectory {
     }
 
     /// Fills the empty directory.
-    pub(crate) async fn restore(&self, blobs: &BlobService, root: BlobHash) -> io::Result<()> {
+    pub(crate) async fn restore(&self, blobs: &BlobRepository, root: BlobHash) -> io::Result<()> {
         let (owner, mut options) = (fs::metadata(&self.work)?, UnpackOptions::default());
         options.owner = rustix::process::geteuid().is_root().then(|| (owner.uid(), owner.gid()));
         let unpacked = unpack(&StoredBlobs(blobs), root, &self.path(), options).await;
@@ -132,7 +132,7 @@ impl StateDirectory {
     }
 }
 
-struct StoredBlobs<'a>(&'a BlobService);
+struct StoredBlobs<'a>(&'a BlobRepository);
 
 impl BlobSource for StoredBlobs<'_> {
     type Error = BlobError;
@@ -145,14 +145,14 @@ impl BlobSource for StoredBlobs<'_> {
 
 /// Protects the blobs of one copy until its note does. Dropping it lets those give way that no note names.
 pub(crate) struct SnapshotBlobs {
-    blobs: BlobService,
+    blobs: BlobRepository,
     task: TaskId,
     pins: Mutex<Vec<PinGuard>>,
     added: Mutex<Vec<BlobHash>>,
 }
 
 impl SnapshotBlobs {
-    pub(crate) fn new(blobs: &BlobService, task: TaskId) -> Self {
+    pub(crate) fn new(blobs: &BlobRepository, task: TaskId) -> Self {
         Self { blobs: blobs.clone(), task, pins: Mutex::default(), added: Mutex::default() }
     }
 }

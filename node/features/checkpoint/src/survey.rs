@@ -1,7 +1,7 @@
 //! Asks all connected devices for the checkpoints of tasks, and combines their answers.
 
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::{CheckpointRequest, CheckpointService, HeldNotes};
+use crate::service::{CheckpointRepository, CheckpointRequest, HeldNotes};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ impl CheckpointSurvey {
     }
 }
 
-impl CheckpointService {
+impl CheckpointRepository {
     /// Asks about at most 1,000 tasks. Also returns whether all connected devices have answered within `patience`.
     /// Older versions close the stream, which counts as an answer.
     pub async fn survey(&self, tasks: &[TaskId], patience: Duration) -> (BTreeMap<TaskId, CheckpointSurvey>, bool) {

@@ -7,7 +7,7 @@ use crate::api::InvalidRequest;
 use crate::command_payload::CommandPayload;
 use data_encoding::BASE64;
 use rc_node_base::text::mentions;
-use rc_node_store::blobs::{BlobError, BlobService};
+use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -81,7 +81,7 @@ impl InlineFiles {
     ///
     /// # Errors
     /// The store has no room, or its disk fails.
-    pub async fn store(&self, blobs: &BlobService) -> Result<(), BlobError> {
+    pub async fn store(&self, blobs: &BlobRepository) -> Result<(), BlobError> {
         for (hash, content) in self.0.iter().filter_map(|(hash, base64)| decoded(hash, base64)) {
             if blobs.here(&hash).is_none() {
                 blobs.put(&content[..], Some(content.len() as u64), u64::MAX).await?;

@@ -37,7 +37,7 @@ pub struct TaskReport {
     /// The lease whose result was chosen as the task's result, if any.
     pub decided: Option<Epoch>,
     /// The outcome that counts, if the task has ended with one. A body that is too long for a fact is stored in a blob,
-    /// which [`rc_node_store::blobs::BodyBlobs`] names and [`rc_node_store::blobs::BlobService::load`] reads.
+    /// which [`rc_node_store::blobs::BodyBlobs`] names and [`rc_node_store::blobs::BlobRepository::load`] reads.
     pub outcome: Option<AttemptOutcome>,
     /// Why the task failed, if it did.
     pub error: Option<(ErrorClass, String)>,

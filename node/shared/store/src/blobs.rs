@@ -44,7 +44,7 @@ pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};
 pub use reader::BlobReader;
 pub use refs::{BodyBlobs, TaskBlobs, TaskStage};
 pub use search::FetchError;
-pub use service::{BlobService, BlobStats};
+pub use service::{BlobRepository, BlobStats};
 pub use store::PinGuard;
 pub use store::{BlobRow, StoreLimits, StoreUsage};
 pub use traffic::BlobTransfer;

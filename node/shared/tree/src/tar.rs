@@ -13,7 +13,7 @@ use header::{TarHeader, unread};
 use rc_node_base::archive::skip_padding;
 use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::MODE_BITS;
-use rc_node_store::blobs::{BlobError, BlobService, PinGuard};
+use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_scheduler::BlobRef;
 use std::collections::HashMap;
 use std::io::{self, SeekFrom};
@@ -120,7 +120,7 @@ impl TarListing {
 
 /// Stores blobs, and protects them until the root lists them.
 struct PinningStore<'a> {
-    blobs: &'a BlobService,
+    blobs: &'a BlobRepository,
     pins: Vec<PinGuard>,
 }
 
@@ -155,7 +155,7 @@ const fn is_regular(header: &TarHeader) -> bool {
 /// # Errors
 /// The archive is not valid or is beyond a limit, or there is no room.
 pub async fn store_tar(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     tar: impl AsyncRead + Unpin + Send,
     spool_dir: &Path,
 ) -> Result<StoredTree, TreeFailure<BlobError>> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rc_node::blobs::{BlobService, StoreLimits};
+use rc_node::blobs::{BlobRepository, StoreLimits};
 use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::SandboxTier;
@@ -23,7 +23,7 @@ pub(super) const NAME: &str = "echo $RC_WARM";
 pub(super) struct WarmRig {
     handler: CommandHandler,
     pub(super) state: WarmState,
-    pub(super) blobs: BlobService,
+    pub(super) blobs: BlobRepository,
     /// An argument of all its processes.
     pub(super) word: String,
     pub(super) cell: SandboxRig,
@@ -58,7 +58,7 @@ impl WarmRig {
         for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
             let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
             let dir = tempfile::tempdir().expect("a temporary directory");
-            let blobs = BlobService::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
+            let blobs = BlobRepository::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
             let (state, grants) = (WarmState::default(), CommandGrants { network: true, ..CommandGrants::default() });
             state.follow(&Capacity::default());
             let handler = CommandHandler::new(Arc::clone(&cell.shelter), cell.shelter.work_root().to_owned(), grants);

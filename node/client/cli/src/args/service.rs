@@ -13,13 +13,13 @@ Examples:
   rc-node service logs -f
   rc-node service restart
   rc-node service remove")]
-pub(crate) struct ServiceArgs {
+pub(crate) struct AutostartArgs {
     #[command(subcommand)]
-    pub(crate) verb: ServiceVerb,
+    pub(crate) verb: AutostartVerb,
 }
 
 #[derive(Subcommand, Debug)]
-pub(crate) enum ServiceVerb {
+pub(crate) enum AutostartVerb {
     /// Start a node now and at every boot or login, with the given options of `rc-node run`
     #[command(after_help = "\
 Examples:
@@ -31,13 +31,13 @@ It succeeds when the node answers. `rc-node config set` changes one setting late
     #[command(after_help = "Example:\n  rc-node service restart")]
     Restart {
         #[command(flatten)]
-        whose: ServiceScope,
+        whose: UnitScope,
     },
     /// Show whether the service runs, and how it starts the node; exits with 1 if it does not run
     #[command(after_help = "Examples:\n  rc-node service status\n  rc-node service status -o json")]
     Status {
         #[command(flatten)]
-        whose: ServiceScope,
+        whose: UnitScope,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -45,7 +45,7 @@ It succeeds when the node answers. `rc-node config set` changes one setting late
     #[command(after_help = "Examples:\n  rc-node service logs\n  rc-node service logs -f")]
     Logs {
         #[command(flatten)]
-        whose: ServiceScope,
+        whose: UnitScope,
         /// Print new lines as they come, until Ctrl-C
         #[arg(short, long)]
         follow: bool,
@@ -57,7 +57,7 @@ It succeeds when the node answers. `rc-node config set` changes one setting late
     #[command(after_help = "Example:\n  rc-node service remove")]
     Remove {
         #[command(flatten)]
-        whose: ServiceScope,
+        whose: UnitScope,
         /// Remove the service's file even if it was edited
         #[arg(long)]
         force: bool,
@@ -66,7 +66,7 @@ It succeeds when the node answers. `rc-node config set` changes one setting late
 
 /// Selects the system's services or this user's.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub(crate) struct ServiceScope {
+pub(crate) struct UnitScope {
     /// Use the system's service, which runs without a login [default for root]
     #[arg(long, conflicts_with = "user")]
     pub(crate) system: bool,
@@ -78,7 +78,7 @@ pub(crate) struct ServiceScope {
 #[derive(Args, Debug)]
 pub(crate) struct InstallArgs {
     #[command(flatten)]
-    pub(crate) whose: ServiceScope,
+    pub(crate) whose: UnitScope,
     /// Replace the service's file even if it was edited
     #[arg(long)]
     pub(crate) force: bool,
@@ -142,7 +142,7 @@ mod tests {
     fn install(words: &[&str]) -> RunArgs {
         let words = ["rc-node", "service", "install"].iter().chain(words);
         match CliArgs::try_parse_from(words).expect("it is accepted").verb {
-            Some(CliVerb::Service(ServiceArgs { verb: ServiceVerb::Install(args) })) => args.run,
+            Some(CliVerb::Service(AutostartArgs { verb: AutostartVerb::Install(args) })) => args.run,
             other => panic!("{other:?}"),
         }
     }

@@ -1,12 +1,12 @@
 //! `config`: reads and changes the configuration file.
 
-use super::service::{InstalledService, drop_options, serving};
+use super::service::{InstalledUnit, drop_options, serving};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
-use rc_node_autostart::host::ServiceHost;
+use rc_node_autostart::host::AutostartHost;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::paths;
 use rc_node_model::routes::POLICY;
@@ -49,7 +49,7 @@ enum ConfigVerb {
 pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
     let service = serving(place);
     let named = place.config().or_else(|| service.as_ref()?.launch.option("--config").map(Path::new));
-    if named.is_none() && ServiceHost::new().is_some_and(|host| host.sudo_user.is_some()) {
+    if named.is_none() && AutostartHost::new().is_some_and(|host| host.sudo_user.is_some()) {
         let what = "with sudo, this would be the configuration file of root";
         return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
     }
@@ -113,7 +113,7 @@ fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>)
     file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
 }
 
-fn get(path: &Path, name: Option<&str>, service: Option<&InstalledService>) -> Result<u8, CliError> {
+fn get(path: &Path, name: Option<&str>, service: Option<&InstalledUnit>) -> Result<u8, CliError> {
     let file = ConfigFile::open(path, false).map_err(invalid)?;
     let mut text = file.text.0.clone();
     if let Some(name) = name {

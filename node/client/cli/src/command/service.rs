@@ -3,15 +3,15 @@
 
 mod installed;
 
-use crate::args::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
+use crate::args::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-pub(super) use installed::InstalledService;
-use rc_node_autostart::file::{self, ServiceFileState};
-use rc_node_autostart::host::{self, ServiceHost, run};
-use rc_node_autostart::unit::{self, BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
+pub(super) use installed::InstalledUnit;
+use rc_node_autostart::file::{self, UnitFileState};
+use rc_node_autostart::host::{self, AutostartHost, run};
+use rc_node_autostart::unit::{self, AutostartUnit, BootPrerequisite, ManagerCommand, UnitLaunch, UnitLog};
 use rc_node_config::{SettingsLayer, paths};
 use rc_scheduler::shell_word;
 use serde::Serialize;
@@ -24,23 +24,23 @@ const DEFAULT_CONFIG: &str = ".config/rc-node/config.toml";
 /// The log in the data directory, where the service manager keeps none.
 const LOG_FILE: &str = "service.log";
 
-pub(super) async fn service(place: &NodePaths, args: ServiceArgs) -> Result<u8, CliError> {
-    let host = ServiceHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
+pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8, CliError> {
+    let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
     match args.verb {
-        ServiceVerb::Install(args) => install(place, &host, *args).await,
-        ServiceVerb::Status { whose, output } => {
+        AutostartVerb::Install(args) => install(place, &host, *args).await,
+        AutostartVerb::Status { whose, output } => {
             let state = state(&host, whose).await?;
             let exit = if state.running { ExitKind::Ok } else { ExitKind::Failed };
             FormatPrinter::stdout(output.output).one(&state)?;
             Ok(exit.code())
         }
-        ServiceVerb::Logs { whose, follow, lines } => logs(&installed(&host, whose)?, follow, lines),
-        ServiceVerb::Restart { whose } => restart(place, &host, whose).await,
-        ServiceVerb::Remove { whose, force } => remove(&host, whose, force).await,
+        AutostartVerb::Logs { whose, follow, lines } => logs(&installed(&host, whose)?, follow, lines),
+        AutostartVerb::Restart { whose } => restart(place, &host, whose).await,
+        AutostartVerb::Remove { whose, force } => remove(&host, whose, force).await,
     }
 }
 
-async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Result<u8, CliError> {
+async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> Result<u8, CliError> {
     let is_system = is_system(host, args.whose);
     if !is_system && !args.whose.user && host::restricts_agents() {
         let why = "macOS 15 and later deny it the local network, so it would reach no other device";
@@ -51,23 +51,23 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
     place.check(&place.settings(args.run.layer)?)?;
     let start = start(place, host, is_system, args.run.words)?;
     let unit = unit::unit(host, is_system, &start).ok_or_else(no_manager)?;
-    let old = InstalledService::read(host, unit.clone())?;
-    let found = old.as_ref().map_or(ServiceFileState::Nothing, |old| old.found);
-    if found == ServiceFileState::Changed && !args.force {
+    let old = InstalledUnit::read(host, unit.clone())?;
+    let found = old.as_ref().map_or(UnitFileState::Nothing, |old| old.found);
+    if found == UnitFileState::Changed && !args.force {
         return Err(changed(&unit.file, "replace it with"));
     }
     if let Some(old) = old {
         // It may not run, or be unknown to the service manager.
         let _ = old.stop().await;
     }
-    if unit.log == ServiceLog::File(None) {
+    if unit.log == UnitLog::File(None) {
         paths::make_private_dir(&place.data_dir).map_err(|error| denied("create", &place.data_dir, &error))?;
     }
     file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
-    let service = InstalledService::read(host, unit.clone())?.ok_or_else(not_installed)?;
+    let service = InstalledUnit::read(host, unit.clone())?.ok_or_else(not_installed)?;
     let other_node = service.answering().await.is_some();
     if let Err(why) = run_all(&unit.start) {
-        if found == ServiceFileState::Nothing {
+        if found == UnitFileState::Nothing {
             let _ = run_all(&unit.stop);
             let _ = file::find(&unit.file).and_then(|found| file::remove(&unit.file, found));
             let _ = run_all(&unit.forget);
@@ -106,7 +106,7 @@ async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Re
     Ok(ExitKind::Ok.code())
 }
 
-async fn restart(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> Result<u8, CliError> {
+async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
     let service = installed(host, whose)?;
     // A node that runs is not given up for one that cannot start. With sudo, the usual file would be that of root.
     let users = service.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
@@ -129,32 +129,32 @@ async fn restart(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> 
 }
 
 /// The service that runs the node of this data directory and configuration file, if any.
-pub(super) fn serving(place: &NodePaths) -> Option<InstalledService> {
-    let host = ServiceHost::new()?;
-    let is_ours = |service: &InstalledService| {
+pub(super) fn serving(place: &NodePaths) -> Option<InstalledUnit> {
+    let host = AutostartHost::new()?;
+    let is_ours = |service: &InstalledUnit| {
         let named = place.config().and_then(|file| std::path::absolute(file).ok());
         let usual = || paths::config_file(&|name| std::env::var_os(name));
         let its_file = service.launch.option("--config").map(PathBuf::from).or_else(usual);
         service.data_dir == place.data_dir && (named.is_none() || named == its_file)
     };
-    let scopes = [true, false].map(|user| ServiceScope { system: !user, user });
+    let scopes = [true, false].map(|user| UnitScope { system: !user, user });
     scopes.into_iter().filter_map(|whose| installed(&host, whose).ok()).find(is_ours)
 }
 
 /// Removes options from the service, because they would override the configuration file.
-pub(super) fn drop_options(service: &InstalledService, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
+pub(super) fn drop_options(service: &InstalledUnit, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
     let (dropped, args): (Vec<_>, Vec<_>) = service.launch.args.iter().cloned().partition(|word| is_dropped(word));
-    let Some(host) = ServiceHost::new().filter(|_| !dropped.is_empty()) else { return Ok(()) };
+    let Some(host) = AutostartHost::new().filter(|_| !dropped.is_empty()) else { return Ok(()) };
     let (dropped, file) = (dropped.join(" "), &service.unit.file);
     let overridden = |why: String, hint: String| {
         CliError::new(ExitKind::Failed, format!("the service's {dropped} overrides this setting"), why, hint)
     };
-    if service.found == ServiceFileState::Changed {
+    if service.found == UnitFileState::Changed {
         return Err(overridden(changed(file, "").what, "remove the option there".to_owned()));
     }
     let is_system = !file.starts_with(&host.home);
     let home = (is_system && service.launch.user.is_none()).then(|| text(&host.home)).transpose()?;
-    let launch = ServiceLaunch { args, home, log: text(&service.data_dir.join(LOG_FILE))?, ..service.launch.clone() };
+    let launch = UnitLaunch { args, home, log: text(&service.data_dir.join(LOG_FILE))?, ..service.launch.clone() };
     file::write(&unit::unit(&host, is_system, &launch).ok_or_else(no_manager)?, service.found).map_err(|error| {
         let kept: String = launch.args.iter().skip(1).flat_map(|word| [" ".to_owned(), shell_word(word)]).collect();
         let hint = format!("install it once without: sudo {} service install{kept}", shell_word(&launch.program));
@@ -170,12 +170,7 @@ fn is_setting(name: &str) -> bool {
 }
 
 /// How the service starts the node: with the directory and the configuration file of this call, and what was typed.
-fn start(
-    place: &NodePaths,
-    host: &ServiceHost,
-    is_system: bool,
-    words: Vec<String>,
-) -> Result<ServiceLaunch, CliError> {
+fn start(place: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
     let program = std::env::current_exe().map_err(|error| CliError::file("find", "this program", &error))?;
     // A directory that was made for the node says who runs it.
     let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
@@ -193,7 +188,7 @@ fn start(
         return Err(CliError::usage(format!("{word:?} has control characters"), "leave them out"));
     }
     let home = (is_system && user.is_none()).then(|| text(&host.home)).transpose()?;
-    Ok(ServiceLaunch { program: text(&program)?, args, user, home, log: text(&place.data_dir.join(LOG_FILE))? })
+    Ok(UnitLaunch { program: text(&program)?, args, user, home, log: text(&place.data_dir.join(LOG_FILE))? })
 }
 
 fn text(path: &Path) -> Result<String, CliError> {
@@ -203,13 +198,13 @@ fn text(path: &Path) -> Result<String, CliError> {
     })
 }
 
-async fn remove(host: &ServiceHost, whose: ServiceScope, force: bool) -> Result<u8, CliError> {
+async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) -> Result<u8, CliError> {
     let service = installed(host, whose).map_err(|error| match error.exit {
         ExitKind::NotFound => CliError { hint: String::new(), ..error },
         _ => error,
     })?;
     let (unit, found) = (&service.unit, service.found);
-    if found == ServiceFileState::Changed && !force {
+    if found == UnitFileState::Changed && !force {
         return Err(changed(&unit.file, "remove it with"));
     }
     if let Err(why) = service.stop().await
@@ -226,7 +221,7 @@ async fn remove(host: &ServiceHost, whose: ServiceScope, force: bool) -> Result<
 
 /// The state of the service, as `service status` prints it.
 #[derive(Debug, Serialize)]
-struct ServiceStatus {
+struct UnitStatus {
     manager: &'static str,
     file: String,
     /// Whether somebody has changed the file since it was installed.
@@ -237,7 +232,7 @@ struct ServiceStatus {
     needs: Option<&'static str>,
 }
 
-impl DetailCard for ServiceStatus {
+impl DetailCard for UnitStatus {
     fn id(&self) -> String {
         self.file.clone()
     }
@@ -253,18 +248,18 @@ impl DetailCard for ServiceStatus {
     }
 }
 
-async fn state(host: &ServiceHost, whose: ServiceScope) -> Result<ServiceStatus, CliError> {
+async fn state(host: &AutostartHost, whose: UnitScope) -> Result<UnitStatus, CliError> {
     let service = installed(host, whose)?;
     let (unit, found) = (&service.unit, service.found);
     let running = match &unit.is_running {
         Some(command) => run(command).is_ok(),
         None => service.answering().await.is_some(),
     };
-    let (file, changed) = (unit.file.display().to_string(), found == ServiceFileState::Changed);
-    Ok(ServiceStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
+    let (file, changed) = (unit.file.display().to_string(), found == UnitFileState::Changed);
+    Ok(UnitStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
 }
 
-fn logs(service: &InstalledService, follow: bool, lines: u32) -> Result<u8, CliError> {
+fn logs(service: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
     if let Some(file) = service.log_file() {
         std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
     }
@@ -283,12 +278,12 @@ fn logs(service: &InstalledService, follow: bool, lines: u32) -> Result<u8, CliE
 
 /// The service that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
 /// followed by `rc-node service status`.
-fn installed(host: &ServiceHost, whose: ServiceScope) -> Result<InstalledService, CliError> {
+fn installed(host: &AutostartHost, whose: UnitScope) -> Result<InstalledUnit, CliError> {
     let first = is_system(host, whose);
     let kinds = if whose.system || whose.user { vec![first] } else { vec![first, !first] };
     for is_system in kinds {
-        let unit = unit::unit(host, is_system, &ServiceLaunch::default()).ok_or_else(no_manager)?;
-        if let Some(service) = InstalledService::read(host, unit)? {
+        let unit = unit::unit(host, is_system, &UnitLaunch::default()).ok_or_else(no_manager)?;
+        if let Some(service) = InstalledUnit::read(host, unit)? {
             return Ok(service);
         }
     }
@@ -299,12 +294,12 @@ fn not_installed() -> CliError {
     CliError::new(ExitKind::NotFound, "no service is installed", "", "install one: rc-node service install")
 }
 
-const fn is_system(host: &ServiceHost, whose: ServiceScope) -> bool {
+const fn is_system(host: &AutostartHost, whose: UnitScope) -> bool {
     whose.system || (host.uid == 0 && !whose.user)
 }
 
 /// The step that is left to the owner so that the service starts at boot.
-fn needs(unit: &ServiceUnit) -> Option<&'static str> {
+fn needs(unit: &AutostartUnit) -> Option<&'static str> {
     match &unit.needs {
         BootPrerequisite::Nothing => None,
         BootPrerequisite::Unless(command, needs) => (run(command).as_deref() != Ok("yes")).then_some(*needs),

@@ -8,15 +8,15 @@ use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
 use super::task_blobs;
 use super::url_data::UrlTransfers;
-use crate::downloads::{DownloadProgress, DownloadService, JobStart};
-use crate::secrets::SecretService;
+use crate::downloads::{DownloadProgress, JobStart, UrlDownloader};
+use crate::secrets::SecretDistributor;
 use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
-use rc_node_checkpoint::CheckpointService;
+use rc_node_checkpoint::CheckpointRepository;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::secrets::TaskApproval;
-use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{
     AttemptOutcome, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView, StartAttempt,
@@ -72,11 +72,11 @@ pub(super) struct StagedAttempt {
 /// The transfers for attempts of this device.
 #[derive(Debug)]
 pub(crate) struct BlobStaging {
-    blobs: BlobService,
-    downloads: DownloadService,
-    pub(super) secrets: Arc<SecretService>,
+    blobs: BlobRepository,
+    downloads: UrlDownloader,
+    pub(super) secrets: Arc<SecretDistributor>,
     pub(super) kept: KeptDirs,
-    pub(super) checkpoints: CheckpointService,
+    pub(super) checkpoints: CheckpointRepository,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
@@ -87,11 +87,11 @@ pub(crate) struct BlobStaging {
 impl BlobStaging {
     /// Also returns the events of its transfers.
     pub(crate) fn new(
-        blobs: BlobService,
-        downloads: DownloadService,
-        secrets: Arc<SecretService>,
+        blobs: BlobRepository,
+        downloads: UrlDownloader,
+        secrets: Arc<SecretDistributor>,
         kept: KeptDirs,
-        checkpoints: CheckpointService,
+        checkpoints: CheckpointRepository,
     ) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
         (
@@ -109,7 +109,7 @@ impl BlobStaging {
         )
     }
 
-    pub(super) const fn blobs(&self) -> &BlobService {
+    pub(super) const fn blobs(&self) -> &BlobRepository {
         &self.blobs
     }
 
@@ -266,8 +266,8 @@ async fn reporting<T, R: Future<Output = ()>>(transfer: impl Future<Output = T>,
 
 /// Fetches every blob that an attempt is known to need, and returns its payload. `current` names the blob under way.
 async fn payload(
-    blobs: &BlobService,
-    secrets: &SecretService,
+    blobs: &BlobRepository,
+    secrets: &SecretDistributor,
     start: &StartAttempt,
     current: &watch::Sender<Option<BlobHash>>,
 ) -> Result<Vec<u8>, PayloadError> {
@@ -294,7 +294,7 @@ async fn payload(
 
 /// Moves a body that is too long for a fact into a blob, and replicates the blobs of the outcome.
 async fn stored(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     mut outcome: AttemptOutcome,
     mut refs: BodyBlobs,
     prefer: &[DeviceId],

@@ -1,4 +1,4 @@
-//! Tells the checkpoint service what it must know about the cluster, and words its findings for the API.
+//! Tells the checkpoint repository what it must know about the cluster, and words its findings for the API.
 
 use super::answer::answer;
 use super::blob_replicas::replica_hosts;
@@ -29,7 +29,7 @@ pub(super) fn has_checkpoints(spec: &TaskSpec) -> bool {
     spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
 }
 
-/// The node, as its checkpoint service sees it.
+/// The node, as its checkpoint repository sees it.
 #[derive(Clone)]
 pub(super) struct CheckpointCluster {
     pub(super) driver: WeakHandle,
@@ -118,7 +118,7 @@ impl NodeHandle {
         if tasks.is_empty() {
             return Vec::new();
         }
-        let (mut surveys, _) = self.services.checkpoints.survey(&tasks, SHOW_TIME_MAX).await;
+        let (mut surveys, _) = self.subsystems.checkpoints.survey(&tasks, SHOW_TIME_MAX).await;
         let of = |report: &TaskReport| {
             is_meant(report).then(|| view(&surveys.remove(&report.id).unwrap_or_default(), names))
         };

@@ -3,7 +3,7 @@
 
 use rc_node_base::boxed;
 use rc_node_model::conventions::blobs_read;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{SchedulerView, TaskId};
 use std::collections::BTreeMap;
 use tokio::task::AbortHandle;
@@ -14,7 +14,7 @@ pub(super) struct FetchesAhead(BTreeMap<TaskId, AbortHandle>);
 
 impl FetchesAhead {
     /// Starts and stops fetches, so that they match the leases.
-    pub(super) fn follow(&mut self, view: SchedulerView<'_>, blobs: &BlobService) {
+    pub(super) fn follow(&mut self, view: SchedulerView<'_>, blobs: &BlobRepository) {
         self.0.extract_if(.., |task, _| !view.holds(*task)).for_each(|(_, fetch)| fetch.abort());
 
         for task in view.to_fetch_ahead() {

@@ -10,11 +10,11 @@ use super::weak_handle::WeakHandle;
 use crate::aliases::AliasFinder;
 use crate::events::EventLog;
 use crate::node::checkup::Checkup;
-use crate::node::invitations::InvitationService;
+use crate::node::invitations::InvitationIssuer;
 use crate::node::membership::MembershipRegistrar;
-use crate::node::subsystems::NodeServices;
-use crate::notifications::NotifyService;
-use crate::software::SoftwareService;
+use crate::node::subsystems::NodeSubsystems;
+use crate::notifications::NodeNotifier;
+use crate::software::SoftwareProvisioner;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_device::name::DeviceName;
@@ -22,9 +22,9 @@ use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_model::reports::DriverError;
 use rc_node_model::trace::TraceIds;
 use rc_node_notify::Notifier;
-use rc_node_runner::live::LiveService;
+use rc_node_runner::live::LiveFeeds;
 use rc_node_sandbox::SandboxReport;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::SchedulerEvent;
 use std::sync::Arc;
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -38,7 +38,7 @@ pub struct NodeHandle {
     log: EventLog,
     pub(super) traces: Arc<TraceIds>,
     pub(super) spans: Option<SpanExporter>,
-    pub(super) services: NodeServices,
+    pub(super) subsystems: NodeSubsystems,
     schedule_signals: Arc<ScheduleSignals>,
 }
 
@@ -67,31 +67,31 @@ impl RequestSender {
 }
 
 impl NodeHandle {
-    /// Also connects the services that ask the driver themselves.
-    pub(super) fn new(requests: mpsc::Sender<DriverRequest>, driver: &Driver, services: NodeServices) -> Self {
+    /// Also connects the subsystems that ask the driver themselves.
+    pub(super) fn new(requests: mpsc::Sender<DriverRequest>, driver: &Driver, subsystems: NodeSubsystems) -> Self {
         let weak = WeakHandle(requests.downgrade());
-        services.live.ask(Arc::new(weak.clone()));
-        services.counter.ask(Arc::new(weak.clone()));
-        services.stores.set_records(Box::new(weak.clone()));
-        services.checkup.set_driver(Box::new(weak.clone()));
+        subsystems.live.ask(Arc::new(weak.clone()));
+        subsystems.counter.ask(Arc::new(weak.clone()));
+        subsystems.stores.set_records(Box::new(weak.clone()));
+        subsystems.checkup.set_driver(Box::new(weak.clone()));
         let cluster = CheckpointCluster {
             driver: weak.clone(),
-            registrar: services.registrar.clone(),
-            policy: services.policy.clone(),
+            registrar: subsystems.registrar.clone(),
+            policy: subsystems.policy.clone(),
         };
-        services
+        subsystems
             .checkpoints
-            .on_trouble(cluster.clone().listener(services.notify.notifier.clone(), services.name.clone()));
-        services.checkpoints.set_cluster(Box::new(cluster));
+            .on_trouble(cluster.clone().listener(subsystems.notify.notifier.clone(), subsystems.name.clone()));
+        subsystems.checkpoints.set_cluster(Box::new(cluster));
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
-        services.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
+        subsystems.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
         Self {
             requests: RequestSender::Strong(requests),
             news: telemetry.news().clone(),
             log: telemetry.events().clone(),
             traces: Arc::new(TraceIds::new(view.me(), view.incarnation())),
             spans: telemetry.spans().cloned(),
-            services,
+            subsystems,
             schedule_signals: Arc::default(),
         }
     }
@@ -107,108 +107,108 @@ impl NodeHandle {
     }
 
     /// The live data of attempts.
-    pub(crate) const fn live(&self) -> &LiveService {
-        &self.services.live
+    pub(crate) const fn live(&self) -> &LiveFeeds {
+        &self.subsystems.live
     }
 
     /// Searches the cluster for names and keys.
     pub(crate) const fn aliases(&self) -> &AliasFinder {
-        &self.services.aliases
+        &self.subsystems.aliases
     }
 
     /// Sends requests to the blob stores of the cluster.
     pub(crate) const fn stores(&self) -> &StoreExchange {
-        &self.services.stores
+        &self.subsystems.stores
     }
 
     /// The connections of the agents that run here.
     #[doc(hidden)]
     pub const fn tunnels(&self) -> &rc_node_base::tunnel::TunnelHub {
-        &self.services.commands.tunnels
+        &self.subsystems.commands.tunnels
     }
 
     /// The kept work directories and the terminals.
     pub(crate) const fn commands(&self) -> &crate::service::examine::CommandAccess {
-        &self.services.commands
+        &self.subsystems.commands
     }
 
     /// Carries the connections of services.
     pub(crate) const fn forwarder(&self) -> &rc_node_serve::ServiceForwarder {
-        &self.services.forwarder
+        &self.subsystems.forwarder
     }
 
     /// The work on the software that tasks name.
-    pub(crate) fn software(&self) -> &SoftwareService {
-        &self.services.software
+    pub(crate) fn software(&self) -> &SoftwareProvisioner {
+        &self.subsystems.software
     }
 
     /// The secrets of this device, and its private key.
-    pub(crate) fn secrets(&self) -> &crate::secrets::SecretService {
-        &self.services.secrets
+    pub(crate) fn secrets(&self) -> &crate::secrets::SecretDistributor {
+        &self.subsystems.secrets
     }
 
     /// Raises and ends troubles, and keeps the targets that are told of them.
     #[doc(hidden)]
     pub const fn notifier(&self) -> &Notifier {
-        &self.services.notify.notifier
+        &self.subsystems.notify.notifier
     }
 
     /// The notifier with its file.
-    pub(crate) const fn notify_service(&self) -> &NotifyService {
-        &self.services.notify
+    pub(crate) const fn node_notifier(&self) -> &NodeNotifier {
+        &self.subsystems.notify
     }
 
     /// The owner's policy of this device.
     #[must_use]
     pub const fn policy(&self) -> &PolicyHandle {
-        &self.services.policy
+        &self.subsystems.policy
     }
 
     /// Sends orders to the other devices of the cluster.
     #[must_use]
     pub const fn orders(&self) -> &OrderSender {
-        &self.services.orders
+        &self.subsystems.orders
     }
 
     /// Invites other devices to the cluster.
     #[must_use]
-    pub const fn invitations(&self) -> &InvitationService {
-        &self.services.invitations
+    pub const fn invitations(&self) -> &InvitationIssuer {
+        &self.subsystems.invitations
     }
 
     /// Signs who belongs to the cluster.
     #[must_use]
     pub const fn registrar(&self) -> &MembershipRegistrar {
-        &self.services.registrar
+        &self.subsystems.registrar
     }
 
     /// This device's name in the cluster.
     #[must_use]
     pub const fn name(&self) -> &DeviceName {
-        &self.services.name
+        &self.subsystems.name
     }
 
     /// Asks the other devices how they see this one.
     #[must_use]
     pub const fn checkup(&self) -> &Checkup {
-        &self.services.checkup
+        &self.subsystems.checkup
     }
 
     /// How well this device isolates commands.
     #[must_use]
     pub fn sandbox(&self) -> &SandboxReport {
-        &self.services.sandbox
+        &self.subsystems.sandbox
     }
 
     /// The blobs of this node.
     #[must_use]
-    pub const fn blobs(&self) -> &BlobService {
-        &self.services.blobs
+    pub const fn blobs(&self) -> &BlobRepository {
+        &self.subsystems.blobs
     }
 
     /// The directory of the log.
     pub(crate) fn log_dir(&self) -> &std::path::Path {
-        &self.services.log_dir
+        &self.subsystems.log_dir
     }
 
     /// The last events, also for listeners that reconnect.

@@ -1,7 +1,7 @@
 //! Chooses the blobs that this device lists in its record, so that tasks come to their data (rule 22d).
 
 use rc_node_runner::warm_state::WarmState;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, LISTED_BLOBS_MAX};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ pub(super) struct ListedBlobs {
 
 impl ListedBlobs {
     /// Adds the list and the measured rate to a capacity. Warm processes get up to half of the list.
-    pub(super) fn apply(&mut self, blobs: &BlobService, warm: &WarmState, capacity: &mut Capacity) {
+    pub(super) fn apply(&mut self, blobs: &BlobRepository, warm: &WarmState, capacity: &mut Capacity) {
         let usage = blobs.usage();
         if std::mem::replace(&mut self.usage, (usage.blobs, usage.used)) != self.usage {
             let whole = blobs.holdings().into_iter().filter(|it| it.is_whole);

@@ -9,14 +9,14 @@ use super::{attempts, overdue, url_data};
 use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
-use rc_node_checkpoint::CheckpointService;
+use rc_node_checkpoint::CheckpointRepository;
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
-use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveService};
+use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_serve::{CONNECTIONS_GRACE, PROGRAM_GRACE};
-use rc_node_store::blobs::{BlobService, BodyBlobs};
+use rc_node_store::blobs::{BlobRepository, BodyBlobs};
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
@@ -32,7 +32,7 @@ const STOP_GRACE: Duration = Duration::from_secs(2);
 pub(crate) struct LocalAttempts {
     executor: TaskExecutor,
     staging: BlobStaging,
-    live: LiveService,
+    live: LiveFeeds,
     warm: WarmState,
     /// The start times of the attempts whose ends the scheduler has not been told.
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
@@ -44,7 +44,7 @@ pub(crate) struct LocalAttempts {
 
 impl LocalAttempts {
     /// Starts without attempts.
-    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService, warm: WarmState) -> Self {
+    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveFeeds, warm: WarmState) -> Self {
         let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
         Self {
             executor,
@@ -58,11 +58,11 @@ impl LocalAttempts {
         }
     }
 
-    pub(super) const fn blobs(&self) -> &BlobService {
+    pub(super) const fn blobs(&self) -> &BlobRepository {
         self.staging.blobs()
     }
 
-    pub(super) fn secrets(&self) -> &crate::secrets::SecretService {
+    pub(super) fn secrets(&self) -> &crate::secrets::SecretDistributor {
         &self.staging.secrets
     }
 
@@ -70,7 +70,7 @@ impl LocalAttempts {
         &self.staging.kept
     }
 
-    pub(super) const fn checkpoints(&self) -> &CheckpointService {
+    pub(super) const fn checkpoints(&self) -> &CheckpointRepository {
         &self.staging.checkpoints
     }
 

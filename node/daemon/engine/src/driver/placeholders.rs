@@ -10,7 +10,7 @@ use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
 use rc_node_model::interpolate::{InterpolationError, fill, used_names, with_protected_results};
 use rc_node_model::number_literals::keep_spelling;
 use rc_node_runner::passed_files::with_passed_files;
-use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_scheduler::StartAttempt;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ fn inline_outputs(body: &[u8]) -> Option<InlineFiles> {
 
 /// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
 pub(super) async fn filled(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     start: &StartAttempt,
     payload: Vec<u8>,
 ) -> Result<Vec<u8>, PayloadError> {

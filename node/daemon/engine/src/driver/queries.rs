@@ -244,7 +244,7 @@ impl NodeHandle {
 
     /// Summarises the cluster's tasks of a period, as far as devices that answer still store their records.
     pub async fn stats(&self, ask: StatsAsk) -> Result<StatsReport, DriverError> {
-        self.services.counter.ask_all(ask, self.peers().await?).await
+        self.subsystems.counter.ask_all(ask, self.peers().await?).await
     }
 
     /// The text of a ticket for this cluster, with this node's addresses.

@@ -7,7 +7,7 @@ use super::membership::REMOVED;
 use super::request::DriverRequest;
 use super::state::Driver;
 use super::watch::CapacityUpdate;
-use crate::node::subsystems::NodeServices;
+use crate::node::subsystems::NodeSubsystems;
 use rc_node_base::clock;
 use rc_node_runner::executor::ExecutorEvent;
 use rc_node_store::storage;
@@ -45,9 +45,9 @@ pub(crate) struct DriverLoop {
 
 impl DriverLoop {
     /// Builds the loop and a handle to it.
-    pub(crate) fn new(driver: Driver, sources: EventSources, services: NodeServices) -> (Self, NodeHandle) {
+    pub(crate) fn new(driver: Driver, sources: EventSources, subsystems: NodeSubsystems) -> (Self, NodeHandle) {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
-        let handle = NodeHandle::new(sender, &driver, services);
+        let handle = NodeHandle::new(sender, &driver, subsystems);
         (Self { driver, sources, requests, requests_ended: false }, handle)
     }
 

@@ -1,5 +1,5 @@
 //! Lists the schedules or the large batches whose records are on this device, with its place in line for each.
-//! `service` acts on them.
+//! Their runners act on them.
 
 use super::answer::{ReplySender, answer};
 use super::report;

@@ -1,5 +1,5 @@
 //! Finds the entries of the catalog and the replicas whose records are on this device, and reads from the device records
-//! where replicas run. `service` acts on them.
+//! where replicas run. The keeper acts on them.
 
 use super::handle::NodeHandle;
 use super::replica_failures::{LatestRevision, ReplicaFailure, last_failure};

@@ -9,7 +9,7 @@ use rc_scheduler::{MonoTime, TimeSpan};
 /// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
 const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 
-/// The same while a replica or a task with checkpoints runs. systemd kills a service after 90 s.
+/// The same while a replica or a task with checkpoints runs. systemd kills a unit after 90 s.
 const SAVING_STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(80);
 
 /// Whether the driver stops, and who waits for that.

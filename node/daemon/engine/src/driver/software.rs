@@ -1,4 +1,4 @@
-//! Tells the [software service](crate::software) which tasks wait for software, and puts its words into this device's
+//! Tells the [provisioner](crate::software) which tasks wait for software, and puts its words into this device's
 //! record.
 
 use super::handle::NodeHandle;

@@ -11,7 +11,7 @@ use rc_node_base::clock;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::reports::DriverError;
 use rc_node_model::trace::{self, TaskTrace, TraceContext};
-use rc_node_store::blobs::{BlobService, PinGuard};
+use rc_node_store::blobs::{BlobRepository, PinGuard};
 use rc_scheduler::{BlobRef, Bytes, NewTask, PAYLOAD_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +110,7 @@ impl NodeHandle {
 
 /// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
 pub(crate) async fn stage(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     tasks: &mut [NewTask],
 ) -> Result<(Vec<BlobRef>, Vec<PinGuard>), DriverError> {
     let limit = blobs.payload_bytes_max();

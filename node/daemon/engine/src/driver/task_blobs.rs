@@ -6,7 +6,7 @@ use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::removal::{is_removed, removed_round};
-use rc_node_store::blobs::{BlobService, BodyBlobs, TaskBlobs, TaskStage};
+use rc_node_store::blobs::{BlobRepository, BodyBlobs, TaskBlobs, TaskStage};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
@@ -69,7 +69,7 @@ pub(super) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)>
 }
 
 /// Tells the store about a fact that is about to be stored.
-pub(super) fn note(blobs: &BlobService, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+pub(super) fn note(blobs: &BlobRepository, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
     if may_name_blobs(fact) || blobs.has_blobs_of(task) {
         refer(blobs, task, view);
     }
@@ -77,20 +77,20 @@ pub(super) fn note(blobs: &BlobService, task: TaskId, fact: &Fact, view: Schedul
 
 /// The same for an end that is reported, which may be before its commit is stored. The client's next upload may need
 /// the room of this task's inputs.
-pub(super) fn note_end(blobs: &BlobService, task: TaskId, view: SchedulerView<'_>) {
+pub(super) fn note_end(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
     if blobs.has_blobs_of(task) {
         refer(blobs, task, view);
     }
 }
 
-fn refer(blobs: &BlobService, task: TaskId, view: SchedulerView<'_>) {
+fn refer(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
     if let Some(record) = view.record(task) {
         blobs.refer(task, of_record(view.me(), record, view.spec(task)));
     }
 }
 
 /// The disk space that an attempt is likely to take: its blobs that are not here yet, and the copies of its files.
-pub(super) fn disk_needed(blobs: &BlobService, start: &rc_scheduler::StartAttempt) -> u64 {
+pub(super) fn disk_needed(blobs: &BlobRepository, start: &rc_scheduler::StartAttempt) -> u64 {
     let files = CommandPayload::decode(&start.payload).files.read().unwrap_or_default();
     let absent = start.spec.all_blobs().filter(|blob| !blobs.is_whole(&blob.hash)).map(|blob| blob.bytes);
     absent.chain(files.iter().filter_map(|file| file.bytes?.checked_mul(2))).fold(0, u64::saturating_add)
@@ -106,7 +106,7 @@ pub(super) fn note_removal(kept: &KeptDirs, task: TaskId, fact: &Fact, view: Sch
 
 /// Lets cached blobs give way to the work directory of a command: to the copies of its files and as much output, or
 /// else to the copies alone.
-pub(super) async fn make_work_room(blobs: &BlobService, task_type: &str, payload: &[u8]) {
+pub(super) async fn make_work_room(blobs: &BlobRepository, task_type: &str, payload: &[u8]) {
     let files = (task_type == CommandPayload::TASK_TYPE).then(|| CommandPayload::decode(payload).files.read());
     let lengths = files.flatten().into_iter().flatten().filter_map(|file| blobs.total_bytes(&file.blob.parse().ok()?));
     let Some(copies) = lengths.reduce(u64::saturating_add) else { return };

@@ -7,7 +7,7 @@ use rc_node_model::interpolate::{fill, used_names};
 use rc_node_model::task_data::{input_sizes, job_place, note_input_sizes};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
-use rc_node_store::blobs::{BlobService, BodyBlobs};
+use rc_node_store::blobs::{BlobRepository, BodyBlobs};
 use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec};
 use std::collections::BTreeMap;
 
@@ -57,14 +57,14 @@ fn filled(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> 
 }
 
 /// The lengths of the blobs that a new task reads, of those that this device has.
-pub(super) fn sizes_here(blobs: &BlobService, task: &NewTask) -> BlobSizes {
+pub(super) fn sizes_here(blobs: &BlobRepository, task: &NewTask) -> BlobSizes {
     let named = task.spec.blobs.iter().map(|blob| blob.hash);
     let all = named.chain(blobs_read(&task.spec.task_type, &task.payload));
     all.filter_map(|hash| Some((hash.short(), blobs.total_bytes(&hash)?))).collect()
 }
 
 /// Notes the lengths of a new task's blobs in its metadata, unless every coordinator can read them from the task.
-pub(super) fn note_sizes(blobs: &BlobService, task: &mut NewTask) {
+pub(super) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
     let here = sizes_here(blobs, task);
     if here.is_empty() {
         return;

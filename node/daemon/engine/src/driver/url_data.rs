@@ -3,7 +3,7 @@
 use super::attempts;
 use super::blob_staging::{failed, waiting_for};
 use super::placeholders::PayloadError;
-use crate::downloads::{DownloadError, DownloadProgress, DownloadService, JobStart, WantedUrl};
+use crate::downloads::{DownloadError, DownloadProgress, JobStart, UrlDownloader, WantedUrl};
 use crate::secrets::ApprovalError;
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
@@ -14,7 +14,7 @@ use rc_node_model::secrets::TaskApproval;
 use rc_node_model::task_error::ErrorClass;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_secrets::SecretVault;
-use rc_node_store::blobs::{BlobError, BlobService, FetchError, PinGuard};
+use rc_node_store::blobs::{BlobError, BlobRepository, FetchError, PinGuard};
 use rc_scheduler::{
     AttemptOutcome, BlobHash, Capacity, DeviceFault, DeviceId, DeviceRecord, SchedulerView, StartAttempt, TaskSpec,
 };
@@ -26,8 +26,8 @@ const ROUNDS_MAX: usize = 3;
 
 /// The transfers for the URLs of one attempt.
 pub(super) struct UrlTransfers<'a> {
-    pub(super) blobs: &'a BlobService,
-    pub(super) downloads: &'a DownloadService,
+    pub(super) blobs: &'a BlobRepository,
+    pub(super) downloads: &'a UrlDownloader,
     pub(super) vault: &'a SecretVault,
     /// See [`job_start`].
     pub(super) job: Option<JobStart>,

@@ -8,7 +8,7 @@ use rc_node_base::clock;
 use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler, SpeedMeter};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
 use rc_node_runner::warm_state::WarmState;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -79,7 +79,7 @@ pub(crate) fn first_capacity(
 }
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
-pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobService) {
+pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobRepository) {
     let SamplingTask {
         sampler,
         mut speed,
@@ -242,7 +242,7 @@ struct CapacityPublisher {
     usage: Option<u32>,
     /// The part caused by attempts on this device, if it was measured.
     own: Option<u32>,
-    blobs: BlobService,
+    blobs: BlobRepository,
     listed: ListedBlobs,
     warm: WarmState,
     published: Capacity,

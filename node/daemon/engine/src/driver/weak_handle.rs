@@ -1,4 +1,4 @@
-//! A handle to the driver that does not keep the node running, for services that the driver itself uses.
+//! A handle to the driver that does not keep the node running, for subsystems that the driver itself uses.
 
 use super::answer::{ReplySender, answer};
 use super::ended_tasks::ended_part;

@@ -4,7 +4,7 @@ use crate::driver::{AcceptedTasks, LocalSchedules, NodeHandle};
 use crate::events::EventLog;
 use crate::metrics::MetricsReport;
 use crate::node::checkup::Checkup;
-use crate::node::invitations::InvitationService;
+use crate::node::invitations::InvitationIssuer;
 use crate::node::membership::MembershipRegistrar;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
@@ -14,7 +14,7 @@ use rc_node_model::reports::{DriverError, HistoryRow, LeaveProgress, NodeStatus,
 use rc_node_model::stats::report::{StatsAsk, StatsReport};
 use rc_node_model::trace::{TaskTrace, TraceContext, stamp};
 use rc_node_sandbox::SandboxReport;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{BatchFound, BatchId, DeviceId, NewTask, Status, TaskId};
 use std::future::Future;
 use tokio::sync::mpsc;
@@ -32,7 +32,7 @@ macro_rules! node_api {
                 None
             }
             /// Storage for large data; `None` if the node has none.
-            fn blobs(&self) -> Option<&BlobService> {
+            fn blobs(&self) -> Option<&BlobRepository> {
                 self.driver_handle().map(NodeHandle::blobs)
             }
             /// Puts tasks into a trace. Without `context`, each task gets a trace of its own, if the node creates
@@ -90,7 +90,7 @@ macro_rules! node_api {
                 self.driver_handle().map(NodeHandle::registrar)
             }
             /// Invites other devices; `None` if the node cannot.
-            fn invitations(&self) -> Option<&InvitationService> {
+            fn invitations(&self) -> Option<&InvitationIssuer> {
                 self.driver_handle().map(NodeHandle::invitations)
             }
         }

@@ -32,7 +32,7 @@ struct OpenInvitation {
 
 /// Gives invitations and tickets.
 #[derive(Clone)]
-pub struct InvitationService {
+pub struct InvitationIssuer {
     client: NetworkClient,
     secret: ClusterSecret,
     listening: watch::Receiver<Vec<Multiaddr>>,
@@ -40,13 +40,13 @@ pub struct InvitationService {
     open: Arc<Mutex<Option<OpenInvitation>>>,
 }
 
-impl std::fmt::Debug for InvitationService {
+impl std::fmt::Debug for InvitationIssuer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("InvitationService")
+        f.write_str("InvitationIssuer")
     }
 }
 
-impl InvitationService {
+impl InvitationIssuer {
     pub(crate) fn new(
         client: NetworkClient,
         secret: ClusterSecret,

@@ -11,7 +11,7 @@ use crate::driver::{
 use crate::software::{LocalEnvironments, SoftwareOffer};
 use rc_node_base::tunnel::TunnelHub;
 use rc_node_base::{boxed, clock};
-use rc_node_checkpoint::CheckpointService;
+use rc_node_checkpoint::CheckpointRepository;
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
 use rc_node_device::identity::{IDENTITY_FILE, IdentityError, SECRETS_DIR};
@@ -24,7 +24,7 @@ use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::{SandboxReport, SandboxTier, pin_thread};
 use rc_node_secrets::{DeviceIdentity, SecretVault};
 use rc_node_serve::ReplicaHub;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_node_terminal::TerminalHub;
 use rc_node_workdirs::KeptDirs;
 use rc_p2p::Keypair;
@@ -49,7 +49,7 @@ pub(crate) struct LocalDevice {
     pub(crate) tunnels: TunnelHub,
     pub(crate) warm: WarmState,
     /// Shared with the handler of commands, and filled when the network runs.
-    pub(crate) checkpoints: Arc<OnceLock<CheckpointService>>,
+    pub(crate) checkpoints: Arc<OnceLock<CheckpointRepository>>,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -174,7 +174,7 @@ impl DeviceMonitor {
     /// Starts the task. Returns the driver's side of it, and the changes that it reports.
     pub(crate) fn start(
         self,
-        blobs: BlobService,
+        blobs: BlobRepository,
         software: SoftwareOffer,
     ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);

@@ -1,38 +1,38 @@
-//! Builds a node in stages, and connects them: log, device, scheduler, network, services and driver.
+//! Builds a node in stages, and connects them: log, device, scheduler, network, subsystems and driver.
 
 use super::boot::{self, RestoredNode};
 use super::checkup::Checkup;
 use super::error::NodeError;
-use super::invitations::InvitationService;
+use super::invitations::InvitationIssuer;
 use super::local_device::LocalDevice;
 use super::membership::MembershipRegistrar;
-use super::subsystems::NodeServices;
+use super::subsystems::NodeSubsystems;
 use super::{multicast, streams};
 use crate::aliases::AliasFinder;
-use crate::downloads::DownloadService;
+use crate::downloads::UrlDownloader;
 use crate::driver::ports::ListenPorts;
 use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
     OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ServiceIndex, ShutdownState, TaskIndex, TimedScheduler,
     read_needs,
 };
-use crate::notifications::NotifyService;
-use crate::secrets::SecretService;
+use crate::notifications::NodeNotifier;
+use crate::secrets::SecretDistributor;
 use crate::service::examine::CommandAccess;
-use crate::software::SoftwareService;
+use crate::software::SoftwareProvisioner;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_base::network::{PeerNetwork, ResumingNetwork, device_id};
 use rc_node_base::{boxed, clock};
-use rc_node_checkpoint::{CheckpointService, NoteShelf};
+use rc_node_checkpoint::{CheckpointRepository, NoteShelf};
 use rc_node_config::NodeConfig;
 use rc_node_device::identity;
 use rc_node_device::policy::OrderSender;
 use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
-use rc_node_runner::live::LiveService;
+use rc_node_runner::live::LiveFeeds;
 use rc_node_serve::ServiceForwarder;
-use rc_node_store::blobs::{BlobService, TaskBlobs};
+use rc_node_store::blobs::{BlobRepository, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
 use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
@@ -95,17 +95,17 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     let keys = (secret, rc_p2p::identity::signing_key(&keypair));
     let network = start_network(config, network, keys, &mut stored).await?;
     let listening = network.listening.subscribe();
-    let services = start_services(config, &device, &network, &mut stored).await?;
+    let subsystems = start_subsystems(config, &device, &network, &mut stored).await?;
 
-    let (notifier, mut useless) = (services.notify.notifier.clone(), take(&mut stored.alerts));
+    let (notifier, mut useless) = (subsystems.notify.notifier.clone(), take(&mut stored.alerts));
     useless.retain(|(name, end)| !notifier.restore_end(name, end));
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
     let telemetry = DriverTelemetry::new(stored.core.view(), spans, notifier);
     let (incoming, client) = (network.client.take_incoming(), network.client.clone());
-    let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
-    let (driver, handle) = DriverLoop::new(driver, sources, services.clone());
+    let (driver, sources) = build_driver(config, stored, device, network, &subsystems, telemetry)?;
+    let (driver, handle) = DriverLoop::new(driver, sources, subsystems.clone());
     if let Some(incoming) = incoming {
-        boxed::spawn(streams::serve(incoming, client, services, handle.detached()));
+        boxed::spawn(streams::serve(incoming, client, subsystems, handle.detached()));
     }
     let names = handle.detached().keep_names();
     // An error means that the node has stopped.
@@ -171,13 +171,13 @@ async fn listen(
     }
 }
 
-/// Starts the services.
-async fn start_services(
+/// Starts the subsystems.
+async fn start_subsystems(
     config: &NodeConfig,
     device: &LocalDevice,
     network: &StartedNetwork,
     stored: &mut RestoredNode,
-) -> Result<NodeServices, NodeError> {
+) -> Result<NodeSubsystems, NodeError> {
     let (id, client, listening) = (stored.core.view().me(), &network.client, network.listening.subscribe());
     let notes_dir = config.data_dir.join(CHECKPOINTS_DIR);
     let notes = tokio::task::spawn_blocking(move || NoteShelf::open(&notes_dir)).await?;
@@ -189,16 +189,16 @@ async fn start_services(
     let (peers, store) =
         ((id, Arc::clone(&shared)), (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads")));
     let (policy, permit) = (device.policy.clone(), device.download_permit.clone());
-    let downloads = tokio::task::spawn_blocking(move || DownloadService::open(peers, store, policy, permit)).await?;
-    let software = SoftwareService::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
+    let downloads = tokio::task::spawn_blocking(move || UrlDownloader::open(peers, store, policy, permit)).await?;
+    let software = SoftwareProvisioner::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
     let software = software.await?;
-    let checkpoints = CheckpointService::new(id, notes, blobs.clone(), Arc::clone(&shared));
+    let checkpoints = CheckpointRepository::new(id, notes, blobs.clone(), Arc::clone(&shared));
     let is_invited = !config.peers.is_empty() || stored.storage.cell(identity::SEEDS_CELL).is_some();
     let given = is_invited.then(|| config.peers.iter().chain(&stored.seeds).cloned().collect());
-    Ok(NodeServices {
+    Ok(NodeSubsystems {
         checkpoints: device.checkpoints.get_or_init(|| checkpoints).clone(),
         software,
-        secrets: SecretService::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
+        secrets: SecretDistributor::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
         stores: StoreExchange::new(id, blobs.clone(), device.kept.clone(), Arc::clone(&shared)),
         commands: CommandAccess {
             me: id,
@@ -211,13 +211,13 @@ async fn start_services(
         blobs,
         downloads,
         log_dir: config.data_dir.join(identity::LOG_DIR).into(),
-        live: LiveService::new(id, Arc::clone(&shared)),
+        live: LiveFeeds::new(id, Arc::clone(&shared)),
         policy: device.policy.clone(),
         orders: OrderSender::new(Arc::clone(&shared)),
         aliases: AliasFinder::new(take(&mut stored.aliases), Arc::clone(&shared)),
-        notify: NotifyService::open(config, device.monitor.secrets.identity().clone(), Arc::clone(&shared)),
+        notify: NodeNotifier::open(config, device.monitor.secrets.identity().clone(), Arc::clone(&shared)),
         counter: StatsCollector::new(id, shared),
-        invitations: InvitationService::new(
+        invitations: InvitationIssuer::new(
             client.clone(),
             network.secret.clone(),
             listening.clone(),
@@ -234,13 +234,13 @@ async fn blobs(
     config: &NodeConfig,
     client: &NetworkClient,
     tasks: Vec<(TaskId, TaskBlobs)>,
-) -> Result<BlobService, NodeError> {
+) -> Result<BlobRepository, NodeError> {
     let dir = config.data_dir.join(identity::BLOBS_DIR);
     let (limits, network) = (config.blobs, Arc::new(ResumingNetwork(client.clone())));
     let runtime = tokio::runtime::Handle::current();
     let opened = tokio::task::spawn_blocking(move || {
         let _within = runtime.enter();
-        BlobService::open_for_tasks(&dir, limits, network, tasks)
+        BlobRepository::open_for_tasks(&dir, limits, network, tasks)
     });
     opened.await?.map_err(NodeError::Blobs)
 }
@@ -251,24 +251,24 @@ fn build_driver(
     stored: RestoredNode,
     device: LocalDevice,
     network: StartedNetwork,
-    services: &NodeServices,
+    subsystems: &NodeSubsystems,
     telemetry: DriverTelemetry,
 ) -> Result<(Driver, EventSources), NodeError> {
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
-    let blobs = Arc::new(services.blobs.clone());
+    let blobs = Arc::new(subsystems.blobs.clone());
     let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
     let (staging, staging_events) = BlobStaging::new(
-        services.blobs.clone(),
-        services.downloads.clone(),
-        Arc::clone(&services.secrets),
+        subsystems.blobs.clone(),
+        subsystems.downloads.clone(),
+        Arc::clone(&subsystems.secrets),
         device.kept,
-        services.checkpoints.clone(),
+        subsystems.checkpoints.clone(),
     );
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
-    let (capacity, capacity_events) = device.monitor.start(services.blobs.clone(), services.software.offer());
+    let (capacity, capacity_events) = device.monitor.start(subsystems.blobs.clone(), subsystems.software.offer());
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,
@@ -278,20 +278,20 @@ fn build_driver(
         statements: network.client.statement_changes(),
     };
     let peers = PeerDirectory::new(&stored.known, stored.versions, device.hosts);
-    let served = ServiceIndex::new(stored.core.view(), services.forwarder.changes().clone());
+    let served = ServiceIndex::new(stored.core.view(), subsystems.forwarder.changes().clone());
     let driver = Driver {
         disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
-        attempts: LocalAttempts::new(executor, staging, services.live.clone(), device.warm),
+        attempts: LocalAttempts::new(executor, staging, subsystems.live.clone(), device.warm),
         capacity,
-        membership: OwnMembership::new(services.registrar.clone(), network.statements),
-        checkup: services.checkup.clone(),
+        membership: OwnMembership::new(subsystems.registrar.clone(), network.statements),
+        checkup: subsystems.checkup.clone(),
         telemetry,
         requests: PendingRequests::default(),
         tasks: TaskIndex::new(
             stored.core.view(),
-            services.aliases.clone(),
-            Arc::clone(services.software.signals()),
+            subsystems.aliases.clone(),
+            Arc::clone(subsystems.software.signals()),
             served,
         ),
         boot: BootSummary::new(stored.core.view(), stored.disk_found, stored.ran_least),

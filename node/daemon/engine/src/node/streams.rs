@@ -1,7 +1,7 @@
 //! Dispatches the streams that peers open, by their first byte. Does not know what they carry.
 
 use super::membership;
-use super::subsystems::NodeServices;
+use super::subsystems::NodeSubsystems;
 use crate::driver::NodeHandle;
 use rc_node_base::network::{device_id, holding};
 use rc_node_base::side_protocol::{StreamKind, within};
@@ -21,15 +21,15 @@ const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
 pub(crate) async fn serve(
     mut incoming: IncomingStreams,
     client: NetworkClient,
-    services: NodeServices,
+    subsystems: NodeSubsystems,
     node: NodeHandle,
 ) {
     while let Some((peer, stream)) = incoming.next().await {
-        boxed::spawn(hand_over(peer, stream, client.clone(), services.clone(), node.clone()));
+        boxed::spawn(hand_over(peer, stream, client.clone(), subsystems.clone(), node.clone()));
     }
 }
 
-async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, services: NodeServices, node: NodeHandle) {
+async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsystems: NodeSubsystems, node: NodeHandle) {
     let mut stream = stream.compat();
     let first = match within(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {
         Ok(first) => first,
@@ -39,28 +39,28 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, services
     let kind = StreamKind::from_byte(first);
     let stream = holding(stream, client.hold(&peer).filter(|_| kind != Some(StreamKind::Blobs)));
     match kind {
-        Some(StreamKind::LiveOutput) => services.live.serve_stream(device, Box::new(stream)),
-        Some(StreamKind::PolicyOrder) => serve_order(services.policy, device, Box::new(stream)).await,
-        Some(StreamKind::Stats) => services.counter.serve(device, Box::new(stream)).await,
-        Some(StreamKind::Aliases) => services.aliases.serve(device, Box::new(stream)).await,
+        Some(StreamKind::LiveOutput) => subsystems.live.serve_stream(device, Box::new(stream)),
+        Some(StreamKind::PolicyOrder) => serve_order(subsystems.policy, device, Box::new(stream)).await,
+        Some(StreamKind::Stats) => subsystems.counter.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Aliases) => subsystems.aliases.serve(device, Box::new(stream)).await,
         Some(StreamKind::Downloads) => {
             let only_runs =
-                matches!(services.registrar.roles().get(&device), Some((Some(MembershipRole::WorkerOnly), _)));
-            services.downloads.serve(device, Box::new(stream), !only_runs).await;
+                matches!(subsystems.registrar.roles().get(&device), Some((Some(MembershipRole::WorkerOnly), _)));
+            subsystems.downloads.serve(device, Box::new(stream), !only_runs).await;
         }
         Some(StreamKind::Notifications) => node.notifier().serve(&node, device, Box::new(stream)).await,
-        Some(StreamKind::Stores) => services.stores.serve(device, Box::new(stream)).await,
-        Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
-        Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
-        Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
+        Some(StreamKind::Stores) => subsystems.stores.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Membership) => membership::serve(subsystems.registrar, peer, stream).await,
+        Some(StreamKind::Checkup) => subsystems.checkup.serve(peer, Box::new(stream)).await,
+        Some(StreamKind::Arrival) => subsystems.blobs.serve_arrival(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
-        Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(services.commands.kept, Box::new(stream)).await,
-        Some(StreamKind::Terminal) => services.commands.terminals.serve(Box::new(stream)).await,
-        Some(StreamKind::Checkpoints) => services.checkpoints.serve(device, Box::new(stream)).await,
+        Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(subsystems.commands.kept, Box::new(stream)).await,
+        Some(StreamKind::Terminal) => subsystems.commands.terminals.serve(Box::new(stream)).await,
+        Some(StreamKind::Checkpoints) => subsystems.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Forward) => {
             if node.may_connect(device).await {
-                services.forwarder.serve(device, Box::new(stream)).await;
+                subsystems.forwarder.serve(device, Box::new(stream)).await;
             }
         }
         Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,
@@ -69,7 +69,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, services
         Some(StreamKind::Blobs) | None => {
             let (reader, writer) = tokio::io::split(stream);
             let reader = Cursor::new([first]).chain(reader);
-            services.blobs.serve_stream(device, Box::new(tokio::io::join(reader, writer)));
+            subsystems.blobs.serve_stream(device, Box::new(tokio::io::join(reader, writer)));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that an attempt is the task that its approval speaks of. The handler checks the keyed hashes, when it takes
 //! the values.
 
-use super::{SecretService, catch_up, look};
+use super::{SecretDistributor, catch_up, look};
 use crate::driver::NodeHandle;
 use rc_node_model::secrets::{TaskApproval, task_digest, used_tasks};
 use rc_scheduler::{DeviceId, StartAttempt, TaskId, TaskSpec};
@@ -24,7 +24,7 @@ fn unreadable(error: impl std::fmt::Display) -> ApprovalError {
     ApprovalError::Unreadable(format!("cannot check the tasks whose results it uses: {error}"))
 }
 
-impl SecretService {
+impl SecretDistributor {
     /// Checks an attempt that has an approval. `payload` still has its placeholders.
     pub(crate) async fn check(&self, start: &StartAttempt, payload: &[u8]) -> Result<(), ApprovalError> {
         let Some(TaskApproval { digest, proofs, .. }) = TaskApproval::of(&start.spec) else { return Ok(()) };

@@ -1,6 +1,6 @@
 //! Gives tasks to the node, and tells where they are stored and placed.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::known_devices::KnownDevices;
 use crate::node::api::NodeApi;
 use crate::node::membership::MembershipRegistrar;
@@ -16,17 +16,17 @@ const PLACED_MAX: usize = 16;
 
 /// Submits tasks and returns their state.
 pub(super) async fn accept<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     mut tasks: Vec<NewTask>,
     disks: Option<usize>,
     context: Option<TraceContext>,
 ) -> Result<Vec<AcceptedView>, ApiProblem> {
-    service.node().trace(&mut tasks, context);
+    cluster.node().trace(&mut tasks, context);
     let traces: Vec<_> = tasks.iter().map(|task| trace::named(&task.spec.extra)).collect();
-    let accepted = service.node().submit(tasks, disks).await?;
-    let names = service.names().await;
+    let accepted = cluster.node().submit(tasks, disks).await?;
+    let names = cluster.names().await;
     let ack_devices: Vec<_> = accepted.disks.iter().map(|id| names.name(*id)).collect();
-    let devices_up = devices_up(service, accepted.least).await;
+    let devices_up = devices_up(cluster, accepted.least).await;
     let mut views = Vec::with_capacity(accepted.tasks.len());
     for (task, trace) in accepted.tasks.iter().zip(traces) {
         let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
@@ -44,7 +44,7 @@ pub(super) async fn accept<N: NodeApi>(
             cause: None,
         };
         if accepted.tasks.len() <= PLACED_MAX {
-            place(service, *task, &mut view, &names).await;
+            place(cluster, *task, &mut view, &names).await;
         }
         views.push(view);
     }
@@ -53,24 +53,29 @@ pub(super) async fn accept<N: NodeApi>(
 
 /// The number of online devices that store tasks, if only one disk has stored this one: it tells the user whether
 /// others could.
-pub(super) async fn devices_up<N: NodeApi>(service: &ClusterService<N>, disks: usize) -> Option<usize> {
+pub(super) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks: usize) -> Option<usize> {
     if disks > 1 {
         return None;
     }
-    let up = service.node().status().await.ok()?.peers_up;
-    let roles = service.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+    let up = cluster.node().status().await.ok()?.peers_up;
+    let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
     let stores = |role: &Option<MembershipRole>| matches!(role, Some(MembershipRole::Member | MembershipRole::Worker));
     if roles.values().all(|(role, _)| stores(role)) {
         return Some(up);
     }
-    let peers = service.node().peers().await.ok()?;
+    let peers = cluster.node().peers().await.ok()?;
     let online = peers.iter().filter(|peer| DeviceState::answers(peer.state));
     Some(online.filter(|peer| roles.get(&peer.id).is_some_and(|(role, _)| stores(role))).count())
 }
 
-async fn place<N: NodeApi>(service: &ClusterService<N>, task: TaskId, view: &mut AcceptedView, names: &KnownDevices) {
+async fn place<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    task: TaskId,
+    view: &mut AcceptedView,
+    names: &KnownDevices,
+) {
     // Without an answer, the placement is just left out.
-    let Ok(report) = service.node().task(task).await else {
+    let Ok(report) = cluster.node().task(task).await else {
         return;
     };
     view.status = report.status.word().to_owned();

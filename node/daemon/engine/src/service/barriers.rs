@@ -3,13 +3,13 @@
 
 use super::concurrently::each;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::api::is_bad_end;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::request::head::BarrierMarks;
 use rc_scheduler::{Status, TaskId};
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Retries a task that ended without a result, and the barriers before it. Returns its status after that.
     #[doc(hidden)]
     pub async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
@@ -20,10 +20,10 @@ impl<N: NodeApi> ClusterService<N> {
 }
 
 /// Retries the barriers that have ended without a result, as far as this task waits for them.
-async fn retry_barriers<N: NodeApi>(service: &ClusterService<N>, task: TaskId) {
+async fn retry_barriers<N: NodeApi>(cluster: &ClusterOperations<N>, task: TaskId) {
     let (mut open, mut failed) = (vec![task], Vec::new());
     while let Some(id) = open.pop() {
-        let Ok(report) = service.node().task(id).await else { continue };
+        let Ok(report) = cluster.node().task(id).await else { continue };
         let Some(spec) = report.spec.filter(|spec| spec.batch.is_some()) else { continue };
         let is_barrier = BarrierMarks::of(&spec).barrier.is_some();
         if is_barrier && (is_bad_end(report.status) || report.status == Status::Cancelled) {
@@ -33,5 +33,5 @@ async fn retry_barriers<N: NodeApi>(service: &ClusterService<N>, task: TaskId) {
         }
         open.extend(spec.after);
     }
-    each(failed.into_iter().rev(), |barrier| service.node().reopen(barrier)).await;
+    each(failed.into_iter().rev(), |barrier| cluster.node().reopen(barrier)).await;
 }

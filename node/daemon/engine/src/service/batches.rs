@@ -15,7 +15,7 @@ pub(super) use accept::accept_batch;
 pub use parts::unpack as unpack_part;
 pub(super) use state::{BatchState, TaskFilter};
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::concurrently::each;
 use super::submit::SubmitOptions;
 use super::task_list::open_statuses;
@@ -37,7 +37,7 @@ const TASKS_DEFAULT: usize = 100;
 /// Most tasks that one request retries, because open tasks take memory.
 const RETRIED_MAX: usize = 50_000;
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Submits a batch, as a whole or not at all.
     #[doc(hidden)]
     pub async fn submit_batch(
@@ -111,24 +111,24 @@ impl<N: NodeApi> ClusterService<N> {
 
 /// Retries in order, so that dependent tasks find the tasks before them open again. Also returns the size of the batch.
 async fn retry_all<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
     with_cancelled: bool,
 ) -> Result<(BatchDone, usize), ApiProblem> {
     let cancelled = with_cancelled.then_some(Status::Cancelled);
     let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
-    let state = BatchState::of(service, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
-    let mut tasks = state.in_order(service).await;
+    let state = BatchState::of(cluster, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
+    let mut tasks = state.in_order(cluster).await;
     let parts = state.unsubmitted.iter().filter(|part| with_cancelled && !part.is_waiting);
     tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
 
     let answers =
-        each(tasks.into_iter(), |(task, counts)| async move { (counts, service.reopen_task(task).await) }).await;
+        each(tasks.into_iter(), |(task, counts)| async move { (counts, cluster.reopen_task(task).await) }).await;
     if let Some((first, manifest)) = state.manifest.filter(|_| answers.iter().any(|(_, answer)| answer.is_ok()))
-        && service.node().reopen(first).await.is_ok()
+        && cluster.node().reopen(first).await.is_ok()
     {
         // Devices notice a new task, but not a retried one.
-        service.node().submit(vec![manifest.task()], None).await?;
+        cluster.node().submit(vec![manifest.task()], None).await?;
     }
 
     let BatchView { more, total, failed, cancelled, .. } = state.view;
@@ -143,17 +143,17 @@ async fn retry_all<N: NodeApi>(
 /// Describes tasks, each with its index. `count` limits the length of their commands. Where `status_at` has no status,
 /// that of the task's record counts.
 async fn rows_of<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     tasks: Vec<(u32, TaskId)>,
     count: usize,
     status_at: impl Fn(u32) -> Option<Status>,
 ) -> Vec<BatchTaskView> {
-    let names = service.names().await;
+    let names = cluster.names().await;
     let described = each(tasks.into_iter(), |(index, task)| {
-        let (service, names, status) = (service.clone(), names.clone(), status_at(index));
+        let (cluster, names, status) = (cluster.clone(), names.clone(), status_at(index));
         async move {
             // If the details cannot be read, the task's status is still shown.
-            let report = service.node().task(task).await.ok();
+            let report = cluster.node().task(task).await.ok();
             let status = status.or(report.as_ref().map(|report| report.status));
             let mut row = BatchTaskView {
                 index,
@@ -177,14 +177,14 @@ async fn rows_of<N: NodeApi>(
 
 /// The counts of a batch, and the job of `map` if it is one.
 async fn as_map_job<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
 ) -> Result<(Option<MapJob>, BatchView), ApiProblem> {
     let filter = TaskFilter::first(0, &[]);
-    let state = BatchState::of(service, batch, filter).await?;
-    Ok(match MapJob::of(service, &state).await? {
+    let state = BatchState::of(cluster, batch, filter).await?;
+    Ok(match MapJob::of(cluster, &state).await? {
         Some(job) => {
-            let view = job.view(service, state.view, filter).await;
+            let view = job.view(cluster, state.view, filter).await;
             (Some(job), view)
         }
         None => (None, state.view),
@@ -209,7 +209,7 @@ fn statuses_meant(word: &str) -> Result<Vec<Status>, InvalidRequest> {
 
 /// The newest batches for which `which` is true.
 pub(super) async fn views<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     query: BatchListQuery,
     which: impl Fn(&BatchView) -> bool,
 ) -> Result<Vec<BatchView>, ApiProblem> {
@@ -217,14 +217,14 @@ pub(super) async fn views<N: NodeApi>(
     if !(1..=LIST_MAX).contains(&limit) {
         return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
     }
-    let batches = service.newest_batches().await?;
+    let batches = cluster.newest_batches().await?;
     // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
     // others the newest.
     let (keyed, timed): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| batch_wall_ms(*batch) == 0);
     // A batch that was deleted in the meantime is left out.
     let view = |batch| {
-        let service = service.clone();
-        async move { batch_status(&service, batch).await.ok() }
+        let cluster = cluster.clone();
+        async move { batch_status(&cluster, batch).await.ok() }
     };
     let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
     let enough = views.len() + limit as usize;
@@ -241,43 +241,47 @@ pub(super) async fn views<N: NodeApi>(
 }
 
 /// The command of another task of the batch, to compare a single one with.
-async fn input_of_another<N: NodeApi>(service: &ClusterService<N>, found: &BatchFound, index: u32) -> Option<String> {
+async fn input_of_another<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    found: &BatchFound,
+    index: u32,
+) -> Option<String> {
     let is_other = |(other, _): &&(u32, TaskId)| *other != index;
     let task = match found.tasks.iter().find(is_other) {
         Some((_, task)) => *task,
         None => {
-            let all = BatchState::of(service, found.batch, TaskFilter::first(2, Status::ALL)).await.ok()?;
+            let all = BatchState::of(cluster, found.batch, TaskFilter::first(2, Status::ALL)).await.ok()?;
             all.wanted.iter().find(is_other)?.1
         }
     };
-    let report = service.node().task(task).await.ok()?;
+    let report = cluster.node().task(task).await.ok()?;
     input(report.spec.as_ref(), &report.payload, 1)
 }
 
 /// The counts of a batch, collected from all devices.
 pub(super) async fn batch_status<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
 ) -> Result<BatchView, ApiProblem> {
-    Ok(as_map_job(service, batch).await?.1)
+    Ok(as_map_job(cluster, batch).await?.1)
 }
 
 /// Cancels the tasks of a batch that have not ended.
 pub(super) async fn cancel_all<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
 ) -> Result<BatchDone, ApiProblem> {
     if batch.part().is_some() {
         // From now on no further tasks are submitted.
-        service.node().cancel(BatchState::first_task(service, batch).await?.id).await?;
+        cluster.node().cancel(BatchState::first_task(cluster, batch).await?.id).await?;
     }
     let open = open_statuses();
-    let state = BatchState::of(service, batch, TaskFilter::first(usize::MAX, &open)).await?;
+    let state = BatchState::of(cluster, batch, TaskFilter::first(usize::MAX, &open)).await?;
     // In reverse order, so that a dependent task is cancelled instead of failing because of the task before it.
-    let mut tasks = state.in_order(service).await;
+    let mut tasks = state.in_order(cluster).await;
     tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.system_task, part.tasks)));
     let answers =
-        each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, service.node().cancel(task).await) })
+        each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, cluster.node().cancel(task).await) })
             .await;
     Ok(done_to(state.view, answers))
 }

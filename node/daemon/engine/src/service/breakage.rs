@@ -1,7 +1,7 @@
 //! Finds the schedules, services and secrets that a removal would break: it compares the devices that could run their
 //! tasks before and after. Offline devices count, because they may come back.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::known_devices::KnownDevices;
 use super::listed_devices::ListedDevices;
 use super::registered;
@@ -92,7 +92,7 @@ impl RemovalEffect<'_> {
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The schedules, services and secrets that a removal would break.
     #[doc(hidden)]
     pub async fn breakage(&self, query: &BreakageQuery) -> Result<Vec<BreakageView>, ApiProblem> {

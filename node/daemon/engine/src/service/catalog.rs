@@ -1,6 +1,6 @@
 //! Lists, stores and removes the entries of the [catalog](rc_node_model::catalog), of any kind.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::accept::accept;
 use crate::node::api::NodeApi;
 use rc_node_base::names::{composed, is_same};
@@ -13,9 +13,9 @@ use rc_scheduler::TaskId;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 
 /// The named things that the cluster stores, as far as the devices that answer know them.
-pub(crate) struct Catalog<'a, N>(&'a ClusterService<N>);
+pub(crate) struct Catalog<'a, N>(&'a ClusterOperations<N>);
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The cluster's catalog.
     pub(crate) const fn catalog(&self) -> Catalog<'_, N> {
         Catalog(self)

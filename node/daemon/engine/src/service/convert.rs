@@ -1,6 +1,6 @@
 //! Converts requests into tasks for the scheduler, with everything that they name looked up in the cluster.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::registered;
@@ -17,16 +17,16 @@ use std::collections::BTreeMap;
 /// Converts requests for the scheduler, resolving names of devices, modules and software. `at` adds the task's place to
 /// an error.
 pub(super) async fn convert<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     requests: Vec<TaskRequest>,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<NewTask>, ApiProblem> {
-    convert_part(service, (requests, 0), &mut ChosenLocks::default(), at).await
+    convert_part(cluster, (requests, 0), &mut ChosenLocks::default(), at).await
 }
 
 /// The same for a part of a batch, which begins at its task `first` and gets the `locks` that earlier parts got.
 pub(super) async fn convert_part<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     (mut requests, first): (Vec<TaskRequest>, usize),
     locks: &mut ChosenLocks,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
@@ -35,30 +35,30 @@ pub(super) async fn convert_part<N: NodeApi>(
         let why = "works in batches and flows only: POST /v1/batches";
         return Err(at(InvalidRequest::new("each_device", why), index).into());
     }
-    registered::resolve(service, &mut requests, at).await?;
+    registered::resolve(cluster, &mut requests, at).await?;
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
     let named = requests.iter().any(|request| request.devices_named().next().is_some());
-    let names = if named { service.names_now().await } else { KnownDevices::default() };
+    let names = if named { cluster.names_now().await } else { KnownDevices::default() };
     let convert = |(index, request): (usize, TaskRequest)| {
         request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
     };
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
-    super::hardware::require_access(service, &mut tasks).await;
-    super::hardware::require_shell(service, &mut tasks).await;
+    super::hardware::require_access(cluster, &mut tasks).await;
+    super::hardware::require_shell(cluster, &mut tasks).await;
     let mut after = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
         task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));
     }
     let known = each(after.into_iter(), |(earlier, index)| {
-        let service = service.clone();
+        let cluster = cluster.clone();
         // A device that does not answer may have the task.
-        async move { (earlier, index, !matches!(service.node().task(earlier).await, Err(DriverError::NotFound))) }
+        async move { (earlier, index, !matches!(cluster.node().task(earlier).await, Err(DriverError::NotFound))) }
     });
     if let Some((earlier, index, _)) = known.await.into_iter().find(|(.., is_known)| !is_known) {
         return Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into());
     }
-    require_software(service, &mut tasks, locks, at).await?;
+    require_software(cluster, &mut tasks, locks, at).await?;
     // Last, because an approval covers all that the steps above have added.
-    require_secrets(service, (&mut tasks[..], first), approvals.as_deref(), at).await.map(|()| tasks)
+    require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await.map(|()| tasks)
 }

@@ -1,6 +1,6 @@
 //! Shows the devices of the cluster, gives them orders, and renames this one.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::listed_devices::ListedDevices;
 use crate::node::api::NodeApi;
 use crate::node::checkup::{CheckupReport, PeerCheckup};
@@ -12,7 +12,7 @@ use rc_node_model::api::{ClusterView, DeviceNames, InvalidRequest, PeerView, Pol
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::routes::{CheckedView, CheckupView, DeviceNameView, HeardView, OrderOutcome};
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Blocked, DeviceId};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use std::time::Duration;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const LOOKS_MAX: u32 = 60;
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The members with current readings, and their roles if the cluster is certified.
     #[doc(hidden)]
     pub async fn list_peers(&self) -> Result<Vec<PeerView>, ApiProblem> {
@@ -44,7 +44,7 @@ impl<N: NodeApi> ClusterService<N> {
         let peers = self.node().peers().await?;
         let mut names = distinct(peers.iter().map(|peer| (peer.id, peer.name())));
         let distinct_name = names.remove(&status.id).filter(|shown| *shown != status.name);
-        let free = self.node().blobs().and_then(BlobService::disk_free_bytes);
+        let free = self.node().blobs().and_then(BlobRepository::disk_free_bytes);
         // Counting what the store would drop takes longer.
         let disk_full = free.is_some_and(|free| free < BLOB_SPARE_BYTES)
             && self.node().driver_handle().is_none_or(|node| node.stores().summary().is_disk_full());

@@ -2,7 +2,7 @@
 
 use super::convert::convert;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};
 use rc_node_model::problem::ApiProblem;
@@ -73,7 +73,7 @@ fn part(unmet: &[UnmetRequirement]) -> DeviceParticipation {
 
 /// Replaces requests that ask for it. `of` adds a request's place to an error.
 pub(super) async fn spread<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     requests: Vec<TaskRequest>,
     of: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<PerDeviceRequests, ApiProblem> {
@@ -93,7 +93,7 @@ pub(super) async fn spread<N: NodeApi>(
             spread.add(request, index);
             continue;
         };
-        let all = devices(service, &request, &|error, _| of(error, index)).await?;
+        let all = devices(cluster, &request, &|error, _| of(error, index)).await?;
         let placed = spread.each(&request, index, how, all);
         if placed.is_empty() {
             let why = |(_, share): &(_, DeviceShareView)| Some(format!("{}: {}", share.device, share.why.as_ref()?));
@@ -112,17 +112,17 @@ fn place(index: usize) -> u32 {
 
 /// The verdict of each device of the cluster about the task, by name.
 async fn devices<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     request: &TaskRequest,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<(DeviceId, String, DeviceParticipation)>, ApiProblem> {
     // The tasks before it have no ids yet.
     let alone = TaskRequest { links: TaskLinks::default(), ..request.clone() };
-    let tasks = convert(service, vec![alone], at).await?;
-    let rows = service.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
+    let tasks = convert(cluster, vec![alone], at).await?;
+    let rows = cluster.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
     let known = |row: ExplanationRow| (row.device, row.name, part(&row.unmet));
     let mut all: Vec<_> = rows.map(known).collect();
-    for peer in service.node().peers().await? {
+    for peer in cluster.node().peers().await? {
         if !all.iter().any(|(device, ..)| *device == peer.id) {
             all.push((peer.id, peer.id.to_string(), DeviceParticipation::NeverSeen));
         }

@@ -7,7 +7,7 @@
 use super::concurrently::each;
 use crate::driver::stage;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
 use rc_node_model::compat;
 use rc_node_model::request::head::BarrierMarks;
@@ -36,8 +36,8 @@ pub(super) struct OldMembers {
 }
 
 impl OldMembers {
-    pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>) -> Self {
-        let peers = service.node().peers().await.unwrap_or_default();
+    pub(super) async fn of<N: NodeApi>(cluster: &ClusterOperations<N>) -> Self {
+        let peers = cluster.node().peers().await.unwrap_or_default();
         let versions = || peers.iter().filter_map(|peer| peer.version.as_deref());
         Self {
             first_release: versions().any(compat::adds_timeout),
@@ -110,9 +110,9 @@ pub(super) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskReque
 }
 
 /// Whether the cluster has each of these tasks.
-pub(super) async fn exist<N: NodeApi>(service: &ClusterService<N>, mut tasks: Vec<NewTask>) -> Vec<bool> {
+pub(super) async fn exist<N: NodeApi>(cluster: &ClusterOperations<N>, mut tasks: Vec<NewTask>) -> Vec<bool> {
     // An error is reported when the tasks are submitted.
-    if let Some(blobs) = service.node().blobs() {
+    if let Some(blobs) = cluster.node().blobs() {
         drop(stage(blobs, &mut tasks).await);
     }
     let mut ids: Vec<Option<TaskId>> = Vec::new();
@@ -128,14 +128,14 @@ pub(super) async fn exist<N: NodeApi>(service: &ClusterService<N>, mut tasks: Ve
         let Some(id) = id else { return false };
         // After the time limit, only the tasks that this device has are found.
         let limit = until.max(tokio::time::Instant::now() + SEARCH_TIME_MAX / 20);
-        matches!(tokio::time::timeout_at(limit, service.node().task(id)).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout_at(limit, cluster.node().task(id)).await, Ok(Ok(_)))
     };
     each(ids.into_iter(), search).await
 }
 
 /// Chooses the form of each task that is not part of a batch.
 pub(super) async fn chosen<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     tasks: Vec<NewTask>,
     mut unset: Vec<bool>,
 ) -> Vec<NewTask> {
@@ -144,7 +144,7 @@ pub(super) async fn chosen<N: NodeApi>(
         return tasks;
     }
     let first = as_first_release(&tasks, &unset, false);
-    let (usual, other) = if OldMembers::of(service).await.first_release { (first, tasks) } else { (tasks, first) };
-    let found = exist(service, other.clone()).await;
+    let (usual, other) = if OldMembers::of(cluster).await.first_release { (first, tasks) } else { (tasks, first) };
+    let found = exist(cluster, other.clone()).await;
     usual.into_iter().zip(other).zip(found).map(|((usual, other), found)| if found { other } else { usual }).collect()
 }

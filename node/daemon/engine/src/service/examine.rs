@@ -1,6 +1,6 @@
 //! Finds the device that keeps the work directory of a failed command, or has the terminal of a running one.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use async_trait::async_trait;
@@ -90,7 +90,7 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
     }

@@ -1,6 +1,6 @@
 //! Submits flows as batches, and shows the state of their tasks.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::batches::{BatchState, TaskFilter, accept_batch, views};
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
@@ -18,7 +18,7 @@ use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery};
 use rc_scheduler::{Status, TaskId};
 use std::collections::BTreeMap;
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Submits the flow that `body` has as JSON, as a whole or not at all.
     #[doc(hidden)]
     pub async fn submit_flow(&self, body: Vec<u8>, options: &SubmitOptions<'_>) -> Result<BatchAccepted, ApiProblem> {

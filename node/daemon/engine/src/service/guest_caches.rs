@@ -1,7 +1,7 @@
 //! Keeps a guest from the caches of members. A device tells the two apart by the device that accepted a task, but a member
 //! accepts the tasks of a guest's schedule or large batch.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use crate::software::peers::trust;
 use rc_node_model::api::InvalidRequest;
@@ -9,7 +9,7 @@ use rc_node_model::capabilities::CACHE_CAPABILITY;
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::{NewTask, TaskId};
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Whether a guest has stored the work in this task; without one, whether this device is a guest.
     pub(super) async fn is_of_guest(&self, stored_as: Option<TaskId>) -> Result<bool, ApiProblem> {
         let certified = self.node().driver_handle().filter(|node| !node.registrar().roles().is_empty());

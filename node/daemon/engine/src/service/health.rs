@@ -2,7 +2,7 @@
 
 mod tasks;
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use futures_util::future::join_all;
 use rc_node_base::suggest::did_you_mean;
@@ -28,7 +28,7 @@ fn unchecked(topic: TroubleTopic, problem: &ApiProblem) -> Option<TroubleView> {
     is_meant.then(|| trouble.saying(title, &problem.detail, "try again; the node's log may say more"))
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The troubles of the topics in a list with commas, or of all; the worst first.
     #[doc(hidden)]
     pub async fn list_troubles(&self, topics: Option<&str>) -> Result<Vec<TroubleView>, ApiProblem> {

@@ -1,6 +1,6 @@
 //! Decides whether clients should put small files inside their tasks.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use rc_node_model::compat;
 use rc_node_model::inline_files::InlineRoom;
@@ -15,7 +15,7 @@ fn bytes_in(dir: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|about| about.len()).sum()
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The room for files inside a new task: none if that would keep the task from a member, or if the log is long.
     #[doc(hidden)]
     pub async fn inline_room(&self) -> InlineRoom {

@@ -1,6 +1,6 @@
 //! Caches the names of the cluster's devices and the task types that they offer.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, distinct, matching};
@@ -87,7 +87,7 @@ impl KnownDevices {
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The devices' names. They may be slightly out of date, and are empty if the node does not answer.
     #[doc(hidden)]
     pub async fn names(&self) -> KnownDevices {

@@ -1,6 +1,6 @@
 //! Finds devices among the members as they are now, for commands that act on one of them.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use rc_node_model::api::{DeviceNames, distinct, matching};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -21,8 +21,8 @@ impl DeviceNames for ListedDevices {
 }
 
 impl ListedDevices {
-    pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>) -> Result<Self, ApiProblem> {
-        let peers = service.node().peers().await?;
+    pub(super) async fn of<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Self, ApiProblem> {
+        let peers = cluster.node().peers().await?;
         Ok(Self { names: distinct(peers.iter().map(|peer| (peer.id, peer.name()))), peers })
     }
 

@@ -1,9 +1,9 @@
 //! Decides who belongs to the cluster: invites devices, certifies the cluster, and removes or changes members.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::listed_devices::ListedDevices;
 use crate::node::api::NodeApi;
-use crate::node::invitations::InvitationService;
+use crate::node::invitations::InvitationIssuer;
 use crate::node::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
 use rc_node_base::names::spaced;
 use rc_node_base::units::parse_duration;
@@ -37,10 +37,10 @@ pub enum MemberChange {
     SetRole,
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The invitations of this device.
     #[doc(hidden)]
-    pub fn invitations(&self) -> Result<&InvitationService, ApiProblem> {
+    pub fn invitations(&self) -> Result<&InvitationIssuer, ApiProblem> {
         self.node().invitations().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node invites nobody"))
     }
 

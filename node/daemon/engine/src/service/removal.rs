@@ -1,7 +1,7 @@
 //! Removes the files of ended tasks from all devices (rule 31k): first asks whether an open task needs them, then lets
 //! each device note the removal in its records, and last deletes cached copies.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::batches::{BatchState, TaskFilter};
 use super::stores::StoreRounds;
 use crate::node::api::NodeApi;
@@ -81,7 +81,7 @@ fn has_code(problem: &ApiProblem, codes: &[ErrorCode]) -> bool {
     ErrorCode::from_word(&problem.code).is_some_and(|code| codes.contains(&code))
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Removes the files of the tasks and batches that `ids` name: of all, or of none if one of them is still needed.
     #[doc(hidden)]
     pub async fn remove_files(&self, ids: &[String]) -> Result<RemovedView, ApiProblem> {

@@ -1,7 +1,7 @@
 //! Finds the task or the batch that a text means: an id, `last`, an idempotency key, a name, or the first characters of
 //! an id. A request that only reads gets the best of several matches; one that changes something never guesses.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::task_list::open_statuses;
 use crate::aliases::{AliasMatch, AliasQuery, keep_best};
 use crate::node::api::NodeApi;
@@ -71,7 +71,7 @@ fn no_batch(text: &str) -> ApiProblem {
         .hint("`rc-node batch ls` lists the cluster's batches")
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Finds a task to read. `last` is the newest one accepted on this device, else in the cluster.
     #[doc(hidden)]
     pub async fn resolve(&self, text: &str) -> Result<TaskId, ApiProblem> {

@@ -8,7 +8,7 @@ mod work;
 
 pub(super) use work::scheduled_requests;
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::catalog::take_entry;
 use super::concurrently::each;
 use crate::node::api::NodeApi;
@@ -37,7 +37,7 @@ const NEXT_SHOWN: usize = 5;
 /// Most schedules of a cluster; a device lists at most 1,000 tasks of one type.
 const SCHEDULES_MAX: usize = 500;
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Stores a schedule, or replaces the one of its name.
     ///
     /// # Errors
@@ -91,8 +91,8 @@ impl<N: NodeApi> ClusterService<N> {
     pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, ApiProblem> {
         let (all, logs) = (self.catalog().list::<ScheduleKind>().await?, logs(self).await?);
         let views = each(all.into_values(), |schedule| {
-            let (service, log) = (self.clone(), logs.get(&schedule.metadata.id).cloned());
-            async move { view(&service, &schedule.name, &schedule.metadata, log.as_ref()).await }
+            let (cluster, log) = (self.clone(), logs.get(&schedule.metadata.id).cloned());
+            async move { view(&cluster, &schedule.name, &schedule.metadata, log.as_ref()).await }
         });
         Ok(views.await)
     }
@@ -239,7 +239,7 @@ fn portable(request: NewSchedule) -> Result<NewSchedule, InvalidRequest> {
 
 /// Stores a schedule in place of older ones of its name, and wakes the runner.
 async fn store<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     (spec, stamps): (&ScheduleSpec, EntryStamps),
     work: &ScheduledWork,
@@ -254,10 +254,10 @@ async fn store<N: NodeApi>(
     }
     let blobs: Vec<_> = blobs.iter().map(|blob| blob.hash.to_string()).collect();
     let entry = NewEntry::<ScheduleKind> { name, metadata: spec, payload: work, blobs: &blobs };
-    let stored = service.catalog().add(&entry, Some(stamps)).await?;
+    let stored = cluster.catalog().add(&entry, Some(stamps)).await?;
     let replaced = older.into_iter().flat_map(ScheduleEntry::versions).map(|it| it.stored_as);
-    service.catalog().remove_versions(replaced.collect()).await?;
-    service.0.schedule_signals.stored.notify_one();
+    cluster.catalog().remove_versions(replaced.collect()).await?;
+    cluster.0.schedule_signals.stored.notify_one();
     Ok(stored)
 }
 
@@ -303,7 +303,7 @@ fn new_id() -> String {
 
 /// A schedule without its work.
 async fn view<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     spec: &ScheduleSpec,
     log: Option<&ScheduleLog>,
@@ -314,7 +314,7 @@ async fn view<N: NodeApi>(
     let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms, NEXT_SHOWN));
     let none = ScheduleLog::default();
     let log = log.unwrap_or(&none);
-    let mut runs = seen_runs(service, spec, log).await;
+    let mut runs = seen_runs(cluster, spec, log).await;
     let trouble = ScheduleHealth { spec, log, runs: &runs, now_ms }.trouble();
     let last = runs.pop().map(|seen| seen.view);
     ScheduleView {

@@ -1,6 +1,6 @@
 //! Lists, sets, shares and removes secrets, and approves the tasks that use them.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::known_devices::KnownDevices;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
@@ -89,7 +89,7 @@ fn view(head: &SecretHead, peers: &[PeerReport], names: &KnownDevices) -> Secret
 /// Makes commands require their secrets, and approves them: with the keys of this device, or for the run of a schedule
 /// only with its `stored` approvals. `first` is the place of the first task in its batch.
 pub(super) async fn require_secrets<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     (tasks, first): (&mut [NewTask], usize),
     stored: Option<&ScheduleApprovals>,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
@@ -102,13 +102,13 @@ pub(super) async fn require_secrets<N: NodeApi>(
         stored.pin_software(tasks);
         return approve(tasks, first, |name, digest| Ok(stored.proof(name, digest))).map_err(placed);
     }
-    let node = service.secrets_node()?;
+    let node = cluster.secrets_node()?;
     secrets::catch_up(node).await;
     let vault = &node.secrets().vault;
     if approve(tasks, first, |name, digest| vault.approve(name, digest).ok_or_else(String::new)).is_ok() {
         return Ok(());
     }
-    let (known, names) = (secrets::look(node).await?, service.names().await);
+    let (known, names) = (secrets::look(node).await?, cluster.names().await);
     let why_not = |name: &str| match known.get(name) {
         Ok(head) => {
             let devices = listed(head.audience.all(), &names).join(" or ");
@@ -135,7 +135,7 @@ enum SecretEdit<'a> {
 
 /// A change of one secret, which this device may make.
 struct SecretChange<'a, N> {
-    service: &'a ClusterService<N>,
+    cluster: &'a ClusterOperations<N>,
     node: &'a NodeHandle,
     name: &'a str,
     known: KnownSecrets,
@@ -147,13 +147,13 @@ struct SecretChange<'a, N> {
 
 impl<'a, N: NodeApi> SecretChange<'a, N> {
     /// Begins a change for which the device `by` has asked.
-    async fn begin(service: &'a ClusterService<N>, name: &'a str, by: DeviceId) -> Result<Self, ApiProblem> {
+    async fn begin(cluster: &'a ClusterOperations<N>, name: &'a str, by: DeviceId) -> Result<Self, ApiProblem> {
         check_name(name).map_err(invalid("name"))?;
-        let node = service.secrets_node()?;
+        let node = cluster.secrets_node()?;
         if !trust(node)(by) || !trust(node)(node.secrets().identity().key().id()) {
             return Err(not_changed("only members and workers may change secrets".to_owned()));
         }
-        let (known, names) = (secrets::look(node).await?, service.names_now().await);
+        let (known, names) = (secrets::look(node).await?, cluster.names_now().await);
         let members = members(node, &names).await?;
         let remaining = |head: &SecretHead| head.audience.remaining(&members, trust(node)(head.author.id()));
         let remaining = known.get(name).map(remaining).unwrap_or_default();
@@ -162,7 +162,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
             let hint = "if those devices are gone for good, remove them from the cluster first";
             return Err(not_changed(format!("{name} can only be changed on {devices}")).hint(hint));
         }
-        Ok(Self { service, node, name, known, names, members, remaining })
+        Ok(Self { cluster, node, name, known, names, members, remaining })
     }
 
     /// The number and the stamps of the version that a change makes. A version with the value of the one before gets
@@ -191,7 +191,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         audience: SecretAudience,
         value: &[u8],
     ) -> Result<SecretView, ApiProblem> {
-        let Self { service, node, name, .. } = self;
+        let Self { cluster, node, name, .. } = self;
         let (vault, older) = (&node.secrets().vault, self.known.newest.get(name));
         let keeps_key = vault.head(name).is_some_and(|held| held.audience.all().all(|key| audience.includes(key)));
         let mut schedules = if keeps_key { ScheduleUses::default() } else { self.schedules(&audience).await? };
@@ -204,7 +204,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         }
         let head = version.head.clone();
         let entry = NewEntry::<SecretKind> { name, metadata: &head, payload: &version.content, blobs: &[] };
-        service.catalog().add(&entry, None).await?;
+        cluster.catalog().add(&entry, None).await?;
         secrets::adopt(node, version).await?;
         // Removals stay for the devices that are away.
         let (replaced, mut others): (Vec<_>, Vec<_>) =
@@ -212,7 +212,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         others.retain(|entry| entry.metadata.is_removal());
         others.sort_by_key(|entry| Reverse(entry.metadata.number));
         let replaced = replaced.into_iter().chain(others.into_iter().skip(REMOVALS_MAX));
-        service.catalog().remove_versions(replaced.map(|entry| entry.stored_as).collect()).await?;
+        cluster.catalog().remove_versions(replaced.map(|entry| entry.stored_as).collect()).await?;
         drop(timeout(SPREAD_TIME_MAX, announce(node, &head, older)).await);
         let mut view = view(&head, &node.peers().await?, &self.names);
         (view.kept_schedules, view.stopped_schedules) = (schedules.kept, schedules.stopped);
@@ -221,7 +221,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
 
     /// The schedules and services that use the secret. Their approvals outlast the key, unless a device made it that is not trusted.
     async fn schedules(&self, audience: &SecretAudience) -> Result<ScheduleUses, ApiProblem> {
-        let (vault, catalog, mut uses) = (&self.node.secrets().vault, self.service.catalog(), ScheduleUses::default());
+        let (vault, catalog, mut uses) = (&self.node.secrets().vault, self.cluster.catalog(), ScheduleUses::default());
         let is_trusted = vault.head(self.name).is_some_and(|held| trust(self.node)(held.author.id()));
         for (schedule, entry) in catalog.list::<ScheduleKind>().await? {
             let tasks = catalog.payload(&entry).await.ok().and_then(|work| work.approvals).unwrap_or_default().tasks;
@@ -241,7 +241,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
             it.proofs.get(self.name).is_some_and(|proof| is_trusted && vault.approves(self.name, &it.digest, proof))
         };
         uses.digests
-            .extend(self.service.service_approvals().await?.into_iter().filter(is_approved).map(|it| it.digest));
+            .extend(self.cluster.service_approvals().await?.into_iter().filter(is_approved).map(|it| it.digest));
         Ok(uses)
     }
 }
@@ -269,7 +269,7 @@ async fn announce(node: &NodeHandle, head: &SecretHead, older: Option<&SecretHea
     join_all(devices.into_iter().map(tell)).await;
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     fn secrets_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no secrets"))
     }

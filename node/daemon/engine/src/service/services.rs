@@ -8,7 +8,7 @@ mod view;
 pub(super) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::catalog::take_entry;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
@@ -25,7 +25,7 @@ const SERVICES_MAX: usize = 64;
 
 type ServiceEntry = CatalogEntry<ServiceKind>;
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     fn serving_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
     }

@@ -2,7 +2,7 @@
 
 use super::task_list::open_statuses;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::{DeviceNames, ForecastView, SimulateRequest, SimulateView};
 use rc_node_model::catalog::only_stores;
@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 /// A simulation uses a whole CPU core for seconds, so only one runs at a time.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Simulates the cluster's tasks as it is, and with the changes in the request.
     #[doc(hidden)]
     pub async fn simulate(&self, request: SimulateRequest) -> Result<SimulateView, ApiProblem> {

@@ -2,7 +2,7 @@
 
 mod list;
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::concurrently::each;
 use crate::aliases::AliasQuery;
 use crate::driver::NodeHandle;
@@ -81,13 +81,13 @@ fn stem(key: &str) -> &str {
 
 /// Makes commands with `with` require their software. `at` adds a task's place to an error.
 pub(super) async fn require_software<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     tasks: &mut [NewTask],
     chosen: &mut ChosenLocks,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<(), ApiProblem> {
     const FIELD: &str = "payload.with";
-    let Some(node) = service.node().driver_handle() else { return Ok(()) };
+    let Some(node) = cluster.node().driver_handle() else { return Ok(()) };
     let mut groups = BTreeMap::<_, LockGroup>::new();
     let has_cuda = tokio::sync::OnceCell::new();
     for (index, task) in tasks.iter().enumerate() {
@@ -225,7 +225,7 @@ fn find<'a>(catalog: &'a LockCatalog, text: &str) -> Result<Vec<&'a StoredLock>,
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     fn software_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no software"))
     }

@@ -1,6 +1,6 @@
 //! Lists and prunes the blob stores of all devices.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use crate::stores::{StoreAnswer, StoreExchange, StoreFailure, StoreRequest};
 use futures_util::future::join_all;
@@ -28,10 +28,10 @@ pub(super) struct StoreRounds<'a> {
 }
 
 impl<'a> StoreRounds<'a> {
-    pub(super) async fn begin<N: NodeApi>(service: &'a ClusterService<N>) -> Result<Self, ApiProblem> {
+    pub(super) async fn begin<N: NodeApi>(cluster: &'a ClusterOperations<N>) -> Result<Self, ApiProblem> {
         let none = || ApiProblem::new(ErrorCode::NoRoute, "this node does not store blobs");
-        let exchange = service.node().driver_handle().ok_or_else(none)?.stores();
-        let peers = service.node().peers().await?;
+        let exchange = cluster.node().driver_handle().ok_or_else(none)?.stores();
+        let peers = cluster.node().peers().await?;
         let offline = peers.iter().filter(|peer| !peer.me && !DeviceState::answers(peer.state));
         let failed = offline.map(|peer| (peer.id, (UnreachedReason::Offline, String::new()))).collect();
         Ok(Self { exchange, peers, failed })
@@ -84,7 +84,7 @@ impl<'a> StoreRounds<'a> {
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The use of each device's store, and its largest blobs.
     #[doc(hidden)]
     pub async fn list_stores(&self, query: StoresQuery) -> Result<StoresView, ApiProblem> {

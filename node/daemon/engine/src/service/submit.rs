@@ -1,6 +1,6 @@
 //! Submits or plans tasks that are not a batch, all or none.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::accept::accept;
 use super::convert::convert;
 use super::earlier_releases::{chosen, without_timeout};
@@ -33,7 +33,7 @@ fn listed(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, usize
     }
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Submits tasks and returns their state.
     #[doc(hidden)]
     pub async fn submit_tasks(

@@ -1,7 +1,7 @@
 //! Lists the tasks that a query asks for. The members know only statuses, so the rest is compared here.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{DeviceNames, InvalidRequest, TaskView, parse_priority, status_filter};
 use rc_node_model::catalog::only_stores;
@@ -26,7 +26,7 @@ pub struct TaskListing {
     pub silent: Vec<(DeviceId, String)>,
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Lists tasks. Leaves out those that only store something, unless the query asks for their type with `open_of`.
     #[doc(hidden)]
     pub async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, ApiProblem> {
@@ -71,13 +71,13 @@ impl<N: NodeApi> ClusterService<N> {
 
 /// The newest tasks; more than `asked`, if some of them only store something.
 async fn list_of<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     asked: u32,
     which: Vec<Status>,
 ) -> Result<(Vec<TaskReport>, Vec<DeviceId>), ApiProblem> {
-    let listed = service.node().list(asked, which.clone()).await?;
+    let listed = cluster.node().list(asked, which.clone()).await?;
     if listed.0.len() >= asked as usize && listed.0.iter().any(only_stores) {
-        return Ok(service.node().list(LIST_MAX, which).await?);
+        return Ok(cluster.node().list(LIST_MAX, which).await?);
     }
     Ok(listed)
 }
@@ -99,7 +99,7 @@ struct TaskListFilter {
 
 impl TaskListFilter {
     /// Checks the query's words.
-    async fn new<N: NodeApi>(service: &ClusterService<N>, query: TaskListQuery) -> Result<Self, ApiProblem> {
+    async fn new<N: NodeApi>(cluster: &ClusterOperations<N>, query: TaskListQuery) -> Result<Self, ApiProblem> {
         let status = |word: String| {
             status_filter(&word).ok_or_else(|| {
                 let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();
@@ -108,7 +108,7 @@ impl TaskListFilter {
         };
         let device = match &query.device {
             Some(text) => {
-                Some(service.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
+                Some(cluster.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
             }
             None => None,
         };

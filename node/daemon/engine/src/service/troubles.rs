@@ -1,6 +1,6 @@
 //! Raises and ends the troubles of jobs, devices and this device's store. The notifier delivers them.
 
-use super::ClusterService;
+use super::ClusterOperations;
 use super::batches::batch_status;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
@@ -19,8 +19,8 @@ use tokio::time::timeout;
 /// Time for finding the output of a task, and for the name of its job. A message goes out without them.
 const DETAIL_TIME_MAX: Duration = Duration::from_secs(10);
 
-impl<N: NodeApi> ClusterService<N> {
-    /// The node below the service, unless it is an imitation.
+impl<N: NodeApi> ClusterOperations<N> {
+    /// The node's driver, unless it is an imitation.
     #[doc(hidden)]
     pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node()
@@ -29,7 +29,7 @@ impl<N: NodeApi> ClusterService<N> {
     }
 }
 
-impl ClusterService<NodeHandle> {
+impl ClusterOperations<NodeHandle> {
     /// Looks at the devices and the store whenever the node is awake, while there is a target.
     pub(super) async fn watch_devices(self) {
         let (node, notifier) = (self.node(), self.node().notifier());

@@ -2,7 +2,7 @@
 //! ten thousand equal tasks cost one check.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::api::UnfitView;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::software_notes::software_wait;
@@ -51,7 +51,7 @@ impl RequirementGroups {
 /// The groups that no device can run; `tasks` are the ids of the accepted tasks. Includes tasks that wait for others,
 /// because they would wait in vain.
 pub(super) async fn unfit<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     kinds: &RequirementGroups,
     tasks: &[TaskId],
 ) -> Vec<UnfitView> {
@@ -59,7 +59,7 @@ pub(super) async fn unfit<N: NodeApi>(
     for kind in &kinds.kinds {
         // The tasks are accepted, whatever this check returns.
         let Some(task) = tasks.get(kind.first) else { continue };
-        let Ok(found) = service.node().explain(*task).await else { continue };
+        let Ok(found) = cluster.node().explain(*task).await else { continue };
         let is_prepared = matches!(software_wait(&found.rows), Some(ReasonKind::PreparingSoftware { .. }));
         let waits = matches!(found.status, Status::Pending | Status::Queued) && !is_prepared;
         if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {

@@ -8,7 +8,7 @@ use crate::driver::NodeHandle;
 use rc_node_base::pip_files::PIP_FILES_BYTES_MAX;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::{PackageSources, SoftwareLock};
-use rc_node_store::blobs::{BlobError, BlobService};
+use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::BlobHash;
 use std::collections::BTreeMap;
 use tokio::fs;
@@ -40,7 +40,7 @@ pub(super) struct AttachedSources {
 impl AttachedSources {
     pub(super) async fn fetch(
         local: &LocalSoftware,
-        blobs: &BlobService,
+        blobs: &BlobRepository,
         attachments: LockAttachments,
     ) -> Result<Self, SoftwareFailure> {
         let dir = local.shelf.scratch().await?;
@@ -64,7 +64,7 @@ impl AttachedSources {
     /// The attachments with the wheels of a lock that were built meanwhile.
     pub(super) async fn store(
         mut self,
-        blobs: &BlobService,
+        blobs: &BlobRepository,
         lock: &SoftwareLock,
     ) -> Result<LockAttachments, SoftwareFailure> {
         let names =

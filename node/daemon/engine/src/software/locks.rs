@@ -7,13 +7,13 @@ use super::attachments::LockAttachments;
 use super::wire::{LockRef, SoftwareFailure};
 use super::{locked, peers};
 use crate::driver::NodeHandle;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, LockKind, LockRecord, NewEntry};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::SoftwareLock;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{BlobHash, TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -54,7 +54,7 @@ struct LockBlob {
 
 impl RequestedLock {
     /// Reads the blob of a lock, from any device that has it.
-    pub(crate) async fn load(blobs: &BlobService, from: &LockRef) -> Result<Self, SoftwareFailure> {
+    pub(crate) async fn load(blobs: &BlobRepository, from: &LockRef) -> Result<Self, SoftwareFailure> {
         let unread = |why: &dyn std::fmt::Display| {
             SoftwareFailure::of_device(format!("cannot read the software's list of versions: {why}"))
         };
@@ -66,11 +66,11 @@ impl RequestedLock {
     }
 
     /// The same for a lock that is only to be shown.
-    pub(crate) async fn load_soon(blobs: &BlobService, from: &LockRef) -> Option<Self> {
+    pub(crate) async fn load_soon(blobs: &BlobRepository, from: &LockRef) -> Option<Self> {
         timeout(LOAD_TIME_MAX, Self::load(blobs, from)).await.ok()?.ok()
     }
 
-    pub(super) async fn put(&self, blobs: &BlobService) -> Result<BlobHash, SoftwareFailure> {
+    pub(super) async fn put(&self, blobs: &BlobRepository) -> Result<BlobHash, SoftwareFailure> {
         let lock = serde_json::from_slice(&self.lock.encode()).map_err(SoftwareFailure::of_device)?;
         let bytes =
             serde_json::to_vec(&LockBlob { with: self.with.clone(), lock, attachments: self.attachments.clone() });
@@ -177,16 +177,16 @@ impl LockCatalog {
 
 /// Adds entries, and removes those that nothing needs.
 pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, BlobHash)]) -> Result<(), ApiProblem> {
-    let service = ClusterService::new(node.detached());
+    let cluster = ClusterOperations::new(node.detached());
     for (metadata, blob) in entries {
         let loaded = RequestedLock::load(node.blobs(), &LockRef { id: metadata.id.clone(), blob: *blob }).await;
         let attached = loaded.into_iter().flat_map(|loaded| loaded.attachments.into_values());
         let blobs = &Vec::from_iter([*blob].into_iter().chain(attached).map(|hash| hash.to_string()));
-        service.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }, None).await?;
+        cluster.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }, None).await?;
     }
     let garbage = LockCatalog::list(node).await?.garbage(clock::now().wall_ms);
     // The next change removes what is left.
-    drop(service.catalog().remove_versions(garbage).await);
+    drop(cluster.catalog().remove_versions(garbage).await);
     Ok(())
 }
 
@@ -203,7 +203,7 @@ pub(crate) struct KnownLocks {
 
 impl KnownLocks {
     /// The notices about the versions of the current lock; none if its blob does not arrive soon.
-    pub(crate) async fn notices(&self, blobs: &BlobService) -> BTreeSet<String> {
+    pub(crate) async fn notices(&self, blobs: &BlobRepository) -> BTreeSet<String> {
         let Some((entry, notices)) = &self.entry else { return BTreeSet::new() };
         let load =
             || async { RequestedLock::load_soon(blobs, entry).await.map(|it| it.lock.notices).unwrap_or_default() };

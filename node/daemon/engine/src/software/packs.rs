@@ -3,7 +3,7 @@
 
 use super::locked;
 use super::wire::{LockRef, SoftwareFailure};
-use rc_node_store::blobs::{BlobError, BlobService, PinGuard};
+use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_node_tree::{BlobSink, LocalTree, TreeFailure, TreeSelection, UploadSource, WalkOptions};
 use rc_scheduler::{BlobHash, BlobRef};
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ struct KeptPack {
 /// The packs that this device keeps.
 pub(super) struct PackShelf {
     dir: PathBuf,
-    blobs: BlobService,
+    blobs: BlobRepository,
     bytes_max: u64,
     /// The newest first.
     kept: Mutex<Vec<(KeptPack, PinGuard)>>,
@@ -64,7 +64,7 @@ fn failed(failure: TreeFailure<BlobError>) -> SoftwareFailure {
 
 impl PackShelf {
     /// Reads the list, and deletes what a crash has left. Packs take at most half of `software_bytes_max`. Blocks.
-    pub(super) fn open(dir: PathBuf, blobs: BlobService, software_bytes_max: u64) -> Self {
+    pub(super) fn open(dir: PathBuf, blobs: BlobRepository, software_bytes_max: u64) -> Self {
         drop(fs::remove_dir_all(dir.join(SCRATCH_DIR)));
         let listed = fs::read(dir.join(LIST_FILE)).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let listed: Vec<KeptPack> = listed.unwrap_or_default();
@@ -168,14 +168,14 @@ impl PackShelf {
     }
 }
 
-fn pinned(blobs: &BlobService, pack: KeptPack) -> (KeptPack, PinGuard) {
+fn pinned(blobs: &BlobRepository, pack: KeptPack) -> (KeptPack, PinGuard) {
     let pin = blobs.pin([pack.root, pack.lock.blob]);
     (pack, pin)
 }
 
 /// Protects the blobs of a pack until its list does.
 struct PinningSink<'a> {
-    blobs: &'a BlobService,
+    blobs: &'a BlobRepository,
     pins: Mutex<Vec<PinGuard>>,
 }
 
@@ -197,7 +197,7 @@ impl BlobSink for PinningSink<'_> {
 /// The files of blobs, each checked against its hash.
 #[cfg(unix)]
 struct CheckedFiles<'a> {
-    blobs: &'a BlobService,
+    blobs: &'a BlobRepository,
     /// A large file is asked for just before it is linked.
     last: std::sync::Arc<Mutex<Option<(BlobHash, PathBuf)>>>,
 }

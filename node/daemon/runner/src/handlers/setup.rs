@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The settings and services of a node that built-in handlers need.
+/// The settings and subsystems of a node that built-in handlers need.
 pub struct HandlerSetup<'a> {
     /// The task types and permissions that the owner allows.
     pub allow: &'a BTreeSet<String>,

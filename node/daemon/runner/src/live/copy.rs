@@ -4,7 +4,7 @@
 
 use super::log_store::AttemptKey;
 use super::wire::{LiveFrame, LiveRequest};
-use super::{LiveService, LiveServiceInner, locked};
+use super::{LiveFeeds, LiveFeedsInner, locked};
 use rc_node_base::boxed;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::DeviceId;
@@ -27,7 +27,7 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(10);
 /// Size of one part in bytes.
 const PART_BYTES: usize = 64 * 1024;
 
-impl LiveService {
+impl LiveFeeds {
     /// These devices have new output to receive.
     pub(super) fn copy(&self, key: AttemptKey, devices: &[DeviceId]) {
         if devices.is_empty() {
@@ -61,14 +61,14 @@ impl LiveService {
     }
 }
 
-async fn run(live: Weak<LiveServiceInner>, device: DeviceId, signal: Arc<Notify>) {
+async fn run(live: Weak<LiveFeedsInner>, device: DeviceId, signal: Arc<Notify>) {
     let mut stream = None;
     loop {
         let rang = timeout(IDLE, signal.notified()).await.is_ok();
         if rang {
             sleep(BATCH_TIME).await;
         }
-        let Some(live) = live.upgrade().map(LiveService) else { return };
+        let Some(live) = live.upgrade().map(LiveFeeds) else { return };
         if !rang && live.retire(device) {
             return;
         }
@@ -82,7 +82,7 @@ async fn run(live: Weak<LiveServiceInner>, device: DeviceId, signal: Arc<Notify>
     }
 }
 
-async fn send(live: &LiveService, device: DeviceId, stream: &mut Option<Box<dyn PeerStream>>) -> io::Result<()> {
+async fn send(live: &LiveFeeds, device: DeviceId, stream: &mut Option<Box<dyn PeerStream>>) -> io::Result<()> {
     for key in live.take_due(device) {
         loop {
             let sent = locked(&live.0.book).sent(key, device);

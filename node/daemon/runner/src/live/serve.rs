@@ -2,7 +2,7 @@
 
 use super::log_store::{AttemptKey, LiveLogSlice};
 use super::wire::{LiveFrame, LiveRequest};
-use super::{FOLLOWER_WAIT_MAX, LiveService, locked};
+use super::{FOLLOWER_WAIT_MAX, LiveFeeds, locked};
 use rc_node_base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::io;
@@ -25,7 +25,7 @@ const COPY_IDLE_MAX: Duration = Duration::from_secs(120);
 const PART_BYTES: usize = 64 * 1024;
 
 /// Serves one stream to its end.
-pub(super) async fn serve(live: LiveService, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
+pub(super) async fn serve(live: LiveFeeds, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
     let request = in_time(ASK_TIME_MAX, LiveRequest::read(&mut stream)).await;
     let served = match request {
         Ok(LiveRequest::Follow { key, from, stay }) => follow(&live, key, from, stay, &mut stream).await,
@@ -52,7 +52,7 @@ async fn send(stream: &mut Box<dyn PeerStream>, frames: &[LiveFrame]) -> io::Res
 }
 
 /// The signal of an attempt. If the follower wants to stay, waits a moment for an attempt that is about to begin.
-async fn signal(live: &LiveService, key: AttemptKey, stay: bool) -> Option<watch::Receiver<()>> {
+async fn signal(live: &LiveFeeds, key: AttemptKey, stay: bool) -> Option<watch::Receiver<()>> {
     let until = Instant::now() + BEGIN_TIME_MAX;
     loop {
         let begun = live.0.begun.notified();
@@ -68,13 +68,13 @@ async fn signal(live: &LiveService, key: AttemptKey, stay: bool) -> Option<watch
 
 /// A registered reader. While it exists, the attempt's output waits for it, within limits.
 struct LiveReader<'a> {
-    live: &'a LiveService,
+    live: &'a LiveFeeds,
     key: AttemptKey,
     name: u64,
 }
 
 impl<'a> LiveReader<'a> {
-    fn new(live: &'a LiveService, key: AttemptKey, place: u64) -> Self {
+    fn new(live: &'a LiveFeeds, key: AttemptKey, place: u64) -> Self {
         let reader = Self { live, key, name: live.0.readers.fetch_add(1, Ordering::Relaxed) };
         reader.at(place);
         reader
@@ -92,7 +92,7 @@ impl Drop for LiveReader<'_> {
 }
 
 async fn follow(
-    live: &LiveService,
+    live: &LiveFeeds,
     key: AttemptKey,
     mut from: u64,
     stay: bool,
@@ -147,7 +147,7 @@ async fn follow(
     }
 }
 
-async fn copies(live: &LiveService, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
+async fn copies(live: &LiveFeeds, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     let Ok(_turn) = live.0.copying.try_acquire() else { return Ok(()) };
     let mut about = None;
     loop {

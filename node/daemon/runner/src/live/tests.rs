@@ -15,7 +15,7 @@ const B: DeviceId = DeviceId([2; 16]);
 
 /// The connected devices. Opening a stream to another one fails.
 #[derive(Default)]
-struct Lan(Mutex<HashMap<DeviceId, LiveService>>);
+struct Lan(Mutex<HashMap<DeviceId, LiveFeeds>>);
 
 struct Wire(DeviceId, Arc<Lan>);
 
@@ -50,13 +50,13 @@ impl LeaseLookup for SingleHolder {
     }
 }
 
-fn device(me: DeviceId, lan: &Arc<Lan>) -> LiveService {
-    let live = LiveService::new(me, Arc::new(Wire(me, lan.clone())));
+fn device(me: DeviceId, lan: &Arc<Lan>) -> LiveFeeds {
+    let live = LiveFeeds::new(me, Arc::new(Wire(me, lan.clone())));
     locked(&lan.0).insert(me, live.clone());
     live
 }
 
-async fn follow(live: &LiveService, device: DeviceId, from: u64, stay: bool) -> Box<dyn PeerStream> {
+async fn follow(live: &LiveFeeds, device: DeviceId, from: u64, stay: bool) -> Box<dyn PeerStream> {
     live.open(device, LiveRequest::Follow { key: (TASK, EPOCH), from, stay }).await.unwrap()
 }
 
@@ -127,7 +127,7 @@ async fn an_attempt_without_output_ends_and_an_unknown_one_is_absent() {
 }
 
 /// Waits until a device has this many bytes of the attempt.
-async fn until_copied(live: &LiveService, bytes: u64) {
+async fn until_copied(live: &LiveFeeds, bytes: u64) {
     let is_there = async || live.read((TASK, EPOCH), 0, 0).is_some_and(|reading| reading.end >= bytes);
     eventually("the copy is there", is_there).await;
 }

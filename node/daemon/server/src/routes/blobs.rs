@@ -16,7 +16,7 @@ use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, BLOBS_LISTED_MAX};
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::BlobHash;
 use std::io;
 use std::ops::Range;
@@ -33,7 +33,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 /// The node's blob storage, or an error if it has none.
-pub(super) fn of<N: NodeApi>(app: &AppState<N>) -> Result<&BlobService, ApiProblem> {
+pub(super) fn of<N: NodeApi>(app: &AppState<N>) -> Result<&BlobRepository, ApiProblem> {
     app.node().blobs().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node does not store blobs"))
 }
 

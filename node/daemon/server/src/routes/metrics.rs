@@ -9,7 +9,7 @@ use rc_node_engine::metrics::render;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::METRICS, metrics::<N>);
@@ -17,6 +17,6 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 
 pub(super) async fn metrics<N: NodeApi>(State(app): State<AppState<N>>) -> Result<impl IntoResponse, ApiProblem> {
     let report = app.node().metrics().await?;
-    let text = render(&report, app.node().blobs().map(BlobService::stats));
+    let text = render(&report, app.node().blobs().map(BlobRepository::stats));
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text))
 }

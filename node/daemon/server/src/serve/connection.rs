@@ -1,7 +1,7 @@
 //! Serves one HTTP/1.1 connection.
 
 use super::slots::{ConnectionSlot, ConnectionSlots};
-use crate::middleware::ApiService;
+use crate::middleware::ApiFrontend;
 use axum::body::Body;
 use hyper::Request;
 use hyper::body::Incoming;
@@ -27,7 +27,7 @@ pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The state that a listener's connections share.
 #[derive(Clone)]
 pub(super) struct ListenerContext<N> {
-    api: Arc<ApiService<N>>,
+    api: Arc<ApiFrontend<N>>,
     slots: ConnectionSlots,
     stopped: watch::Receiver<bool>,
     is_near: bool,
@@ -39,7 +39,7 @@ pub(crate) struct FromLoopback;
 
 impl<N: NodeApi> ListenerContext<N> {
     /// Allows at most `most` connections at once.
-    pub(super) fn new(api: ApiService<N>, stopped: watch::Receiver<bool>, most: usize) -> Self {
+    pub(super) fn new(api: ApiFrontend<N>, stopped: watch::Receiver<bool>, most: usize) -> Self {
         Self { api: Arc::new(api), slots: ConnectionSlots::new(most), stopped, is_near: false }
     }
 

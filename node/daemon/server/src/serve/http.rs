@@ -2,7 +2,7 @@
 
 use super::certificate::TlsCertificate;
 use super::connection::{ACCEPT_PAUSE, ListenerContext};
-use crate::middleware::ApiService;
+use crate::middleware::ApiFrontend;
 use rc_node_base::boxed::{self, DuplexIo};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -50,7 +50,7 @@ impl Drop for HttpServer {
 /// The address is in use or does not belong to this machine.
 pub async fn serve_http<N: NodeApi>(
     address: SocketAddr,
-    api: ApiService<N>,
+    api: ApiFrontend<N>,
     stopped: watch::Receiver<bool>,
 ) -> io::Result<HttpServer> {
     serve_https(address, api, stopped, None).await
@@ -62,7 +62,7 @@ pub async fn serve_http<N: NodeApi>(
 /// As [`serve_http`].
 pub async fn serve_https<N: NodeApi>(
     address: SocketAddr,
-    api: ApiService<N>,
+    api: ApiFrontend<N>,
     stopped: watch::Receiver<bool>,
     certificate: Option<TlsCertificate>,
 ) -> io::Result<HttpServer> {

@@ -1,7 +1,7 @@
 //! Serves this device's own programs: the command line and others of the same user.
 
 use super::connection::{ACCEPT_PAUSE, ListenerContext};
-use crate::middleware::ApiService;
+use crate::middleware::ApiFrontend;
 use rc_node_base::boxed;
 use rc_node_base::local::LocalListener;
 use rc_node_base::tunnel::TunnelHub;
@@ -44,7 +44,7 @@ impl Drop for SocketServer {
 /// Another process answers there, the path is not a socket, or the system refuses.
 pub async fn serve_socket<N: NodeApi>(
     path: &Path,
-    api: ApiService<N>,
+    api: ApiFrontend<N>,
     stopped: watch::Receiver<bool>,
 ) -> io::Result<SocketServer> {
     let mut listener = LocalListener::bind(path).await?;
@@ -68,7 +68,7 @@ pub async fn serve_socket<N: NodeApi>(
 }
 
 /// Serves the connections of this hub until the future is dropped.
-pub async fn serve_tunnels<N: NodeApi>(hub: TunnelHub, api: ApiService<N>, stopped: watch::Receiver<bool>) {
+pub async fn serve_tunnels<N: NodeApi>(hub: TunnelHub, api: ApiFrontend<N>, stopped: watch::Receiver<bool>) {
     let Some(mut streams) = hub.connections() else { return };
     drop(hub);
     // A stream of a tunnel takes no file descriptor.

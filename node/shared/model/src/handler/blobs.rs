@@ -3,7 +3,7 @@
 use super::context::TaskContext;
 use crate::task_error::{ErrorClass, TaskError};
 use async_trait::async_trait;
-use rc_node_store::blobs::{BlobError, BlobService};
+use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;
 use tokio::io::AsyncRead;
@@ -21,14 +21,14 @@ pub trait BlobAccess: Send + Sync {
     }
     /// The store itself, if these are the blobs of a node.
     #[doc(hidden)]
-    fn service(&self) -> Option<&BlobService> {
+    fn service(&self) -> Option<&BlobRepository> {
         None
     }
 }
 
 #[async_trait]
-impl BlobAccess for BlobService {
-    fn service(&self) -> Option<&BlobService> {
+impl BlobAccess for BlobRepository {
+    fn service(&self) -> Option<&BlobRepository> {
         Some(self)
     }
 

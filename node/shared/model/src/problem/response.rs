@@ -12,7 +12,7 @@ impl IntoResponse for ApiProblem {
         let body = serde_json::to_vec(&self).unwrap_or_default();
         let kind = [(header::CONTENT_TYPE, "application/problem+json")];
         let mut response = (status, kind, body).into_response();
-        // `ApiService::answer` may add a hint; see `routes::hints`.
+        // `ApiFrontend::answer` may add a hint; see `routes::hints`.
         response.extensions_mut().insert(self);
         let headers = response.headers_mut();
         if status == StatusCode::TOO_MANY_REQUESTS {

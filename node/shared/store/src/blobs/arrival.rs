@@ -1,7 +1,7 @@
 //! Says how much of some blobs has arrived on this device or another one, for progress bars. A device is asked only while
 //! somebody watches, so transfers themselves report nothing.
 
-use super::service::BlobService;
+use super::service::BlobRepository;
 use futures_util::future::join_all;
 use rc_node_base::network::PeerStream;
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
@@ -28,7 +28,7 @@ pub struct BlobArrival {
     pub is_complete: bool,
 }
 
-impl BlobService {
+impl BlobRepository {
     /// The part of these blobs that this device has.
     #[doc(hidden)]
     pub async fn arrival(&self, blobs: &[BlobHash]) -> BlobArrival {

@@ -3,7 +3,7 @@
 
 use super::copy_watch::CopyWatch;
 use super::search::FetchError;
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::survey::CopyStanding;
 use rc_node_base::boxed;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
@@ -104,7 +104,7 @@ impl BackgroundFetches {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Names this device, and the function that sends the records of tasks to a device that has their blobs.
     #[doc(hidden)]
     pub fn set_driver(&self, me: DeviceId, send_records: impl Fn(Vec<TaskId>, DeviceId) + Send + Sync + 'static) {

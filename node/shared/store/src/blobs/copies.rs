@@ -7,7 +7,7 @@
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError};
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::network::PeerStream;
@@ -45,7 +45,7 @@ impl Drop for CopyGuard<'_> {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Registers blobs of which copies are about to be made.
     #[must_use]
     #[doc(hidden)]

@@ -4,7 +4,7 @@
 //! Devices agree without a leader. One that finds too few copies says that it is ready, and asks again a moment later.
 //! All devices that are ready then have seen each other, and the first in rendezvous order fetches.
 
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::survey::{CopyQuestion, CopyStanding};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
@@ -121,7 +121,7 @@ impl CopyWatch {
     }
 
     /// Takes the large blobs that are missing now, and acts on those that are due. Returns when the next one is.
-    pub(super) async fn pass(&mut self, blobs: &BlobService, missing: Vec<(TaskId, BlobRef)>) -> Option<Instant> {
+    pub(super) async fn pass(&mut self, blobs: &BlobRepository, missing: Vec<(TaskId, BlobRef)>) -> Option<Instant> {
         let background = &blobs.inner().background;
         let (now, departed) = (Instant::now(), locked(&background.news).departed.clone());
         let has_new_peer = std::mem::take(&mut locked(&background.news).has_new_peer);
@@ -171,7 +171,7 @@ impl CopyWatch {
     }
 
     /// The time of a blob's next survey.
-    fn next(&self, blobs: &BlobService, watched: &WatchedBlob) -> Instant {
+    fn next(&self, blobs: &BlobRepository, watched: &WatchedBlob) -> Instant {
         let gone = watched.keepers.iter().filter_map(|keeper| self.absent.get(keeper));
         let due = gone.copied().fold(watched.due, Instant::min);
         blobs.inner().background.retry_at(&watched.blob.hash).map_or(due, |at| at.max(due))
@@ -180,7 +180,7 @@ impl CopyWatch {
     /// The answers to each question. A blob that is kept is asked of its keepers only.
     async fn ask(
         &mut self,
-        blobs: &BlobService,
+        blobs: &BlobRepository,
         due: &[CopyQuestion],
         linked: &BTreeSet<DeviceId>,
     ) -> Vec<Vec<(DeviceId, CopyStanding)>> {
@@ -205,7 +205,7 @@ impl CopyWatch {
         all
     }
 
-    fn act(&mut self, blobs: &BlobService, due: &[CopyQuestion], answers: &[Vec<(DeviceId, CopyStanding)>]) {
+    fn act(&mut self, blobs: &BlobRepository, due: &[CopyQuestion], answers: &[Vec<(DeviceId, CopyStanding)>]) {
         let (background, now) = (&blobs.inner().background, Instant::now());
         if self.period_end <= now {
             self.period_end = now + SURVEY_PERIOD;

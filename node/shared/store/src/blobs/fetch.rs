@@ -8,7 +8,7 @@ use super::error::BlobError;
 use super::receive::{BlobReceiver, lost_partial};
 use super::route::FetchRoute;
 use super::search::{BlobSearch, DeliveryFailure, FetchError};
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::store::{OpenBlob, PartialBlob};
 use super::tree::GROUP_BYTES;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
@@ -68,7 +68,7 @@ impl SharedFetch {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Fetches a blob unless it is here, preferably from `first`. Groups that arrived are kept even if the blob stays
     /// incomplete. Waits up to `dropout_max` for a peer whose link has failed.
     pub(super) async fn fetch(

@@ -2,7 +2,7 @@
 
 use super::background::SHORT_BYTES_MAX;
 use super::copy_watch::{ANSWER_TIME_MAX, KEEPERS};
-use super::service::BlobService;
+use super::service::BlobRepository;
 use super::survey::{CopyStanding, QUESTIONS_MAX};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
@@ -29,7 +29,7 @@ pub struct BlobHandover {
     pub is_only_here: bool,
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Sorts devices by the bytes of these local blobs, with their members, that they lack. Equal devices keep their
     /// order; those that do not answer, as older versions, come last.
     #[doc(hidden)]

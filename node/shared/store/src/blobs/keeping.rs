@@ -1,9 +1,9 @@
-//! The part of the blob service that tells the store what is needed, and asks it what it holds and why.
+//! The part of the blob repository that tells the store what is needed, and asks it what it holds and why.
 
 use super::error::BlobError;
 use super::holdings::{BlobHolding, BlobUse, FreedSpace};
 use super::refs::TaskBlobs;
-use super::service::BlobService;
+use super::service::BlobRepository;
 use super::store::{BlobStore, PinGuard};
 use super::wire::{self, BlobWireRequest};
 use rc_node_base::units::show_size;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Time for telling a holder that its result was taken.
 const TELL_TIME_MAX: Duration = Duration::from_secs(20);
 
-impl BlobService {
+impl BlobRepository {
     pub(super) async fn with_store<T: Default + Send + 'static>(
         &self,
         act: impl FnOnce(&BlobStore) -> T + Send + 'static,

@@ -6,7 +6,7 @@
 
 use super::error::BlobError;
 use super::search::{DROPOUT_MAX, FetchError};
-use super::service::BlobService;
+use super::service::BlobRepository;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io::{self, Read};
@@ -52,7 +52,7 @@ pub fn read_list(source: &mut impl Read) -> io::Result<Option<Vec<BlobRef>>> {
     read().or_else(|error| if error.kind() == io::ErrorKind::UnexpectedEof { Ok(None) } else { Err(error) })
 }
 
-impl BlobService {
+impl BlobRepository {
     /// A directory on the store's disk for temporary files without a name.
     #[doc(hidden)]
     #[must_use]

@@ -8,7 +8,7 @@ use super::fetch::{ServableBlob, SharedFetch};
 use super::route::{FetchRoute, SourceChoice};
 use super::search::DeliveryFailure;
 use super::serve::{SOURCELESS_TIME_MAX, in_time};
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::store::PartialBlob;
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
@@ -49,7 +49,7 @@ const SAMPLE_BYTES_MIN: usize = GROUP_BYTES / 2;
 /// One caller's fetch of a blob.
 #[derive(Clone, Copy)]
 pub(super) struct BlobReceiver<'a> {
-    pub(super) blobs: &'a BlobService,
+    pub(super) blobs: &'a BlobRepository,
     pub(super) hash: BlobHash,
     pub(super) bytes: Option<u64>,
     pub(super) flight: &'a SharedFetch,
@@ -266,7 +266,7 @@ impl BlobReceiver<'_> {
 
 /// Sends `Get`, and reads the start of the answer. With `asks_first`, it requests the first group, too.
 pub(super) async fn request(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     peer: DeviceId,
     hash: BlobHash,
     terms: GetTerms,

@@ -1,6 +1,6 @@
 //! Deletes the blobs of tasks whose files a user has removed (rule 31k), and counts the bytes.
 
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use rc_node_base::boxed;
 use rc_scheduler::{BlobHash, TaskId};
 use std::sync::Mutex;
@@ -14,7 +14,7 @@ pub(super) struct PendingRemovals {
     freed_bytes: AtomicU64,
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Deletes the blobs of these ended tasks in the background, as far as nothing else needs them.
     pub(super) fn remove_soon(&self, tasks: impl IntoIterator<Item = TaskId>) {
         let mut pending = locked(&self.inner().removals.tasks);

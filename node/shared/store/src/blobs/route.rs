@@ -6,7 +6,7 @@
 
 use super::fetch::SourcePulse;
 use super::receive::request;
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::wire::{ChainKey, GetAnswer, GetManner, GetTerms, SourceOffer};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, DeviceId};
@@ -85,7 +85,7 @@ impl FetchRoute {
     }
 
     /// Notes that a peer serves a blob. It is asked first from now on, unless it only fills a gap of a faster one.
-    pub(super) fn admitted(&self, blobs: &BlobService, choice: SourceChoice, hash: BlobHash, is_old: bool) {
+    pub(super) fn admitted(&self, blobs: &BlobRepository, choice: SourceChoice, hash: BlobHash, is_old: bool) {
         let mut state = locked(&self.state);
         if state.source.is_none_or(|source| !blobs.inner().links.is_faster(source.peer, choice.peer)) {
             state.source = Some(choice);
@@ -104,7 +104,7 @@ impl FetchRoute {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// The route of a blob or list.
     pub(super) fn route(&self, hash: &BlobHash) -> Arc<FetchRoute> {
         let key = ChainKey::of(hash);

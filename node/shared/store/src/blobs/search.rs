@@ -6,7 +6,7 @@
 
 use super::error::BlobError;
 use super::route::SourceChoice;
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::wire::{GetManner, SourceOffer};
 use rc_scheduler::{BlobHash, DeviceId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +78,7 @@ impl From<BlobError> for FetchError {
 
 /// One caller's search for a blob.
 pub(super) struct BlobSearch<'a> {
-    blobs: &'a BlobService,
+    blobs: &'a BlobRepository,
     hash: BlobHash,
     first: Option<DeviceId>,
     dropout_max: Duration,
@@ -103,7 +103,12 @@ pub(super) struct BlobSearch<'a> {
 }
 
 impl<'a> BlobSearch<'a> {
-    pub(super) fn new(blobs: &'a BlobService, hash: BlobHash, first: Option<DeviceId>, dropout_max: Duration) -> Self {
+    pub(super) fn new(
+        blobs: &'a BlobRepository,
+        hash: BlobHash,
+        first: Option<DeviceId>,
+        dropout_max: Duration,
+    ) -> Self {
         let (round, answers, lacking, failing, offers, referrals, followed, withdrawn) = Default::default();
         Self {
             blobs,

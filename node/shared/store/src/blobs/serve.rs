@@ -4,7 +4,7 @@
 use super::fetch::ServableBlob;
 use super::fetchers::AdmittedStream;
 use super::search::{DROPOUT_MAX, FetchError};
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{
@@ -39,7 +39,7 @@ const SIGN_PAUSE: Duration = Duration::from_secs(2);
 const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// Serves one stream to its end.
-pub(super) async fn serve(blobs: BlobService, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
+pub(super) async fn serve(blobs: BlobRepository, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
     if let Err(error) = answer(&blobs, peer, &mut stream).await {
         tracing::debug!(%peer, %error, "a blob exchange failed");
     }
@@ -49,7 +49,7 @@ pub(super) async fn in_time<T>(limit: Duration, what: impl Future<Output = io::R
     timeout(limit, what).await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut)))
 }
 
-async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
+async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     match in_time(ASK_TIME_MAX, wire::read_request(stream)).await? {
         BlobWireRequest::Get { hash, terms } => send_blob(blobs, peer, stream, hash, terms).await,
         BlobWireRequest::Survey { count } => in_time(ASK_TIME_MAX, blobs.answer_survey(stream, count)).await,
@@ -90,7 +90,7 @@ async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerSt
 
 /// Answers `Get`. `terms` is `None` if an older version asks, which is served whatever others get.
 async fn send_blob(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     peer: DeviceId,
     stream: &mut Box<dyn PeerStream>,
     hash: BlobHash,
@@ -146,7 +146,7 @@ async fn send_blob(
 /// Finds the blob if this device has more of it than the peer, with its file if it is still growing. For a peer that was
 /// referred to this device, it waits while the next group is on its way.
 async fn await_lead(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     peer: DeviceId,
     stream: &mut Box<dyn PeerStream>,
     hash: BlobHash,
@@ -179,7 +179,7 @@ async fn await_lead(
 }
 
 async fn send_groups(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     peer: DeviceId,
     stream: &mut Box<dyn PeerStream>,
     servable: &Arc<ServableBlob>,
@@ -217,7 +217,7 @@ async fn send_groups(
 
 /// Waits for a group as long as this device has a source for it. Returns whether it is here.
 async fn await_group(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     stream: &mut Box<dyn PeerStream>,
     servable: &Arc<ServableBlob>,
     group: u64,
@@ -242,7 +242,7 @@ struct GroupWait {
 }
 
 impl GroupWait {
-    fn new(blobs: &BlobService) -> Self {
+    fn new(blobs: &BlobRepository) -> Self {
         Self { grown: blobs.inner().grown.subscribe(), told: Instant::now() }
     }
 
@@ -260,7 +260,7 @@ impl GroupWait {
 
 /// Sends a few bytes of the protocol, and then bytes of a blob. All bytes of blobs leave this device here.
 async fn send(
-    blobs: &BlobService,
+    blobs: &BlobRepository,
     peer: DeviceId,
     stream: &mut Box<dyn PeerStream>,
     head: &[u8],

@@ -1,4 +1,4 @@
-//! The blob service of a node, used by the driver, the API and the task handlers. In the background it fetches blobs
+//! The blob repository of a node, used by the driver, the API and the task handlers. In the background it fetches blobs
 //! that local records name, and removes them with the last record that names them.
 
 use super::background::BackgroundFetches;
@@ -60,7 +60,7 @@ pub(super) struct BlobCounters {
     pub(super) refused: AtomicU64,
 }
 
-/// Statistics of the blob service.
+/// Statistics of the blob repository.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlobStats {
     /// Disk usage of the store.
@@ -75,7 +75,7 @@ pub struct BlobStats {
     pub refused: u64,
 }
 
-pub(super) struct BlobServiceInner {
+pub(super) struct BlobRepositoryInner {
     pub(super) store: Arc<BlobStore>,
     pub(super) network: Arc<dyn PeerNetwork>,
     pub(super) serving: Semaphore,
@@ -104,11 +104,11 @@ pub(super) struct BlobServiceInner {
 
 /// The blobs of a node; a cheap clone.
 #[derive(Clone)]
-pub struct BlobService(Arc<BlobServiceInner>);
+pub struct BlobRepository(Arc<BlobRepositoryInner>);
 
-impl std::fmt::Debug for BlobService {
+impl std::fmt::Debug for BlobRepository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("BlobService").field(&self.0.store).finish()
+        f.debug_tuple("BlobRepository").field(&self.0.store).finish()
     }
 }
 
@@ -117,7 +117,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Opens the store below `dir` and starts its background work, within a tokio runtime. Blocks for a moment.
     ///
     /// # Errors
@@ -135,7 +135,7 @@ impl BlobService {
         tasks: Vec<(TaskId, TaskBlobs)>,
     ) -> io::Result<Self> {
         let removed: Vec<_> = tasks.iter().filter(|(_, blobs)| blobs.is_removed()).map(|(task, _)| *task).collect();
-        let blobs = Self(Arc::new(BlobServiceInner {
+        let blobs = Self(Arc::new(BlobRepositoryInner {
             store: BlobStore::open(dir, limits, tasks)?,
             network,
             serving: Semaphore::new(SERVING_MAX),
@@ -162,7 +162,7 @@ impl BlobService {
         Ok(blobs)
     }
 
-    pub(super) fn inner(&self) -> &BlobServiceInner {
+    pub(super) fn inner(&self) -> &BlobRepositoryInner {
         &self.0
     }
 
@@ -374,11 +374,11 @@ impl BlobService {
 }
 
 /// Fetches missing blobs and removes unneeded ones, until the node stops.
-async fn maintain(inner: Weak<BlobServiceInner>) {
+async fn maintain(inner: Weak<BlobRepositoryInner>) {
     let (mut collected, mut watch) = (Instant::now(), CopyWatch::new());
     loop {
         let Some(strong) = inner.upgrade() else { return };
-        let blobs = BlobService(strong);
+        let blobs = BlobRepository(strong);
         let next = blobs.fetch_missing(&mut watch).await;
         let period = blobs.0.store.grace().clamp(PERIOD_MIN, PERIOD);
         if collected.elapsed() >= period {

@@ -32,7 +32,7 @@ enum Fault {
 
 /// The reachable devices, each with its fault.
 #[derive(Clone, Default)]
-struct Lan(Arc<Mutex<HashMap<DeviceId, (BlobService, Fault)>>>);
+struct Lan(Arc<Mutex<HashMap<DeviceId, (BlobRepository, Fault)>>>);
 
 struct FakeNetworkPort {
     me: DeviceId,
@@ -96,10 +96,10 @@ fn data(bytes: usize, seed: usize) -> Vec<u8> {
     (0..bytes).map(|n| (n * 31 + n / 251 + seed) as u8).collect()
 }
 
-fn open(lan: &Lan, n: u8, dir: &Path, bytes_max: u64) -> BlobService {
+fn open(lan: &Lan, n: u8, dir: &Path, bytes_max: u64) -> BlobRepository {
     let port = FakeNetworkPort { me: device(n), lan: lan.clone() };
     let blobs =
-        BlobService::open(dir, StoreLimits { bytes_max, grace: GRACE, ..StoreLimits::default() }, Arc::new(port))
+        BlobRepository::open(dir, StoreLimits { bytes_max, grace: GRACE, ..StoreLimits::default() }, Arc::new(port))
             .unwrap();
     lan.0.lock().unwrap().insert(device(n), (blobs.clone(), Fault::None));
     blobs
@@ -116,18 +116,18 @@ impl Lan {
 }
 
 /// Stores on one network.
-fn stores<const N: usize>() -> (Lan, [BlobService; N], TempDir) {
+fn stores<const N: usize>() -> (Lan, [BlobRepository; N], TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let lan = Lan::default();
     let stores = std::array::from_fn(|n| open(&lan, n as u8, &dir.path().join(n.to_string()), 64 << 20));
     (lan, stores, dir)
 }
 
-async fn put(blobs: &BlobService, data: &[u8]) -> BlobRef {
+async fn put(blobs: &BlobRepository, data: &[u8]) -> BlobRef {
     blobs.put(data, Some(data.len() as u64), u64::MAX).await.unwrap()
 }
 
-async fn load(blobs: &BlobService, blob: BlobRef) -> Vec<u8> {
+async fn load(blobs: &BlobRepository, blob: BlobRef) -> Vec<u8> {
     blobs.load(blob, u64::MAX).await.unwrap()
 }
 

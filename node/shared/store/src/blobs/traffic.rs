@@ -1,6 +1,6 @@
 //! Measures the transfers of this device: the bytes sent, the rate at which it receives, and what is under way.
 
-use super::service::{BlobService, locked};
+use super::service::{BlobRepository, locked};
 use super::upload_limit::UploadLimiter;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeMap;
@@ -88,14 +88,14 @@ impl BlobTraffic {
     }
 }
 
-/// An entry of [`BlobService::transfers`], until it is dropped.
+/// An entry of [`BlobRepository::transfers`], until it is dropped.
 pub(super) struct ListedTransfer {
-    blobs: BlobService,
+    blobs: BlobRepository,
     number: u64,
 }
 
 impl ListedTransfer {
-    pub(super) fn new(blobs: &BlobService, blob: BlobRef, to: Option<DeviceId>) -> Self {
+    pub(super) fn new(blobs: &BlobRepository, blob: BlobRef, to: Option<DeviceId>) -> Self {
         let traffic = &blobs.inner().traffic;
         let number = traffic.numbers.fetch_add(1, Ordering::Relaxed);
         locked(&traffic.transfers).insert(number, BlobTransfer { blob, to, bytes_done: 0 });
@@ -116,7 +116,7 @@ impl Drop for ListedTransfer {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Bytes of blobs that were sent to peers since the start.
     #[must_use]
     #[doc(hidden)]

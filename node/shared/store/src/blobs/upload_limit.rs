@@ -1,7 +1,7 @@
 //! Limits the rate at which this device sends blobs, to all peers together. Facts and heartbeats travel on other streams
 //! and are not counted.
 
-use super::service::BlobService;
+use super::service::BlobRepository;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -35,7 +35,7 @@ impl UploadLimiter {
     }
 }
 
-impl BlobService {
+impl BlobRepository {
     /// Limits the bytes of blobs that are sent in a second, also for transfers that are under way; `None` for no limit.
     #[doc(hidden)]
     pub fn limit_uploads(&self, rate: Option<u64>) {

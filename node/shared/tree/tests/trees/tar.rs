@@ -3,7 +3,7 @@
 use crate::generated::{SeededDice, fill, seeds};
 use crate::{TestPlace, sh};
 use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_store::blobs::{BlobService, StoreLimits};
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
 use rc_node_tree::{StoredTree, TreeFailure, store_tar};
 use rc_scheduler::DeviceId;
 use std::io;
@@ -22,12 +22,12 @@ impl PeerNetwork for NoPeers {
     }
 }
 
-fn service(place: &TestPlace) -> BlobService {
-    BlobService::open(&place.path("service"), StoreLimits::default(), Arc::new(NoPeers)).expect("room")
+fn service(place: &TestPlace) -> BlobRepository {
+    BlobRepository::open(&place.path("service"), StoreLimits::default(), Arc::new(NoPeers)).expect("room")
 }
 
 /// Stores the output of a line for the shell.
-async fn stored(place: &TestPlace, blobs: &BlobService, line: &str) -> Result<StoredTree, String> {
+async fn stored(place: &TestPlace, blobs: &BlobRepository, line: &str) -> Result<StoredTree, String> {
     let (blobs, tar, dir) = (blobs.clone(), sh(&place.top, line), place.dir.path().to_owned());
     // The server needs a future that can move between threads.
     let stored = tokio::spawn(async move { store_tar(&blobs, &tar[..], &dir).await }).await.expect("no panic");

@@ -4,9 +4,9 @@ use super::{DEFAULT_DATA_DIR, LOG_FILE, denied, run_all, tell_to_stop};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
-use rc_node_autostart::file::{self, ServiceFileState};
-use rc_node_autostart::host::{self, ServiceHost, run};
-use rc_node_autostart::unit::{ServiceLaunch, ServiceLog, ServiceUnit};
+use rc_node_autostart::file::{self, UnitFileState};
+use rc_node_autostart::host::{self, AutostartHost, run};
+use rc_node_autostart::unit::{AutostartUnit, UnitLaunch, UnitLog};
 use rc_node_config::paths;
 use rc_node_model::routes::CLUSTER;
 use std::path::PathBuf;
@@ -19,25 +19,25 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(90);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// A service as its file describes it.
-pub(in crate::command) struct InstalledService {
-    pub(super) unit: ServiceUnit,
-    pub(super) found: ServiceFileState,
-    pub(in crate::command) launch: ServiceLaunch,
+pub(in crate::command) struct InstalledUnit {
+    pub(super) unit: AutostartUnit,
+    pub(super) found: UnitFileState,
+    pub(in crate::command) launch: UnitLaunch,
     pub(in crate::command) data_dir: PathBuf,
     /// It is the system's, and this command does not run as root.
     pub(in crate::command) needs_root: bool,
 }
 
-impl InstalledService {
+impl InstalledUnit {
     /// Reads the file of this unit; `None` if there is none.
-    pub(super) fn read(host: &ServiceHost, unit: ServiceUnit) -> Result<Option<Self>, CliError> {
+    pub(super) fn read(host: &AutostartHost, unit: AutostartUnit) -> Result<Option<Self>, CliError> {
         let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
-        let launch = ServiceLaunch::read(&std::fs::read_to_string(&unit.file).unwrap_or_default());
+        let launch = UnitLaunch::read(&std::fs::read_to_string(&unit.file).unwrap_or_default());
         let needs_root = host.uid != 0 && !unit.file.starts_with(&host.home);
         let home = || launch.user.as_deref().or(needs_root.then_some("root")).and_then(host::home_of);
         let default = || home().unwrap_or_else(|| host.home.clone()).join(DEFAULT_DATA_DIR);
         let data_dir = launch.option("--data-dir").map_or_else(default, PathBuf::from);
-        Ok((found != ServiceFileState::Nothing).then_some(Self { unit, found, launch, data_dir, needs_root }))
+        Ok((found != UnitFileState::Nothing).then_some(Self { unit, found, launch, data_dir, needs_root }))
     }
 
     /// If a node answers, the time at which it has made its socket, which tells one run from another.
@@ -89,15 +89,15 @@ impl InstalledService {
 
     /// The file with the node's output, unless the service manager keeps that.
     pub(super) fn log_file(&self) -> Option<PathBuf> {
-        let ServiceLog::File(file) = &self.unit.log else { return None };
+        let UnitLog::File(file) = &self.unit.log else { return None };
         Some(file.clone().unwrap_or_else(|| self.data_dir.join(LOG_FILE)))
     }
 
     /// The command that prints the last lines of the log.
     pub(super) fn log_command(&self, lines: u32) -> Vec<String> {
         let mut words = match &self.unit.log {
-            ServiceLog::Command(words) => words.clone(),
-            ServiceLog::File(_) => vec!["tail".to_owned(), self.log_file().unwrap_or_default().display().to_string()],
+            UnitLog::Command(words) => words.clone(),
+            UnitLog::File(_) => vec!["tail".to_owned(), self.log_file().unwrap_or_default().display().to_string()],
         };
         words.splice(1..1, ["-n".to_owned(), lines.to_string()]);
         words

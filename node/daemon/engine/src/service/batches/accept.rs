@@ -3,7 +3,7 @@
 use super::large::LargeBatchWriter;
 use super::submission::{BatchTaskCounter, PlaceError, answer, is_barrier, place_in, refusal};
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::convert::convert;
 use crate::service::each_device::spread;
 use crate::service::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};
@@ -19,13 +19,13 @@ use rc_scheduler::NewTask;
 
 /// Submits tasks as one batch; there must be at least one.
 pub(in crate::service) async fn accept_batch<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     requests: Vec<TaskRequest>,
     head: BatchHead,
     options: &SubmitOptions<'_>,
     of: PlaceError<'_>,
 ) -> Result<BatchAccepted, ApiProblem> {
-    let mut spread = spread(service, requests, of).await?;
+    let mut spread = spread(cluster, requests, of).await?;
     let (mut requests, origins) = (std::mem::take(&mut spread.requests), std::mem::take(&mut spread.origins));
     let of = &|error, index: usize| of(error, origins.get(index).copied().unwrap_or(index));
     let mut numbering = BatchTaskCounter::default();
@@ -40,13 +40,13 @@ pub(in crate::service) async fn accept_batch<N: NodeApi>(
     clock::confirmed().await;
     let fits = requests.len() <= TASKS_PER_REQUEST_MAX && dependencies(&requests) <= DEPENDENCIES_MAX;
     let is_direct = fits && numbering.barriers == 0;
-    let mut accepted = match in_earlier_form(service, &requests, is_direct, head.flow, options, of).await? {
-        Some(tasks) => submit_whole(service, tasks, head, options).await?,
+    let mut accepted = match in_earlier_form(cluster, &requests, is_direct, head.flow, options, of).await? {
+        Some(tasks) => submit_whole(cluster, tasks, head, options).await?,
         None if fits => {
-            submit_whole(service, placed(convert(service, requests, of).await?, options.key), head, options).await?
+            submit_whole(cluster, placed(convert(cluster, requests, of).await?, options.key), head, options).await?
         }
         None => {
-            let mut writer = LargeBatchWriter::new(service, head, options, of)?;
+            let mut writer = LargeBatchWriter::new(cluster, head, options, of)?;
             let mut rest = requests.into_iter().peekable();
             while rest.peek().is_some() {
                 writer.add(rest.by_ref().take(TASKS_PER_REQUEST_MAX).collect()).await?;
@@ -71,7 +71,7 @@ fn placed(mut tasks: Vec<NewTask>, key: Option<&str>) -> Vec<NewTask> {
 /// The tasks of a batch with a key, if they must be submitted as an [earlier release](crate::service::earlier_releases)
 /// would. `is_direct`: this version submits them as b447ad51 does.
 async fn in_earlier_form<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     requests: &[TaskRequest],
     is_direct: bool,
     is_flow: bool,
@@ -82,8 +82,8 @@ async fn in_earlier_form<N: NodeApi>(
     let Some(direct) = options.key.and_then(|_| compute(bytes, || without_barriers(requests))) else { return Ok(None) };
     let places: Vec<_> = (0..requests.len()).filter(|at| requests[*at].marks.barrier.is_none()).collect();
     let unset = without_timeout(&direct);
-    let second = convert(service, direct, &|error, index| of(error, places[index])).await?;
-    let old = OldMembers::of(service).await;
+    let second = convert(cluster, direct, &|error, index| of(error, places[index])).await?;
+    let old = OldMembers::of(cluster).await;
     let first = (!options.is_scheduled).then(|| compute(usize::MAX, || as_first_release(&second, &unset, is_flow)));
     // A new task keeps the digits of its numbers.
     let is_exact = |first: &[NewTask]| first.iter().zip(&second).all(|(a, b)| a.payload.len() == b.payload.len());
@@ -92,24 +92,24 @@ async fn in_earlier_form<N: NodeApi>(
     let mut forms = vec![placed(second, options.key)];
     forms.extend(first.map(|first| placed(first, options.key)));
     let usual = may_be_direct.then(|| forms.remove(usize::from(prefers_first)));
-    let found = exist(service, forms.iter().map(|form| form[0].clone()).collect()).await;
+    let found = exist(cluster, forms.iter().map(|form| form[0].clone()).collect()).await;
     Ok(forms.into_iter().zip(found).find_map(|(form, found)| found.then_some(form)).or(usual))
 }
 
 /// Submits tasks that have their places, all at once.
 async fn submit_whole<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     mut tasks: Vec<NewTask>,
     head: BatchHead,
     options: &SubmitOptions<'_>,
 ) -> Result<BatchAccepted, ApiProblem> {
-    service.node().trace(&mut tasks, options.trace);
+    cluster.node().trace(&mut tasks, options.trace);
     let trace = tasks.first().and_then(|task| TaskTrace::from_spec(&task.spec));
     let batch = tasks.first().and_then(|task| Some(task.spec.batch?.batch)).unwrap_or_default();
     let is_users: Vec<_> = tasks.iter().map(|task| !is_barrier(task)).collect();
     let mut kinds = RequirementGroups::default();
     tasks.iter().filter(|task| !is_barrier(task)).for_each(|task| kinds.add(task));
-    let mut accepted = service.node().submit(tasks, options.disks).await.map_err(refusal)?;
+    let mut accepted = cluster.node().submit(tasks, options.disks).await.map_err(refusal)?;
     accepted.tasks = accepted.tasks.into_iter().zip(is_users).filter_map(|(id, is)| is.then_some(id)).collect();
-    Ok(answer(service, batch, head, accepted, &kinds, trace).await)
+    Ok(answer(cluster, batch, head, accepted, &kinds, trace).await)
 }

@@ -11,7 +11,7 @@ use super::state::BatchState;
 use super::submission::{PlaceError, answer, is_barrier, place_in, refusal};
 use crate::driver::{AcceptedTasks, stage};
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::convert::convert_part;
 use crate::service::software::ChosenLocks;
 use crate::service::submit::SubmitOptions;
@@ -23,7 +23,7 @@ use rc_node_model::catalog::BATCH_PART_KEPT_AS;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::DriverError;
-use rc_node_store::blobs::{BlobService, PinGuard};
+use rc_node_store::blobs::{BlobRepository, PinGuard};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, CommandRefusal, NewTask, TaskId, TaskSpec};
 use std::collections::BTreeSet;
 
@@ -32,8 +32,8 @@ const PARTS_MAX: usize = 2_000;
 
 /// Takes the requests of a large batch, and holds at most one part of them in memory.
 pub(super) struct LargeBatchWriter<'a, N> {
-    service: &'a ClusterService<N>,
-    blobs: &'a BlobService,
+    cluster: &'a ClusterOperations<N>,
+    blobs: &'a BlobRepository,
     head: BatchHead,
     options: &'a SubmitOptions<'a>,
     of: PlaceError<'a>,
@@ -56,12 +56,12 @@ pub(super) struct LargeBatchWriter<'a, N> {
 
 impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     pub(super) fn new(
-        service: &'a ClusterService<N>,
+        cluster: &'a ClusterOperations<N>,
         head: BatchHead,
         options: &'a SubmitOptions<'a>,
         of: PlaceError<'a>,
     ) -> Result<Self, ApiProblem> {
-        let blobs = service
+        let blobs = cluster
             .node()
             .blobs()
             .ok_or_else(|| InvalidRequest::new("tasks", "has too many for a node without blobs"))?;
@@ -69,7 +69,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let batch = new_batch_id(options.key.map(|key| (key, &[][..])), clock::now().wall_ms).with_part(0);
         let (next, ids, first_ids, sizes, system_tasks, pins, kinds, locks) = Default::default();
         Ok(Self {
-            service,
+            cluster,
             blobs,
             head,
             options,
@@ -96,7 +96,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
         for (index, mut task) in
-            convert_part(self.service, (requests, before), &mut self.locks, &of).await?.into_iter().enumerate()
+            convert_part(self.cluster, (requests, before), &mut self.locks, &of).await?.into_iter().enumerate()
         {
             if self.options.key.is_none() && task.spec.idempotency_key.replace(self.key(before + index)).is_some() {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";
@@ -179,28 +179,28 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         self.first_ids.truncate(self.sizes[..due_now].iter().map(|size| size.0 as usize).sum());
         let exists = self.exists(&manifest).await?;
         system_tasks.truncate(if exists { 1 } else { usize::MAX });
-        let accepted = self.service.node().submit(system_tasks, self.options.disks).await?;
+        let accepted = self.cluster.node().submit(system_tasks, self.options.disks).await?;
         for number in 1..=if exists { 0 } else { due_now } {
             let (manifest, system_task) = (accepted.tasks[0], accepted.tasks[number]);
             let part = self.batch.with_part(number as u16);
-            if let Err(problem) = submit_part(self.service, manifest, system_task, part, self.options.disks).await {
+            if let Err(problem) = submit_part(self.cluster, manifest, system_task, part, self.options.disks).await {
                 // A repeated request would get the cancelled batch, so this one stays, and its parts follow later.
                 if self.options.key.is_some() && ErrorCode::from_word(&problem.code) != Some(ErrorCode::KeyConflict) {
                     self.first_ids.clear();
                     break;
                 }
-                drop(super::cancel_all(self.service, self.batch).await);
+                drop(super::cancel_all(self.cluster, self.batch).await);
                 return Err(problem);
             }
         }
         let accepted = AcceptedTasks { tasks: self.first_ids, ..accepted };
-        Ok(answer(self.service, self.batch, self.head, accepted, &self.kinds, None).await)
+        Ok(answer(self.cluster, self.batch, self.head, accepted, &self.kinds, None).await)
     }
 
     /// Whether the batch was submitted before under its key; an error if that one has other tasks.
     async fn exists(&self, manifest: &LargeBatchManifest) -> Result<bool, ApiProblem> {
         let Some(_) = self.options.key else { return Ok(false) };
-        match BatchState::first_task(self.service, self.batch).await {
+        match BatchState::first_task(self.cluster, self.batch).await {
             Ok(first) if LargeBatchManifest::of(&first).as_ref() == Some(manifest) => Ok(true),
             Ok(first) => Err(refusal(DriverError::Refused(CommandRefusal::KeyConflict { earlier: first.id }))),
             // A device that does not answer may have it. Then this one submits the same tasks again.

@@ -2,7 +2,7 @@
 //! them. They are counted like a batch, among the newest tasks.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchHead, BatchTaskView, BatchView, DeviceNames, TaskView, input, noted_batch, shorten};
 use rc_node_model::problem::ApiProblem;
@@ -15,12 +15,12 @@ const TASKS_SOUGHT: u32 = 1_000;
 /// The tasks that name this batch, as a batch; `None` if there are none. Lists up to `limit` tasks with a status in
 /// `which`.
 pub(super) async fn view<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     noted: &str,
     which: &[Status],
     limit: usize,
 ) -> Result<Option<BatchView>, ApiProblem> {
-    let (mut tasks, silent) = service.node().list(TASKS_SOUGHT, Vec::new()).await?;
+    let (mut tasks, silent) = cluster.node().list(TASKS_SOUGHT, Vec::new()).await?;
     let names_it = |task: &TaskReport| task.spec.as_ref().and_then(noted_batch).is_some_and(|batch| batch == noted);
     tasks.retain(names_it);
     if tasks.is_empty() {
@@ -34,7 +34,7 @@ pub(super) async fn view<N: NodeApi>(
         rounds: Vec::new(),
         tasks: Vec::new(),
     };
-    let names = service.names().await;
+    let names = cluster.names().await;
     let silent = silent.iter().map(|device| names.name(*device)).collect();
     let since = tasks.iter().map(|task| task.submitted_wall_ms).min().unwrap_or_default();
     let mut view = BatchView::new(&found, silent, &BatchHead::default(), since, clock::now().wall_ms);

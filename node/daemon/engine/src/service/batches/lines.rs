@@ -6,7 +6,7 @@ use super::large::LargeBatchWriter;
 use super::parts::PART_BYTES;
 use super::submission::BatchTaskCounter;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::submit::SubmitOptions;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -45,7 +45,7 @@ struct TaskLines<'a> {
     linker: TaskLinker,
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Submits the batch whose JSON lines arrive in `body`. After an error, the rest of `body` is unread.
     #[doc(hidden)]
     pub async fn submit_batch_lines(
@@ -61,7 +61,7 @@ impl<N: NodeApi> ClusterService<N> {
 }
 
 async fn accept_lines<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     lines: &mut TaskLines<'_>,
     options: &SubmitOptions<'_>,
 ) -> Result<BatchAccepted, ApiProblem> {
@@ -75,12 +75,12 @@ async fn accept_lines<N: NodeApi>(
         return Err(InvalidRequest::new("tasks", "has no tasks").into());
     }
     if next.is_empty() {
-        return accept_batch(service, requests, head, options, &InvalidRequest::of_tasks).await;
+        return accept_batch(cluster, requests, head, options, &InvalidRequest::of_tasks).await;
     }
     requests[0].set_head(head.clone());
     clock::confirmed().await;
     let (mut writer, mut numbering) =
-        (LargeBatchWriter::new(service, head, options, &InvalidRequest::of_tasks)?, BatchTaskCounter::default());
+        (LargeBatchWriter::new(cluster, head, options, &InvalidRequest::of_tasks)?, BatchTaskCounter::default());
     while !requests.is_empty() {
         for request in &mut requests {
             let index = numbering.tasks as usize;

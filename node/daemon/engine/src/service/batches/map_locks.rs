@@ -2,13 +2,13 @@
 
 use super::state::BatchState;
 use crate::driver::NodeHandle;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION};
 use rc_scheduler::BatchId;
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-impl ClusterService<NodeHandle> {
+impl ClusterOperations<NodeHandle> {
     fn map_jobs_dir(&self) -> PathBuf {
         self.node().log_dir().with_file_name(JOBS_DIR)
     }

@@ -4,7 +4,7 @@ use super::parts::never_run;
 use super::state::{BatchState, TaskFilter, is_open};
 use super::{cancel_all, done_to, retry_all, rows_of};
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::concurrently::each;
 use rc_node_model::api::{
     BatchDone, BatchHead, BatchTaskView, BatchView, DeviceNames, ErrorView, InvalidRequest, WAITING, is_bad_end,
@@ -45,7 +45,7 @@ fn job_id(text: &str) -> Result<BatchId, InvalidRequest> {
     id.ok_or_else(|| InvalidRequest::new("id", "is not the id of a job"))
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Stores the head of a job, and returns its id. An agent and its submitter both do that.
     #[doc(hidden)]
     pub async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
@@ -61,7 +61,7 @@ impl<N: NodeApi> ClusterService<N> {
             // The other one may have done it.
             drop(self.node().cancel(head).await);
         } else if let Some(node) = self.node().driver_handle() {
-            rc_node_base::boxed::spawn(ClusterService::new(node.detached()).watch_map_process(job));
+            rc_node_base::boxed::spawn(ClusterOperations::new(node.detached()).watch_map_process(job));
         }
         Ok(head)
     }
@@ -120,27 +120,27 @@ fn count(view: &mut BatchView, word: &str, files: usize) {
 impl MapJob {
     /// `None` for a batch that is no job of `map`.
     pub(super) async fn of<N: NodeApi>(
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         state: &BatchState,
     ) -> Result<Option<Self>, ApiProblem> {
         let is_head = |task: &&TaskReport| task.spec.as_ref().is_some_and(|spec| spec.task_type == MAP_JOB_KEPT_AS);
         let Some(head) = state.first.as_ref().filter(is_head) else { return Ok(None) };
         let MapHead { agent } = serde_json::from_slice(&head.payload).unwrap_or_default();
         let life = match agent {
-            Some(agent) => service.node().task(agent).await.ok(),
+            Some(agent) => cluster.node().task(agent).await.ok(),
             None => Some(head.clone()),
         };
 
         let id = state.found.batch;
-        let (notes, _) = service.node().batch(id, Status::ALL.to_vec()).await?;
+        let (notes, _) = cluster.node().batch(id, Status::ALL.to_vec()).await?;
         let newest = match notes.tasks.last().filter(|(index, _)| *index > 0) {
-            Some((_, task)) => Some(service.node().task(*task).await?),
+            Some((_, task)) => Some(cluster.node().task(*task).await?),
             None => None,
         };
         let progress = newest.and_then(|report| serde_json::from_slice(&report.payload).ok()).unwrap_or_default();
 
         let device = if agent.is_some() { life.as_ref().and_then(|task| task.device) } else { head.acceptor };
-        let names = service.names().await;
+        let names = cluster.names().await;
         Ok(Some(Self { id, life, has_agent: agent.is_some(), progress, device: device.map(|id| names.name(id)) }))
     }
 
@@ -168,7 +168,7 @@ impl MapJob {
     /// Turns the view of the job's own tasks into one of its files. Lists the commands that the filter asks for.
     pub(super) async fn view<N: NodeApi>(
         &self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         own: BatchView,
         filter: TaskFilter<'_>,
     ) -> BatchView {
@@ -179,13 +179,13 @@ impl MapJob {
         count(&mut view, Status::Completed.word(), progress.completed as usize);
         count(&mut view, Status::Failed.word(), progress.failed as usize);
 
-        let mut rows = self.listed_rows(service, &mut view).await;
+        let mut rows = self.listed_rows(cluster, &mut view).await;
         rows.retain(|row| Status::from_word(&row.status).is_some_and(|status| filter.which.contains(&status)));
         // The detached commands have the places behind the listed ones.
         let listed = progress.commands.iter().map(|listed| listed.index.saturating_add(1)).max().unwrap_or(0);
         if let Some((batch, files)) = self.detached() {
             let filter = TaskFilter { from: filter.from.saturating_sub(listed), ..filter };
-            let detached = self.add_detached(service, &mut view, (batch, files), filter).await;
+            let detached = self.add_detached(cluster, &mut view, (batch, files), filter).await;
             rows.extend(detached.into_iter().map(|row| BatchTaskView { index: row.index + listed, ..row }));
         }
 
@@ -210,7 +210,11 @@ impl MapJob {
     }
 
     /// The rows of the listed commands. Counts those whose tasks have the last word.
-    async fn listed_rows<N: NodeApi>(&self, service: &ClusterService<N>, view: &mut BatchView) -> Vec<BatchTaskView> {
+    async fn listed_rows<N: NodeApi>(
+        &self,
+        cluster: &ClusterOperations<N>,
+        view: &mut BatchView,
+    ) -> Vec<BatchTaskView> {
         let row = |listed: &ListedCommand| BatchTaskView {
             index: listed.index,
             task_id: listed.task_id.clone().unwrap_or_default(),
@@ -223,12 +227,12 @@ impl MapJob {
         let mut rows: Vec<_> = self.progress.commands.iter().filter(|it| it.error.is_some()).map(row).collect();
 
         let followed: Vec<_> = self.followed().map(|(listed, task)| (listed.index, task)).collect();
-        for (found, (listed, _)) in rows_of(service, followed, 1, |_| None).await.into_iter().zip(self.followed()) {
+        for (found, (listed, _)) in rows_of(cluster, followed, 1, |_| None).await.into_iter().zip(self.followed()) {
             count(view, &found.status, listed.files as usize);
             rows.push(BatchTaskView { name: Some(listed.name.clone()), input: None, ..found });
         }
         if let Some(agent) = self.agent_failure() {
-            rows.extend(rows_of(service, vec![(0, agent.id)], 1, |_| None).await);
+            rows.extend(rows_of(cluster, vec![(0, agent.id)], 1, |_| None).await);
         }
         rows
     }
@@ -236,12 +240,12 @@ impl MapJob {
     /// Counts the files of the detached commands, and returns the rows that the filter asks for.
     async fn add_detached<N: NodeApi>(
         &self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         view: &mut BatchView,
         (batch, files): (BatchId, usize),
         filter: TaskFilter<'_>,
     ) -> Vec<BatchTaskView> {
-        let Ok(BatchState { view: commands, wanted, .. }) = BatchState::of(service, batch, filter).await else {
+        let Ok(BatchState { view: commands, wanted, .. }) = BatchState::of(cluster, batch, filter).await else {
             count(view, if view.silent.is_empty() { rc_node_model::api::FORGOTTEN } else { WAITING }, files);
             return Vec::new();
         };
@@ -256,23 +260,23 @@ impl MapJob {
         }
         (view.eta_seconds, view.more) = (commands.eta_seconds, filter.limit > 0 && commands.more);
 
-        let rows = rows_of(service, wanted, 1, |_| None).await;
+        let rows = rows_of(cluster, wanted, 1, |_| None).await;
         rows.into_iter().map(|row| BatchTaskView { input: None, ..row }).collect()
     }
 
     /// The completed files of each device.
-    pub(super) async fn devices<N: NodeApi>(&self, service: &ClusterService<N>) -> BTreeMap<String, u32> {
+    pub(super) async fn devices<N: NodeApi>(&self, cluster: &ClusterOperations<N>) -> BTreeMap<String, u32> {
         let mut weighted: Vec<_> = self.followed().map(|(listed, task)| (task, f64::from(listed.files))).collect();
         if let Some((batch, files)) = self.detached()
-            && let Ok(state) = BatchState::of(service, batch, TaskFilter::first(usize::MAX, &[Status::Completed])).await
+            && let Ok(state) = BatchState::of(cluster, batch, TaskFilter::first(usize::MAX, &[Status::Completed])).await
         {
             let sample = state.wanted.iter().step_by(state.wanted.len().div_ceil(SAMPLE_MAX).max(1));
             let weight = (files * state.wanted.len()) as f64 / (state.view.total * sample.len()) as f64;
             weighted.extend(sample.map(|(_, task)| (*task, weight)));
         }
 
-        let names = service.names().await;
-        let read = |(task, weight)| async move { (service.node().task(task).await, weight) };
+        let names = cluster.names().await;
+        let read = |(task, weight)| async move { (cluster.node().task(task).await, weight) };
         let mut sums: BTreeMap<_, _> =
             self.progress.devices.iter().map(|(name, files)| (name.clone(), f64::from(*files))).collect();
         for (task, weight) in each(weighted.into_iter(), read).await {
@@ -285,15 +289,15 @@ impl MapJob {
     }
 
     /// Stops the process, and cancels the commands that run without it.
-    pub(super) async fn cancel<N: NodeApi>(&self, service: &ClusterService<N>, view: BatchView) -> BatchDone {
+    pub(super) async fn cancel<N: NodeApi>(&self, cluster: &ClusterOperations<N>, view: BatchView) -> BatchDone {
         let life = self.life.iter().filter(|task| is_open(Some(task.status))).map(|task| task.id);
         let tasks: Vec<_> = life.chain(self.followed().map(|(_, task)| task)).collect();
         // Some may have ended.
-        each(tasks.into_iter(), |task| service.node().cancel(task)).await;
+        each(tasks.into_iter(), |task| cluster.node().cancel(task)).await;
 
         let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
         let answer = match self.detached() {
-            Some((batch, _)) => Box::pin(cancel_all(service, batch)).await.map(|_| Status::Cancelled),
+            Some((batch, _)) => Box::pin(cancel_all(cluster, batch)).await.map(|_| Status::Cancelled),
             None => Ok(Status::Cancelled),
         };
         done_to(view, vec![(open, answer)])
@@ -302,7 +306,7 @@ impl MapJob {
     /// Starts the agent again, which does what is left; or retries the tasks, whose results wait for `attach`.
     pub(super) async fn retry<N: NodeApi>(
         mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         view: BatchView,
         with_cancelled: bool,
     ) -> Result<BatchDone, ApiProblem> {
@@ -312,11 +316,11 @@ impl MapJob {
             _ if wanted == 0 => return Ok(done),
             _ if self.is_running() => "the map still runs; retry it when it has ended, or cancel it first".to_owned(),
             Some(agent) if self.has_agent => {
-                service.node().reopen(agent.id).await?;
+                cluster.node().reopen(agent.id).await?;
                 return Ok(BatchDone { tasks: wanted, ..done });
             }
             _ => {
-                done.tasks = self.retry_tasks(service, with_cancelled).await?.min(wanted);
+                done.tasks = self.retry_tasks(cluster, with_cancelled).await?.min(wanted);
                 let device = self.device.as_deref().unwrap_or("its device");
                 format!("only {device} has these files; repeat the command there with --resume")
             }
@@ -328,15 +332,15 @@ impl MapJob {
     /// Returns the number of their files.
     async fn retry_tasks<N: NodeApi>(
         &mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         with_cancelled: bool,
     ) -> Result<usize, ApiProblem> {
         let (mut files, before) = (0, self.progress.clone());
         for listed in &mut self.progress.commands {
             let Some(Ok(task)) = listed.task_id.as_ref().map(|task| task.parse()) else { continue };
             let is_wanted = |status| is_bad_end(status) || (with_cancelled && status == Status::Cancelled);
-            if service.node().task(task).await.is_ok_and(|task| is_wanted(task.status))
-                && service.reopen_task(task).await.is_ok()
+            if cluster.node().task(task).await.is_ok_and(|task| is_wanted(task.status))
+                && cluster.reopen_task(task).await.is_ok()
             {
                 files += listed.files as usize;
                 self.progress.failed =
@@ -345,11 +349,11 @@ impl MapJob {
         }
         if self.progress != before {
             self.progress.number += 1;
-            service.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
+            cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
         }
 
         if let Some((batch, detached)) = self.detached() {
-            let (retried, commands) = retry_all(service, batch, with_cancelled).await?;
+            let (retried, commands) = retry_all(cluster, batch, with_cancelled).await?;
             files += (retried.tasks * detached).div_ceil(commands.max(1));
         }
         Ok(files)

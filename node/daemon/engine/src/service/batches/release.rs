@@ -5,7 +5,7 @@ use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::accept::devices_up;
 use crate::service::concurrently::each;
 use rc_node_base::blocking::compute;
@@ -37,7 +37,7 @@ struct WatchedBatch {
     seen: Option<(u16, usize)>,
 }
 
-impl ClusterService<NodeHandle> {
+impl ClusterOperations<NodeHandle> {
     /// Submits the parts of the large batches that this device stores, until the node stops.
     pub(in crate::service) async fn run_large_batches(self) {
         let mut watched = BTreeMap::new();
@@ -69,23 +69,23 @@ impl WatchedBatch {
     /// Submits the next part if it is due. After the last one has ended, removes `kept_as`, the task with the manifest.
     async fn attend<N: NodeApi>(
         &mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         kept_as: TaskId,
         manifest: &LargeBatchManifest,
         is_first_in_line: bool,
     ) -> Result<(), ApiProblem> {
-        let (system_tasks, silent) = service.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
+        let (system_tasks, silent) = cluster.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
         let system_task =
             |number: u16| system_tasks.tasks.iter().find(|(at, _)| *at == u32::from(number)).map(|(_, id)| *id);
         let status = |number: u16| system_tasks.statuses.get(usize::from(number)).copied().flatten();
         let Some(first) = system_task(0) else { return Ok(()) };
         if !is_open(status(0)) {
-            service.node().cancel(kept_as).await?;
+            cluster.node().cancel(kept_as).await?;
             return Ok(());
         }
         let parts = manifest.parts.len() as u16;
         let next = (1..=parts).find(|number| is_open(status(*number))).unwrap_or(parts + 1);
-        let before = statuses(service, manifest.batch.with_part(next - 1)).await;
+        let before = statuses(cluster, manifest.batch.with_part(next - 1)).await;
         if status(next - 1).is_none() && before.is_empty() && !silent.is_empty() {
             // Offline devices may store the previous part, still unsubmitted.
             return Ok(());
@@ -95,7 +95,7 @@ impl WatchedBatch {
             let part = if number + 1 == next {
                 before.clone()
             } else {
-                statuses(service, manifest.batch.with_part(number)).await
+                statuses(cluster, manifest.batch.with_part(number)).await
             };
             match part.iter().filter(|status| is_open(**status)).count() {
                 0 => _ = self.ended.insert(number),
@@ -105,15 +105,15 @@ impl WatchedBatch {
         match system_task(next) {
             Some(system_task) if open < 1.0 => {
                 let part = manifest.batch.with_part(next);
-                let seen = (next, statuses(service, part).await.iter().flatten().count());
+                let seen = (next, statuses(cluster, part).await.iter().flatten().count());
                 self.pause = PAUSE_MIN;
                 // Otherwise another device may be at work on it.
                 if self.seen.replace(seen) == Some(seen) || (is_first_in_line && seen.1 == 0) {
-                    submit_part(service, first, system_task, part, None).await?;
+                    submit_part(cluster, first, system_task, part, None).await?;
                 }
             }
             None if next > parts && open == 0.0 => {
-                each([first, kept_as].into_iter(), |task| service.node().cancel(task)).await;
+                each([first, kept_as].into_iter(), |task| cluster.node().cancel(task)).await;
             }
             _ => {}
         }
@@ -122,34 +122,34 @@ impl WatchedBatch {
 }
 
 /// The statuses of a part's tasks; empty if no device that answers has any.
-async fn statuses<N: NodeApi>(service: &ClusterService<N>, part: BatchId) -> Vec<Option<Status>> {
-    service.node().batch(part, Vec::new()).await.map(|(found, _)| found.statuses).unwrap_or_default()
+async fn statuses<N: NodeApi>(cluster: &ClusterOperations<N>, part: BatchId) -> Vec<Option<Status>> {
+    cluster.node().batch(part, Vec::new()).await.map(|(found, _)| found.statuses).unwrap_or_default()
 }
 
 /// Submits the tasks of a part that do not exist yet, and removes `system_task`, the task that stores them. Stops if
 /// the batch, whose first task is `manifest`, is cancelled.
 pub(super) async fn submit_part<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     manifest: TaskId,
     system_task: TaskId,
     part: BatchId,
     disks: Option<usize>,
 ) -> Result<(), ApiProblem> {
     let damaged = || InvalidRequest::new("batch", format!("cannot be read from task {system_task}"));
-    let blob = service
+    let blob = cluster
         .node()
         .task(system_task)
         .await?
         .spec
         .and_then(|spec| spec.blobs.first().copied())
         .ok_or_else(damaged)?;
-    let packed = service.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
+    let packed = cluster.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
     let mut tasks = compute(usize::MAX, || unpack(&packed)).ok_or_else(damaged)?;
-    if service.is_of_guest(Some(system_task)).await? {
+    if cluster.is_of_guest(Some(system_task)).await? {
         crate::service::guest_caches::refuse_caches(&tasks)?;
     }
 
-    let known = statuses(service, part).await;
+    let known = statuses(cluster, part).await;
     tasks
         .retain(|task| task.spec.batch.is_none_or(|place| known.get(place.index as usize).is_none_or(Option::is_none)));
     let mut tasks = tasks.into_iter().peekable();
@@ -159,28 +159,28 @@ pub(super) async fn submit_part<N: NodeApi>(
             bytes += stored_bytes(&task);
             lot.push(task);
         }
-        let submitted = submit_lot(service, lot, disks).await?;
-        if !is_open(Some(service.node().task(manifest).await?.status)) {
-            each(submitted.into_iter().rev(), |task| service.node().cancel(task)).await;
+        let submitted = submit_lot(cluster, lot, disks).await?;
+        if !is_open(Some(cluster.node().task(manifest).await?.status)) {
+            each(submitted.into_iter().rev(), |task| cluster.node().cancel(task)).await;
             return Ok(());
         }
     }
-    service.node().cancel(system_task).await?;
+    cluster.node().cancel(system_task).await?;
     Ok(())
 }
 
 /// Submits tasks, and waits until they are as safe as their part was.
 async fn submit_lot<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     lot: Vec<NewTask>,
     disks: Option<usize>,
 ) -> Result<Vec<TaskId>, DriverError> {
-    let mut accepted = service.node().submit(lot.clone(), disks).await?;
+    let mut accepted = cluster.node().submit(lot.clone(), disks).await?;
     for _ in 1..TRIES_MAX {
-        if disks == Some(1) || devices_up(service, accepted.least).await.is_none_or(|online| online <= 1) {
+        if disks == Some(1) || devices_up(cluster, accepted.least).await.is_none_or(|online| online <= 1) {
             break;
         }
-        accepted = service.node().submit(lot.clone(), disks).await?;
+        accepted = cluster.node().submit(lot.clone(), disks).await?;
     }
     Ok(accepted.tasks)
 }

@@ -2,7 +2,7 @@
 
 use super::parts::{LargeBatchManifest, PartSize};
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::concurrently::each;
 use futures_util::{StreamExt, stream};
 use rc_node_base::clock;
@@ -63,11 +63,11 @@ pub(super) fn is_open(status: Option<Status>) -> bool {
 }
 
 async fn query<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
     which: &[Status],
 ) -> Result<(BatchFound, Vec<DeviceId>), ApiProblem> {
-    service.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
+    cluster.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
         DriverError::NotFound => ApiProblem::new(ErrorCode::NoBatch, format!("no device has a task of batch {batch}"))
             .hint("`rc-node batch ls` lists the cluster's batches"),
         error => error.into(),
@@ -110,12 +110,12 @@ impl JoinedParts<'_> {
     /// full.
     async fn add_parts<N: NodeApi>(
         &mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         system_tasks: &BatchFound,
         manifest: &LargeBatchManifest,
     ) -> Vec<UnsubmittedPart> {
         let system_task = |number: u16| system_tasks.statuses.get(usize::from(number)).copied().flatten();
-        let ask = |number, which: &[Status]| service.node().batch(manifest.batch.with_part(number), which.to_vec());
+        let ask = |number, which: &[Status]| cluster.node().batch(manifest.batch.with_part(number), which.to_vec());
         // Parts are submitted in order.
         let count = manifest.parts.len() as u16;
         let begun = (1..=count).find(|number| is_open(system_task(*number))).unwrap_or(count);
@@ -160,22 +160,22 @@ impl JoinedParts<'_> {
 impl BatchState {
     /// The first task of a batch.
     pub(super) async fn first_task<N: NodeApi>(
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         batch: BatchId,
     ) -> Result<TaskReport, ApiProblem> {
-        let first = id_at(&query(service, batch, &[]).await?.0, 0).ok_or(DriverError::NotFound)?;
-        Ok(service.node().task(first).await?)
+        let first = id_at(&query(cluster, batch, &[]).await?.0, 0).ok_or(DriverError::NotFound)?;
+        Ok(cluster.node().task(first).await?)
     }
 
     pub(in crate::service) async fn of<N: NodeApi>(
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         batch: BatchId,
         filter: TaskFilter<'_>,
     ) -> Result<Self, ApiProblem> {
         let is_large = batch.part().is_some();
-        let (own, silent) = query(service, batch, if is_large { Status::ALL } else { filter.which }).await?;
+        let (own, silent) = query(cluster, batch, if is_large { Status::ALL } else { filter.which }).await?;
         let first = match id_at(&own, 0) {
-            Some(first) => service.node().task(first).await.ok(),
+            Some(first) => cluster.node().task(first).await.ok(),
             None => None,
         };
         let spec = first.as_ref().and_then(|first| first.spec.as_ref());
@@ -185,7 +185,7 @@ impl BatchState {
             JoinedParts { filter, found, matching: 0, barriers: Vec::new(), silent: silent.into_iter().collect() };
         let mut unsubmitted = Vec::new();
         match &manifest {
-            Some((_, manifest)) => unsubmitted = joined.add_parts(service, &own, manifest).await,
+            Some((_, manifest)) => unsubmitted = joined.add_parts(cluster, &own, manifest).await,
             None if is_large && !joined.silent.is_empty() => {
                 return Err(DriverError::Unknown(Vec::from_iter(joined.silent)).into());
             }
@@ -204,12 +204,12 @@ impl BatchState {
         // The device that accepted the batch may not have known the time.
         let by_id = Some(batch_wall_ms(batch)).filter(|by_id| clock::are_comparable(*by_id, now_ms)).unwrap_or(0);
         let submitted = first.as_ref().map_or(by_id, |first| first.submitted_wall_ms);
-        let names = service.names().await;
+        let names = cluster.names().await;
         let silent_names = silent.iter().map(|device| names.name(*device)).collect();
         let mut view =
             BatchView::new(&found, silent_names, &spec.map(BatchHead::of).unwrap_or_default(), submitted, now_ms);
         if let Some(task) = began_again(&found) {
-            let since = round_began(service, task).await;
+            let since = round_began(cluster, task).await;
             view.eta_seconds = since.and_then(|since| eta_seconds(&found, silent.is_empty(), since, now_ms));
         }
         view.more = matching > filter.limit;
@@ -220,9 +220,9 @@ impl BatchState {
     }
 
     /// The wanted tasks with their barriers, each after those that it waits for. A task counts as 1, a barrier as 0.
-    pub(super) async fn in_order<N: NodeApi>(&self, service: &ClusterService<N>) -> Vec<(TaskId, usize)> {
+    pub(super) async fn in_order<N: NodeApi>(&self, cluster: &ClusterOperations<N>) -> Vec<(TaskId, usize)> {
         let before = |barrier: TaskId| async move {
-            let report = service.node().task(barrier).await.ok()?;
+            let report = cluster.node().task(barrier).await.ok()?;
             let spec = report.spec?;
             Some((
                 (BarrierMarks::of(&spec).barrier?, false, spec.batch.map(|place| (place.batch, place.index))),
@@ -240,10 +240,10 @@ impl BatchState {
 }
 
 /// When a task's latest retry started, by the clock of the device that ran it first; `None` before that.
-async fn round_began<N: NodeApi>(service: &ClusterService<N>, task: TaskId) -> Option<u64> {
-    let facts = service.node().history(task).await.ok()?;
+async fn round_began<N: NodeApi>(cluster: &ClusterOperations<N>, task: TaskId) -> Option<u64> {
+    let facts = cluster.node().history(task).await.ok()?;
     let again = facts.iter().rposition(|row| row.fact == "reopened")?;
     let epoch = facts[again..].iter().find(|row| row.fact == "leased")?.epoch?;
-    let report = service.node().task(task).await.ok()?;
+    let report = cluster.node().task(task).await.ok()?;
     report.attempts.iter().find(|attempt| attempt.epoch == epoch)?.started_wall_ms
 }

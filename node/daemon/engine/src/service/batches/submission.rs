@@ -2,7 +2,7 @@
 
 use crate::driver::AcceptedTasks;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::accept::devices_up;
 use crate::service::unfit::{RequirementGroups, unfit};
 use rc_node_model::api::{BatchAccepted, BatchHead, DeviceNames, InvalidRequest, TaskRequest};
@@ -59,7 +59,7 @@ pub(super) fn refusal(error: DriverError) -> ApiProblem {
 
 /// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
 pub(super) async fn answer<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     batch: BatchId,
     head: BatchHead,
     accepted: AcceptedTasks,
@@ -68,7 +68,7 @@ pub(super) async fn answer<N: NodeApi>(
 ) -> BatchAccepted {
     let first = accepted.tasks.first().copied().unwrap_or_default();
     let trace = trace.unwrap_or_else(|| TaskTrace::of(first, None));
-    let known = service.names().await;
+    let known = cluster.names().await;
     BatchAccepted {
         batch_id: batch.to_string(),
         name: head.name,
@@ -76,12 +76,12 @@ pub(super) async fn answer<N: NodeApi>(
         status: Status::Pending.word().to_owned(),
         acks: accepted.least,
         ack_devices: accepted.disks.iter().map(|id| known.name(*id)).collect(),
-        devices_up: devices_up(service, accepted.least).await,
+        devices_up: devices_up(cluster, accepted.least).await,
         devices: Vec::new(),
         task_ids: accepted.tasks.iter().map(ToString::to_string).collect(),
         names: Vec::new(),
         trace_id: trace.id.to_string(),
         traceresponse: trace.response(first).to_string(),
-        unfit: unfit(service, kinds, &accepted.tasks).await,
+        unfit: unfit(cluster, kinds, &accepted.tasks).await,
     }
 }

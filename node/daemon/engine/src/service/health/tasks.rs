@@ -2,7 +2,7 @@
 //! services report their own tasks.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::batches::batch_status;
 use crate::service::known_devices::KnownDevices;
 use crate::service::task_list::open_statuses;
@@ -26,22 +26,22 @@ const MANY: u32 = 1_000;
 const LISTED_MAX: usize = 10;
 const NAME_CHARS_MAX: usize = 50;
 
-pub(super) async fn troubles<N: NodeApi>(service: &ClusterService<N>) -> Result<Vec<TroubleView>, ApiProblem> {
-    let (names, mut found) = (service.names().await, Vec::new());
+pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TroubleView>, ApiProblem> {
+    let (names, mut found) = (cluster.names().await, Vec::new());
 
-    let failed = failed_tasks(service).await?;
+    let failed = failed_tasks(cluster).await?;
     let mut jobs = groups(failed.iter(), |task| job_of(task).map(|job| job.key));
     let rest = jobs.split_off(jobs.len().min(LISTED_MAX)).concat();
     for tasks in jobs.iter().chain(Some(&rest).filter(|rest| !rest.is_empty())) {
-        found.push(failed_job(service, tasks, &names).await);
+        found.push(failed_job(cluster, tasks, &names).await);
     }
 
-    let (mut open, _) = service.node().list(MANY, open_statuses()).await?;
+    let (mut open, _) = cluster.node().list(MANY, open_statuses()).await?;
     open.retain(|task| !only_stores(task) && !task.spec.as_ref().is_some_and(is_replica));
     let causes = groups(open.iter().filter(|task| is_stuck(task)), |task| task.cause.clone());
     found.extend(causes.iter().take(LISTED_MAX).map(|tasks| stuck(tasks, &names)));
 
-    if let Some(node) = service.node().driver_handle() {
+    if let Some(node) = cluster.node().driver_handle() {
         let problems = node.checkpoints(&open, &names).await.into_iter().map(|checkpoint| checkpoint?.problem);
         found.extend(open.iter().zip(problems).filter_map(|(task, it)| Some(failing_checkpoints(task, &it?, &names))));
     }
@@ -57,8 +57,8 @@ fn ended_ms(task: &TaskReport) -> u64 {
 }
 
 /// The fresh failures that a notification would report, too.
-async fn failed_tasks<N: NodeApi>(service: &ClusterService<N>) -> Result<Vec<TaskReport>, ApiProblem> {
-    let list = |limit| service.node().list(limit, vec![Status::Failed, Status::Timeout]);
+async fn failed_tasks<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TaskReport>, ApiProblem> {
+    let list = |limit| cluster.node().list(limit, vec![Status::Failed, Status::Timeout]);
     let is_fresh = |task: &TaskReport| clock::now().wall_ms.saturating_sub(ended_ms(task)) < FRESH_MS;
     let (mut tasks, _) = list(FEW).await?;
     if tasks.len() >= FEW as usize && tasks.iter().any(is_fresh) {
@@ -103,7 +103,7 @@ fn about(kind: TroubleKind, severity: TroubleSeverity, task: &TaskView, count: u
 }
 
 async fn failed_job<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     tasks: &[&TaskReport],
     names: &KnownDevices,
 ) -> TroubleView {
@@ -115,7 +115,7 @@ async fn failed_job<N: NodeApi>(
 
     let batch_of = |task: &TaskReport| job_of(task)?.batch;
     if let Some(batch) = batch_of(tasks[0]).filter(|batch| tasks.iter().all(|task| batch_of(task) == Some(*batch)))
-        && let Ok(whole) = batch_status(service, batch).await
+        && let Ok(whole) = batch_status(cluster, batch).await
     {
         let failed = whole.failed.max(tasks.len());
         job.name = short(&whole.name.or(whole.description).unwrap_or_else(|| batch.to_string()));

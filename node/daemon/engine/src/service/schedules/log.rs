@@ -1,7 +1,7 @@
 //! Reads and writes the logs of the runs of schedules.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::catalog::{
     CatalogEntry, DoneMark, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, ScheduleSpec, StoredScheduleLog,
 };
@@ -25,9 +25,11 @@ pub(super) struct ScheduleLog {
 }
 
 /// The logs of all schedules, by the schedule's id.
-pub(super) async fn logs<N: NodeApi>(service: &ClusterService<N>) -> Result<BTreeMap<String, ScheduleLog>, ApiProblem> {
+pub(super) async fn logs<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+) -> Result<BTreeMap<String, ScheduleLog>, ApiProblem> {
     let mut logs: BTreeMap<String, ScheduleLog> = BTreeMap::new();
-    for CatalogEntry { stored_as, metadata: stored, .. } in service.catalog().versions::<ScheduleLogKind>().await? {
+    for CatalogEntry { stored_as, metadata: stored, .. } in cluster.catalog().versions::<ScheduleLogKind>().await? {
         let log = logs.entry(stored.schedule).or_default();
         log.mark = log.mark.max(stored.mark);
         log.runs.extend(stored.runs);
@@ -71,7 +73,7 @@ impl ScheduleLog {
     /// Stores the log with these runs.
     pub(super) async fn store<N: NodeApi>(
         mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         schedule: &ScheduleEntry,
         runs: Vec<ScheduleRun>,
     ) -> Result<(), ApiProblem> {
@@ -79,8 +81,8 @@ impl ScheduleLog {
         self.tidy();
         let metadata = StoredScheduleLog { schedule: schedule.metadata.id.clone(), mark: self.mark, runs: self.runs };
         let entry = NewEntry::<ScheduleLogKind> { name: &schedule.name, metadata: &metadata, payload: &(), blobs: &[] };
-        service.catalog().add(&entry, None).await?;
-        service.catalog().remove_versions(self.stored_as).await
+        cluster.catalog().add(&entry, None).await?;
+        cluster.catalog().remove_versions(self.stored_as).await
     }
 }
 

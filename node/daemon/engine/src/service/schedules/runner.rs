@@ -7,7 +7,7 @@ use super::trouble::ScheduleHealth;
 use super::work::{is_left_to_others, submit};
 use crate::driver::ON_STANDBY;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
 use rc_node_model::catalog::{CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
@@ -45,7 +45,7 @@ struct ScheduleRunner {
     known: HashMap<String, ScheduleProgress>,
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Submits the tasks of the schedules that this device stores, until the node stops.
     /// A second call for the same node waits until the first one has ended.
     #[doc(hidden)]
@@ -93,7 +93,11 @@ impl<N: NodeApi> ClusterService<N> {
 
 impl ScheduleRunner {
     /// Judges the schedules whose state may have changed, and returns when to do so again.
-    async fn look_for_trouble<N: NodeApi>(&mut self, service: &ClusterService<N>, stored: Vec<ScheduleEntry>) -> u64 {
+    async fn look_for_trouble<N: NodeApi>(
+        &mut self,
+        cluster: &ClusterOperations<N>,
+        stored: Vec<ScheduleEntry>,
+    ) -> u64 {
         let now_ms = clock::now().wall_ms;
         // Until then, a due time that nobody has done may only be waiting for its turn.
         let begin_ms = self.since_ms + TURN_MAX as u64 * TURN_MS;
@@ -103,23 +107,23 @@ impl ScheduleRunner {
             let has_acted = known.done_ms >= self.since_ms;
             if (known.look.0 <= now_ms || known.look.1 != *stored_as) && (has_acted || begin_ms <= now_ms) {
                 if logs_now.is_none() {
-                    let Ok(all) = logs(service).await else { return now_ms + PAUSE_MS_AGAIN };
+                    let Ok(all) = logs(cluster).await else { return now_ms + PAUSE_MS_AGAIN };
                     logs_now = Some(all);
                 }
                 let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
-                let runs = seen_runs(service, spec, &log).await;
+                let runs = seen_runs(cluster, spec, &log).await;
                 let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
                 let trouble = health.trouble();
-                let is_doubtful = trouble.is_some() && !health.is_running() && service.hears_nobody().await;
+                let is_doubtful = trouble.is_some() && !health.is_running() && cluster.hears_nobody().await;
                 if !is_doubtful && (trouble.is_some() || health.has_recovered()) {
-                    service.schedule_trouble_seen(name, trouble.as_ref());
+                    cluster.schedule_trouble_seen(name, trouble.as_ref());
                 }
                 known.look = (health.next_look_ms(), *stored_as);
                 let (is_rare, runs) = (health.is_rare(), with_ends(runs));
                 if is_rare && runs.iter().zip(&log.runs).any(|(now, before)| before.may_be_open() && !now.may_be_open())
                 {
                     // The next look tries again.
-                    _ = log.store(service, schedule, runs).await;
+                    _ = log.store(cluster, schedule, runs).await;
                 }
             }
             next_ms = next_ms.min(if known.look.0 > now_ms { known.look.0 } else { u64::MAX });
@@ -130,7 +134,7 @@ impl ScheduleRunner {
     /// Does what is to be done for a schedule now, and returns when to look again, in milliseconds since 1970.
     async fn tick<N: NodeApi>(
         &mut self,
-        service: &ClusterService<N>,
+        cluster: &ClusterOperations<N>,
         schedule: &ScheduleEntry,
         work: &(dyn Fn() -> Result<ScheduledWork, ApiProblem> + Sync),
         turn: usize,
@@ -164,15 +168,15 @@ impl ScheduleRunner {
         }
         // Only now is it worth asking the other devices.
         if logs_now.is_none() {
-            *logs_now = Some(logs(service).await?);
+            *logs_now = Some(logs(cluster).await?);
         }
         let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
         known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
         sight.done_ms = known.done_ms;
-        if sight.done_ms < sight.due_ms && is_left_to_others(service, &schedule.name, &work()?).await {
+        if sight.done_ms < sight.due_ms && is_left_to_others(cluster, &schedule.name, &work()?).await {
             return Ok(now_ms + PAUSE_MS_MAX);
         }
-        let mut runs = if sight.done_ms < sight.due_ms { seen_runs(service, spec, &log).await } else { Vec::new() };
+        let mut runs = if sight.done_ms < sight.due_ms { seen_runs(cluster, spec, &log).await } else { Vec::new() };
         let going = runs.iter().map(|seen| seen.standing).filter(|standing| standing.is_going()).max();
         if going.is_some() {
             (sight.is_busy, known.busy_ms) = (true, now_ms);
@@ -197,9 +201,9 @@ impl ScheduleRunner {
             }
             ScheduleStep::SkipBusy => skipped(SkippedRun::Busy, "the previous run was still going"),
             ScheduleStep::Submit | ScheduleStep::Replace => {
-                make_way(service, &mut runs, spec.overlap()).await?;
+                make_way(cluster, &mut runs, spec.overlap()).await?;
                 let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
-                match submit(service, (&schedule.name, schedule.stored_as), &work()?, Some(&key)).await {
+                match submit(cluster, (&schedule.name, schedule.stored_as), &work()?, Some(&key)).await {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {
@@ -215,7 +219,7 @@ impl ScheduleRunner {
         };
         tracing::info!(schedule = schedule.name, due = times.show(due_ms), run = ?step, "a schedule was due");
         log.mark = DoneMark { done_ms: due_ms, offset_s: times.offset_s(due_ms), next_ms: following_ms };
-        log.store(service, schedule, [with_ends(runs), vec![run]].concat()).await?;
+        log.store(cluster, schedule, [with_ends(runs), vec![run]].concat()).await?;
         known.done_ms = due_ms;
         Ok(following_ms.unwrap_or(now_ms + PAUSE_MS_MAX))
     }

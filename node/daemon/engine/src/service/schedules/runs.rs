@@ -2,7 +2,7 @@
 
 use super::log::ScheduleLog;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::batches::{BatchState, TaskFilter, cancel_all};
 use crate::service::concurrently::each;
 use crate::service::task_list::open_statuses;
@@ -66,7 +66,7 @@ impl SeenRun {
     }
 
     /// Asks for the state of an entry's task or batch.
-    pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>, spec: &ScheduleSpec, run: ScheduleRun) -> Self {
+    pub(super) async fn of<N: NodeApi>(cluster: &ClusterOperations<N>, spec: &ScheduleSpec, run: ScheduleRun) -> Self {
         let mut seen = Self::logged(run);
         // Its tasks would only say that they were cancelled.
         if seen.view.status == SkippedRun::Missed.word() {
@@ -74,27 +74,27 @@ impl SeenRun {
         }
         let is_current = seen.run.at_ms >= spec.begun_ms;
         if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse())
-            && let Ok(report) = service.node().task(task).await
+            && let Ok(report) = cluster.node().task(task).await
         {
             (seen.standing, seen.view.status) = (standing(&report, is_current), report.status.word().to_owned());
             seen.open = vec![task];
-            seen.describe(service, report).await;
+            seen.describe(cluster, report).await;
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
-            seen.read_batch(service, batch, is_current).await;
+            seen.read_batch(cluster, batch, is_current).await;
         }
         seen
     }
 
-    async fn describe<N: NodeApi>(&mut self, service: &ClusterService<N>, report: TaskReport) {
-        let names = service.names().await;
+    async fn describe<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>, report: TaskReport) {
+        let names = cluster.names().await;
         self.view.device = report.device.map(|device| names.name(device));
         self.view.cause = report.cause.filter(|_| report.error.is_none());
         self.view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
     }
 
-    async fn read_batch<N: NodeApi>(&mut self, service: &ClusterService<N>, batch: BatchId, is_current: bool) {
+    async fn read_batch<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>, batch: BatchId, is_current: bool) {
         let open = open_statuses();
-        let Ok(state) = BatchState::of(service, batch, TaskFilter::first(ASKED_MAX, &open)).await else { return };
+        let Ok(state) = BatchState::of(cluster, batch, TaskFilter::first(ASKED_MAX, &open)).await else { return };
         let counts = &state.view;
         let mut status = match counts.is_over() {
             false => Status::Running,
@@ -104,7 +104,7 @@ impl SeenRun {
         };
         let mut detail = format!("{} of {} tasks completed", counts.completed, counts.total);
         if !counts.is_over() {
-            let asked = each(state.wanted.clone().into_iter(), |(_, task)| service.node().task(task));
+            let asked = each(state.wanted.clone().into_iter(), |(_, task)| cluster.node().task(task));
             let reports: Vec<_> = asked.await.into_iter().flatten().collect();
             self.open = reports.iter().map(|report| report.id).collect();
             // The batch is open, whatever its tasks have said a moment later.
@@ -134,20 +134,20 @@ fn standing(report: &TaskReport, is_current: bool) -> RunStanding {
 /// The runs of a log, oldest first. Asks only about those whose end is not noted, and about the last one, which a user
 /// may have retried.
 pub(super) async fn seen_runs<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     spec: &ScheduleSpec,
     log: &ScheduleLog,
 ) -> Vec<SeenRun> {
     let last = log.runs.iter().rposition(|run| run.skipped.is_none());
     each(log.runs.clone().into_iter().enumerate(), |(at, run)| async move {
-        if run.end.is_none() || Some(at) == last { SeenRun::of(service, spec, run).await } else { SeenRun::logged(run) }
+        if run.end.is_none() || Some(at) == last { SeenRun::of(cluster, spec, run).await } else { SeenRun::logged(run) }
     })
     .await
 }
 
 /// Cancels the runs that give way to a new one.
 pub(super) async fn make_way<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     runs: &mut [SeenRun],
     overlap: Overlap,
 ) -> Result<(), ApiProblem> {
@@ -155,15 +155,15 @@ pub(super) async fn make_way<N: NodeApi>(
         if !seen.standing.gives_way(overlap) {
             continue;
         }
-        if let Some(node) = service.node().driver_handle().filter(|_| seen.standing == RunStanding::Stranded) {
+        if let Some(node) = cluster.node().driver_handle().filter(|_| seen.standing == RunStanding::Stranded) {
             // Its device may only be out of reach.
             for task in seen.open.iter().rev() {
                 node.withdraw(*task).await?;
             }
         } else if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse()) {
-            service.node().cancel(task).await?;
+            cluster.node().cancel(task).await?;
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
-            cancel_all(service, batch).await?;
+            cancel_all(cluster, batch).await?;
         }
         // Otherwise runs that replace each other before they start would never be a trouble.
         if seen.standing == RunStanding::Stranded || seen.run.due_ms.is_some() && !seen.is_working() {

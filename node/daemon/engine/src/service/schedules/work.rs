@@ -1,7 +1,7 @@
 //! Turns the work of a schedule into the tasks of a run.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::batches::accept_batch;
 use crate::service::convert::convert;
 use crate::service::guest_caches::refuse_caches;
@@ -99,7 +99,7 @@ pub(super) struct CheckedWork {
 
 /// Checks the work of a new schedule.
 pub(super) async fn check<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     work: &ScheduledWork,
 ) -> Result<CheckedWork, ApiProblem> {
@@ -115,8 +115,8 @@ pub(super) async fn check<N: NodeApi>(
     let at = |error: InvalidRequest, index: usize| {
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
-    let tasks = convert(service, tasks, &at).await?;
-    if service.is_of_guest(None).await? {
+    let tasks = convert(cluster, tasks, &at).await?;
+    if cluster.is_of_guest(None).await? {
         refuse_caches(&tasks)?;
     }
 
@@ -145,11 +145,11 @@ pub(super) async fn check<N: NodeApi>(
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.
 pub(super) async fn devices<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     work: &ScheduledWork,
 ) -> Result<BTreeMap<String, String>, ApiProblem> {
-    let (tasks, names) = (requests(name, work)?.tasks, service.names_now().await);
+    let (tasks, names) = (requests(name, work)?.tasks, cluster.names_now().await);
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }
@@ -165,18 +165,18 @@ fn stored_requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, Inva
 
 /// Whether this device hears nobody, and cannot do a run by itself (rule 32e).
 pub(super) async fn is_left_to_others<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     work: &ScheduledWork,
 ) -> bool {
-    let Some(node) = service.node().driver_handle() else { return false };
+    let Some(node) = cluster.node().driver_handle() else { return false };
     if !node.hears_nobody().await {
         return false;
     }
 
     let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work) else { return false };
     tasks.iter_mut().for_each(|task| task.each_device = None);
-    match convert(service, tasks, &|error, _| error).await {
+    match convert(cluster, tasks, &|error, _| error).await {
         Ok(tasks) => node.leaves_run_to_others(tasks).await,
         // The others may know the module or the software that it names.
         Err(_) => true,
@@ -185,28 +185,28 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
 
 /// Submits a run. With the same key, it is the same run on every device.
 pub(super) async fn submit<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     (name, stored_as): (&str, TaskId),
     work: &ScheduledWork,
     key: Option<&str>,
 ) -> Result<SubmittedRun, ApiProblem> {
-    if service.is_of_guest(Some(stored_as)).await? {
+    if cluster.is_of_guest(Some(stored_as)).await? {
         let mut tasks = stored_requests(name, work)?.tasks;
         tasks.iter_mut().for_each(|task| task.each_device = None);
-        refuse_caches(&convert(service, tasks, &|error, _| error).await?)?;
+        refuse_caches(&convert(cluster, tasks, &|error, _| error).await?)?;
     }
 
     let RunRequests { mut tasks, head } = stored_requests(name, work)?;
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
-        let accepted = accept_batch(service, tasks, head, &options, &InvalidRequest::of_tasks).await?;
+        let accepted = accept_batch(cluster, tasks, head, &options, &InvalidRequest::of_tasks).await?;
         return Ok(SubmittedRun::Batch(accepted.batch_id));
     }
     if let Some(key) = key {
         tasks.iter_mut().try_for_each(|task| task.set_key(key))?;
     }
-    let tasks = convert(service, tasks, &|error, _| error).await?;
-    let accepted = service.node().submit(tasks, None).await?;
+    let tasks = convert(cluster, tasks, &|error, _| error).await?;
+    let accepted = cluster.node().submit(tasks, None).await?;
     Ok(SubmittedRun::Task(accepted.tasks.first().copied().unwrap_or_default().to_string()))
 }
 

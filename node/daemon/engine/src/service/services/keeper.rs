@@ -2,7 +2,7 @@
 //! that could run them, and reports services in trouble. Sleeps while nothing changes.
 
 use crate::driver::{KeptService, KeptServices, NodeHandle};
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;
 use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
@@ -10,7 +10,7 @@ use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ServiceKind, ServiceSpec};
 use rc_node_notify::TroubleReport;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::catalog::EntryEdit;
 use rc_scheduler::service::{KeeperStep, ReplicaId};
 use rc_scheduler::{BlobRef, Epoch, TaskId};
@@ -59,7 +59,7 @@ pub(crate) async fn publish_replicas(node: NodeHandle) {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
+pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
     let (node, mut keeper) = (cluster.node(), ServiceKeeper::default());
     let mut changes = node.forwarder().changes().subscribe();
     while let Ok(here) = node.keep_services().await {
@@ -93,7 +93,7 @@ pub(crate) async fn keep_services(cluster: ClusterService<NodeHandle>) {
     }
 }
 
-async fn carry_out(cluster: &ClusterService<NodeHandle>, step: KeeperStep) -> Result<(), ApiProblem> {
+async fn carry_out(cluster: &ClusterOperations<NodeHandle>, step: KeeperStep) -> Result<(), ApiProblem> {
     let node = cluster.node();
     match step {
         KeeperStep::Merge(newest) => merge(cluster, newest).await,
@@ -102,7 +102,7 @@ async fn carry_out(cluster: &ClusterService<NodeHandle>, step: KeeperStep) -> Re
     }
 }
 
-async fn merge(cluster: &ClusterService<NodeHandle>, newest: TaskId) -> Result<(), ApiProblem> {
+async fn merge(cluster: &ClusterOperations<NodeHandle>, newest: TaskId) -> Result<(), ApiProblem> {
     let spec = cluster.node().task(newest).await?.spec.ok_or(DriverError::NotFound)?;
     let (name, _) = version_of(newest, &spec.task_type, &spec.extra).ok_or(DriverError::NotFound)?;
     match spec.task_type.as_str() {
@@ -126,7 +126,7 @@ async fn start(node: &NodeHandle, definition: TaskId, number: u32) -> Result<(),
 }
 
 /// Fetches a blob, and keeps it here until this is dropped.
-async fn hold(blobs: BlobService, blob: BlobRef) {
+async fn hold(blobs: BlobRepository, blob: BlobRef) {
     let (_pin, mut pause) = (blobs.pin([blob.hash]), PAUSE_MIN);
     while blobs.ensure_with_members(blob.hash, Some(blob.bytes)).await.is_err() {
         sleep(pause).await;
@@ -175,7 +175,7 @@ impl ServiceKeeper {
         due
     }
 
-    async fn report(&mut self, cluster: &ClusterService<NodeHandle>, service: &KeptService) {
+    async fn report(&mut self, cluster: &ClusterOperations<NodeHandle>, service: &KeptService) {
         let (notifier, name, key) = (cluster.node().notifier(), &service.name, trouble_key(&service.name));
         let known = self.failed.insert(name.clone(), service.failures.iter().map(|it| it.attempt).collect());
         let failure = service

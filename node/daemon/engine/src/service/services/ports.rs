@@ -2,7 +2,7 @@
 
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use futures_util::future::BoxFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::InvalidRequest;
@@ -31,7 +31,7 @@ fn open(node: &NodeHandle, service: &str, address: SocketAddr) -> Result<OpenPor
     Ok((address, Box::pin(node.forwarder().clone().forward(listener, service.into(), Arc::new(node.detached())))))
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// Opens a port that leads to a service; by default its own port on the loopback.
     #[doc(hidden)]
     pub async fn forward(&self, name: &str, listen: Option<SocketAddr>) -> Result<OpenPort, ApiProblem> {
@@ -47,7 +47,7 @@ impl<N: NodeApi> ClusterService<N> {
 
 /// Serves a port of the owner's settings. One with an address opens before its service exists.
 pub(crate) async fn keep_port(node: NodeHandle, rule: ForwardRule) {
-    let (cluster, service, mut pause) = (ClusterService::new(node.clone()), &rule.service, PAUSE_MIN);
+    let (cluster, service, mut pause) = (ClusterOperations::new(node.clone()), &rule.service, PAUSE_MIN);
     loop {
         let opened = match rule.listen {
             Some(address) => open(&node, service, address),

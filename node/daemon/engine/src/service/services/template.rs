@@ -1,7 +1,7 @@
 //! Checks the request for a service, and makes the task of its replicas.
 
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::command_payload::CommandPayload;
@@ -104,7 +104,7 @@ fn request(name: &str, json: &RawValue, options: &ServeOptions) -> Result<TaskRe
 
 /// The task of a service's replicas, and its command for people.
 pub(super) async fn of<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     json: &RawValue,
     options: &ServeOptions,
@@ -112,7 +112,7 @@ pub(super) async fn of<N: NodeApi>(
     let within = |error: InvalidRequest, _| InvalidRequest { field: format!("task.{}", error.field), ..error };
     let request = request(name, json, options).map_err(|error| within(error, 0))?;
     let has_network = request.sandbox.as_ref().is_some_and(|sandbox| sandbox.allow_network == Some(true));
-    let tasks = convert(service, vec![request], &within).await?;
+    let tasks = convert(cluster, vec![request], &within).await?;
     let mut task = tasks.into_iter().next().ok_or_else(|| InvalidRequest::new("task", "is missing"))?;
     if task.payload.len() > PAYLOAD_BYTES_MAX {
         return Err(
@@ -130,7 +130,7 @@ pub(super) async fn of<N: NodeApi>(
         retry_on: Some(ErrorClass::ALL.iter().copied().collect()),
         crash_limit: 0,
     };
-    service.serving_node()?.finish_replica(&mut task).await?;
+    cluster.serving_node()?.finish_replica(&mut task).await?;
     let mut what = input(Some(&task.spec), &task.payload, 1).unwrap_or_default();
     shorten(std::iter::once(&mut what), &[]);
     Ok((ReplicaTemplate::new(&task)?, what))

@@ -2,7 +2,7 @@
 
 use crate::driver::SeenReplica;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec};
@@ -72,20 +72,20 @@ async fn awaited<N: NodeApi>(node: &N, task: TaskId, seen: &SeenReplica, options
 }
 
 /// Whether a service may only run on devices that have left. Its replicas then fail at once, and none is there to ask.
-async fn is_deserted<N: NodeApi>(service: &ClusterService<N>, name: &str) -> Option<bool> {
-    let template = service.catalog().payload(&service.service_named(name).await.ok()?).await.ok()?;
-    let (only, peers) = (template.spec()?.requirements.only_devices, service.node().peers().await.ok()?);
+async fn is_deserted<N: NodeApi>(cluster: &ClusterOperations<N>, name: &str) -> Option<bool> {
+    let template = cluster.catalog().payload(&cluster.service_named(name).await.ok()?).await.ok()?;
+    let (only, peers) = (template.spec()?.requirements.only_devices, cluster.node().peers().await.ok()?);
     Some(!only.is_empty() && !peers.iter().any(|peer| only.contains(&peer.id)))
 }
 
 /// The view of a service; `replicas` are those of all services.
 pub(super) async fn of<N: NodeApi>(
-    service: &ClusterService<N>,
+    cluster: &ClusterOperations<N>,
     name: &str,
     spec: ServiceSpec,
     replicas: &BTreeMap<TaskId, SeenReplica>,
 ) -> ServiceView {
-    let (names, mut view) = (service.names().await, ServiceView::default());
+    let (names, mut view) = (cluster.names().await, ServiceView::default());
     let (mut ready, mut old, mut waits, mut failure) = (0, 0, Vec::new(), None);
     for (task, seen) in replicas.iter().filter(|(_, seen)| seen.service == name) {
         let (is_new, is_ready) =
@@ -100,7 +100,7 @@ pub(super) async fn of<N: NodeApi>(
             }
             (None, None, Some(_)) => ReplicaPhase::Starting.word(),
             (None, None, None) => {
-                let wait = why_waiting(service.node(), *task).await;
+                let wait = why_waiting(cluster.node(), *task).await;
                 row.detail = wait.as_ref().map(|(_, words)| names.in_text(words));
                 waits.extend(wait.filter(|_| is_new).map(|(wait, _)| (wait, row.detail.clone())));
                 "waiting"
@@ -108,7 +108,7 @@ pub(super) async fn of<N: NodeApi>(
         };
         failure = failure.or(seen.trouble.clone().filter(|_| is_new));
         if row.detail.is_none() && seen.device.is_some() {
-            row.detail = seen.trouble.clone().or(awaited(service.node(), *task, seen, &spec.options).await);
+            row.detail = seen.trouble.clone().or(awaited(cluster.node(), *task, seen, &spec.options).await);
         }
         (row.task_id, row.revision, row.state) = (task.to_string(), seen.revision, state.to_owned());
         row.device = seen.device.map(|device| names.name(device));
@@ -118,7 +118,7 @@ pub(super) async fn of<N: NodeApi>(
         view.tasks.push(row);
     }
     view.tasks.sort_by(|a, b| (b.revision, &a.device).cmp(&(a.revision, &b.device)));
-    if spec.replicas > 0 && view.tasks.is_empty() && is_deserted(service, name).await == Some(true) {
+    if spec.replicas > 0 && view.tasks.is_empty() && is_deserted(cluster, name).await == Some(true) {
         waits.push((ReplicaWait::Unfit, Some("every device that it may run on has left the cluster".to_owned())));
     }
     let is_unfit = waits.iter().any(|(wait, _)| *wait == ReplicaWait::Unfit);
@@ -138,7 +138,7 @@ pub(super) async fn of<N: NodeApi>(
         |row: &ReplicaView| Some(format!("the replica on {}: {}", row.device.as_ref()?, row.detail.as_ref()?));
     let progress = view.tasks.iter().filter(|_| is_changing).find_map(of_replica);
     view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
-    if let Some(node) = service.node().driver_handle() {
+    if let Some(node) = cluster.node().driver_handle() {
         let failure = node.withdrawal(name).await;
         view.withdrawn = failure.map(|it| format!("{}; see `rc-node logs {}`", it.error, it.attempt.0));
     }

@@ -2,7 +2,7 @@
 
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
-use crate::service::ClusterService;
+use crate::service::ClusterOperations;
 use crate::service::concurrently::each;
 use crate::software::locks::{LockCatalog, RequestedLock, StoredLock};
 use crate::software::peers::{self, SoftwarePeer};
@@ -74,7 +74,7 @@ pub(super) async fn one(node: &NodeHandle, id: &str) -> Result<SoftwareView, Api
     Ok(survey.view(node, stored).await)
 }
 
-impl<N: NodeApi> ClusterService<N> {
+impl<N: NodeApi> ClusterOperations<N> {
     /// The software of the cluster, and the work on it.
     #[doc(hidden)]
     pub async fn list_software(&self) -> Result<SoftwareList, ApiProblem> {

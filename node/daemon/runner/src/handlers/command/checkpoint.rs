@@ -9,7 +9,7 @@ use super::files::WorkDirSnapshot;
 use super::output_spill::OutputSpill;
 use super::supervise::{CommandEnd, CommandEndCause};
 use rc_node_base::text::strip_os_error_code;
-use rc_node_checkpoint::{AttemptCheckpoints, CheckpointService, StateDirectory};
+use rc_node_checkpoint::{AttemptCheckpoints, CheckpointRepository, StateDirectory};
 use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
@@ -23,7 +23,7 @@ const RESTART_CODE: i32 = 85;
 const IDLE_RESTARTS_MAX: u32 = 10;
 
 /// The checkpoints of a node, which exist only after its handlers.
-pub type CheckpointSlot = Arc<OnceLock<CheckpointService>>;
+pub type CheckpointSlot = Arc<OnceLock<CheckpointRepository>>;
 
 /// The checkpoints of a running command.
 pub(super) struct CommandCheckpoints {

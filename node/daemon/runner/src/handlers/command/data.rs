@@ -24,7 +24,7 @@ use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::data::{DataInput, DataKind};
 use rc_node_sandbox::{DATA_DIR, Sandbox, SandboxTier};
-use rc_node_store::blobs::{BlobService, PinGuard};
+use rc_node_store::blobs::{BlobRepository, PinGuard};
 use view::{DataView, ViewOrder};
 
 /// Large directories whose changes the kernel reports at a time. A user may watch only so many.
@@ -139,7 +139,7 @@ impl DataCache {
     async fn view(
         self: Arc<Self>,
         ctx: TaskContext,
-        store: BlobService,
+        store: BlobRepository,
         hash: BlobHash,
         kind: DataKind,
         name: OsString,

@@ -24,7 +24,7 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_sandbox::TaskUser;
 use rc_node_sandbox::directory::{FileKind, FileStatus};
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 
 /// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
 /// step a change would leave the same time.
@@ -354,7 +354,7 @@ impl WorkDirSnapshot {
     }
 
     /// Takes the copy of a blob that the store has made ahead, or makes one.
-    fn bring_in(&mut self, blob: &Path, input: &InputFile, store: Option<&BlobService>) -> io::Result<()> {
+    fn bring_in(&mut self, blob: &Path, input: &InputFile, store: Option<&BlobRepository>) -> io::Result<()> {
         self.make_directories(input.path.parent().unwrap_or(Path::new("")), None)?;
         let path = self.dirs.work.join(&input.path);
         // Other commands of that user could swap the file for a link before it is opened.

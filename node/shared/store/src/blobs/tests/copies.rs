@@ -1,7 +1,7 @@
 //! Tests of how many copies of a blob a cluster makes, with stores on a network of pipes and a paused clock.
 
 use super::{MIB, data, device, put};
-use crate::blobs::{BlobService, StoreLimits, TaskBlobs, copy_time, encode_list};
+use crate::blobs::{BlobRepository, StoreLimits, TaskBlobs, copy_time, encode_list};
 use async_trait::async_trait;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId, TaskId};
@@ -19,7 +19,7 @@ const WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 struct NetworkState {
-    stores: BTreeMap<DeviceId, BlobService>,
+    stores: BTreeMap<DeviceId, BlobRepository>,
     offline: BTreeSet<DeviceId>,
     /// These know only the first two kinds of requests.
     older: BTreeSet<DeviceId>,
@@ -74,7 +74,7 @@ impl PeerNetwork for PipePort {
 
 struct TestCluster {
     network: PipeNetwork,
-    stores: Vec<BlobService>,
+    stores: Vec<BlobRepository>,
     _dir: TempDir,
 }
 
@@ -85,7 +85,7 @@ impl TestCluster {
         let open = |(n, bytes_max): (u8, &u64)| {
             let limits = StoreLimits { bytes_max: *bytes_max, ..StoreLimits::default() };
             let port = Arc::new(PipePort(device(n), network.clone()));
-            let blobs = BlobService::open(&dir.path().join(n.to_string()), limits, port).unwrap();
+            let blobs = BlobRepository::open(&dir.path().join(n.to_string()), limits, port).unwrap();
             let records = network.clone();
             blobs.set_driver(device(n), move |tasks, to| tasks.into_iter().for_each(|it| records.give_record(it, to)));
             network.state().stores.insert(device(n), blobs.clone());

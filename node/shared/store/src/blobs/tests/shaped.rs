@@ -2,7 +2,7 @@
 
 use super::{device, put};
 use crate::blobs::service::locked;
-use crate::blobs::{BlobService, StoreLimits, encode_list};
+use crate::blobs::{BlobRepository, StoreLimits, encode_list};
 use async_trait::async_trait;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId};
@@ -59,7 +59,7 @@ impl ShapedLink {
 #[derive(Default)]
 struct Switch {
     links: Vec<ShapedLink>,
-    stores: Vec<BlobService>,
+    stores: Vec<BlobRepository>,
 }
 
 struct SwitchPort(usize, Arc<Mutex<Switch>>);
@@ -148,7 +148,7 @@ async fn carry(
 /// Stores whose links a test changes.
 pub(super) struct ShapedLan {
     switch: Arc<Mutex<Switch>>,
-    pub(super) stores: Vec<BlobService>,
+    pub(super) stores: Vec<BlobRepository>,
     dir: TempDir,
 }
 
@@ -164,9 +164,9 @@ impl ShapedLan {
         lan
     }
 
-    fn open(&self, n: usize, bytes_max: u64) -> BlobService {
+    fn open(&self, n: usize, bytes_max: u64) -> BlobRepository {
         let (limits, port) = (StoreLimits { bytes_max, ..StoreLimits::default() }, SwitchPort(n, self.switch.clone()));
-        BlobService::open(&self.dir.path().join(n.to_string()), limits, Arc::new(port)).unwrap()
+        BlobRepository::open(&self.dir.path().join(n.to_string()), limits, Arc::new(port)).unwrap()
     }
 
     /// Opens a store anew: it forgets all but its files.

@@ -13,7 +13,7 @@ use super::placement::{DataMethod, replicate};
 use super::view::{DataView, OwnedDirectory, RUNNABLE, make_dir};
 use super::{blocking, locked, not_ready};
 use rc_node_model::task_error::TaskError;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 
 /// The copies of one view.
 #[derive(Default)]
@@ -47,7 +47,7 @@ fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
 
 impl LentCopy {
     /// Takes an idle copy of a view, or makes one if the store has room.
-    pub(super) async fn of(view: &Arc<DataView>, store: &BlobService) -> Result<Self, TaskError> {
+    pub(super) async fn of(view: &Arc<DataView>, store: &BlobRepository) -> Result<Self, TaskError> {
         let lent = |copy: StoredCopy| Self { path: copy.dir.0.join(&view.name), copy, view: Arc::clone(view) };
         let idle = locked(&view.copies.idle).pop();
         if let Some(copy) = idle {

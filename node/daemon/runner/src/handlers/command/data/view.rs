@@ -22,7 +22,7 @@ use rc_node_base::file_details::from_nanoseconds;
 use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::data::DataKind;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::BlobRepository;
 use rc_node_tree::{BlobSource, TreeRoot, UnpackOptions, find_entries, unpack};
 
 /// The mode of a file. Commands may run as another user.
@@ -95,7 +95,7 @@ impl DataView {
 /// A view that is to be made.
 pub(super) struct ViewOrder<'a> {
     pub(super) ctx: &'a TaskContext,
-    pub(super) store: &'a BlobService,
+    pub(super) store: &'a BlobRepository,
     pub(super) root: &'a Path,
     pub(super) exposure: DataExposure,
     pub(super) hash: BlobHash,
