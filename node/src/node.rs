@@ -12,11 +12,11 @@ pub type ClusterService<N> = ClusterOperations<N>;
 
 /// Invitations with words that people can say to each other: a device that knows them is given a ticket.
 pub mod invitations {
-    pub use rc_node_engine::node::invitations::InvitationIssuer;
+    pub use rc_node_engine::membership::invitations::InvitationIssuer;
     pub use rc_node_model::routes::InvitationReport;
 
     // The names of earlier releases.
-    pub use rc_node_engine::node::invitations::InvitationIssuer as Invitations;
+    pub use rc_node_engine::membership::invitations::InvitationIssuer as Invitations;
     /// The earlier name of [`InvitationIssuer`].
     #[deprecated(since = "0.3.0", note = "use `InvitationIssuer`")]
     pub type InvitationService = InvitationIssuer;
@@ -24,10 +24,10 @@ pub mod invitations {
 
 /// Certified clusters: signs who belongs to the cluster, and tells the other devices.
 pub mod membership {
-    pub use rc_node_engine::node::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
+    pub use rc_node_engine::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
     pub use rc_node_model::member_role::MembershipRole;
 
     // The names of earlier releases.
-    pub use rc_node_engine::node::membership::{MembershipRegistrar as Registrar, PropagationStatus as Heard};
+    pub use rc_node_engine::membership::{MembershipRegistrar as Registrar, PropagationStatus as Heard};
     pub use rc_node_model::member_role::MembershipRole as Membership;
 }

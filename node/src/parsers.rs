@@ -23,7 +23,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("store_request", store_request),
     ("software_call", software_call),
     ("secret_version", rc_node_engine::secrets::fuzz_decode),
-    ("membership_stream", rc_node_engine::node::membership::fuzz),
+    ("membership_stream", rc_node_engine::membership::fuzz),
     ("notification_ledger", rc_node_notify::fuzz_exchange),
     ("workdir_request", workdir_request),
     ("terminal_frames", rc_node_terminal::fuzz_frames),
@@ -46,7 +46,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("mcp_messages", rc_node_mcp::fuzz_messages),
     ("http_allow", http_allow),
     ("task_request", task_request),
-    ("batch_part", |bytes| drop(rc_node_engine::service::batches::unpack_part(bytes))),
+    ("batch_part", |bytes| drop(rc_node_engine::batches::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
     ("configuration", configuration),
@@ -78,12 +78,12 @@ fn device_order(bytes: &[u8]) {
 }
 
 fn checkup(bytes: &[u8]) {
-    let done = rc_node_engine::node::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_engine::health::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn roster(bytes: &[u8]) {
-    let done = rc_node_engine::driver::roster::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_engine::membership::roster::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

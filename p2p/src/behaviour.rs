@@ -2,7 +2,8 @@
 
 use libp2p::{connection_limits, identify, swarm::NetworkBehaviour};
 
-use crate::{discovery::protocols, gossip, link};
+use crate::discovery::protocols;
+use crate::{gossip, link};
 
 #[derive(NetworkBehaviour)]
 pub(crate) struct NodeBehaviour {

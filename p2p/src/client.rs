@@ -12,15 +12,15 @@ use libp2p::{Multiaddr, PeerId, Stream};
 use rc_membership::{SignedStatement, StatementSet, VerificationKey};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
+use crate::command::NetworkCommand;
+use crate::config::NetworkLimits;
+use crate::link::SendQueue;
+use crate::paths::LocalPaths;
 use crate::{
-    command::NetworkCommand,
-    config::NetworkLimits,
     discovery::{MulticastStatus, addresses},
     error::{CommandError, GossipError, OpenStreamError, SendError},
     exchange,
-    link::SendQueue,
     membership::{JoinRequests, LocalMembership},
-    paths::LocalPaths,
     relay::{self, PeerPredicate},
     stats::{NetworkCounters, NetworkStats},
 };

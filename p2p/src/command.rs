@@ -4,7 +4,8 @@ use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{exchange, relay::PeerPredicate};
+use crate::exchange;
+use crate::relay::PeerPredicate;
 
 /// A request on its way to the network task.
 #[derive(Debug)]

@@ -17,22 +17,22 @@ use tokio::{
     time::sleep_until,
 };
 
+use crate::behaviour::NodeBehaviour;
+use crate::client::NetworkShared;
+use crate::command::NetworkCommand;
+use crate::event::NetworkEvent;
+use crate::inbox::EventSender;
+use crate::interfaces::LocalAddress;
+use crate::listeners::ListenerSet;
+use crate::membership::LocalMembership;
 use crate::{
-    behaviour::NodeBehaviour,
-    client::NetworkShared,
-    command::NetworkCommand,
     config::{NetworkConfig, NetworkLimits},
     discovery::{LookupSchedule, MdnsSuppression, addresses, protocols},
-    event::NetworkEvent,
     exchange, gossip,
-    inbox::EventSender,
-    interfaces::LocalAddress,
     link::{
         self,
         task::{LinkActivity, LinkEnded, LinkStopMode},
     },
-    listeners::ListenerSet,
-    membership::LocalMembership,
     reachability::{AddressSource, ReachabilityTable, bootstrap::BootstrapAddresses, renewals::ConnectionRenewals},
     relay,
 };
@@ -92,7 +92,7 @@ pub(crate) struct EventLoop {
     gossip: gossip::HeldGossip,
     openings: exchange::PendingOpens,
     incoming: mpsc::Sender<(PeerId, Stream)>,
-    relays: relay::service::RelayServer,
+    relays: relay::server::RelayServer,
     relay_openings: exchange::PendingOpens,
     asks: mpsc::Receiver<relay::RelayQuery>,
     members_changed: watch::Receiver<u64>,
@@ -122,7 +122,7 @@ impl EventLoop {
         commands: mpsc::Receiver<NetworkCommand>,
         shared: Arc<NetworkShared>,
         incoming: mpsc::Sender<(PeerId, Stream)>,
-        relays: relay::service::RelayServer,
+        relays: relay::server::RelayServer,
         asks: mpsc::Receiver<relay::RelayQuery>,
         config: &NetworkConfig,
         now: Instant,

@@ -22,11 +22,11 @@ use libp2p::{
 };
 use tokio::time::timeout;
 
+use crate::config::NetworkLimits;
+use crate::paths::LocalPaths;
 use crate::{
-    config::NetworkLimits,
     discovery,
     membership::{JoinCredentials, words},
-    paths::LocalPaths,
 };
 
 /// Most devices that are asked.

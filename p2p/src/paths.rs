@@ -19,11 +19,9 @@ use tokio::{
     sync::watch,
 };
 
-use crate::{
-    discovery::addresses::is_link_local,
-    interfaces::{self, LocalAddress},
-    reachability::bootstrap::without_peer,
-};
+use crate::discovery::addresses::is_link_local;
+use crate::interfaces::{self, LocalAddress};
+use crate::reachability::bootstrap::without_peer;
 
 pub(crate) mod choice;
 pub(crate) mod large_packets;

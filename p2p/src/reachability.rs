@@ -15,7 +15,8 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId};
 
-use crate::{config::NetworkLimits, relay};
+use crate::config::NetworkLimits;
+use crate::relay;
 
 pub(crate) mod bootstrap;
 pub(crate) mod outcome;

@@ -5,7 +5,7 @@
 //! connection, with its own encryption and proof of membership: the rest of this crate does not see a difference, and
 //! the member in the middle cannot read anything.
 //!
-//! [`wire`] is the format of requests, [`service`] the member in the middle, and [`transport`] the part of the
+//! [`wire`] is the format of requests, [`server`] the member in the middle, and [`transport`] the part of the
 //! transport that dials and accepts such connections. A version without relays refuses the streams, and everything
 //! stays as it was.
 
@@ -14,9 +14,10 @@ use std::{io, time::Duration};
 use libp2p::{Multiaddr, PeerId, Stream, kad::PeerInfo, multiaddr::Protocol};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{error::OpenStreamError, exchange::StreamReplySender};
+use crate::error::OpenStreamError;
+use crate::exchange::StreamReplySender;
 
-pub(crate) mod service;
+pub(crate) mod server;
 pub(crate) mod transport;
 pub(crate) mod wire;
 

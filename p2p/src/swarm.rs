@@ -14,21 +14,21 @@ use libp2p::{
 };
 use tokio::sync::mpsc;
 
+use crate::behaviour::NodeBehaviour;
+use crate::config::NetworkConfig;
+use crate::error::StartError;
+use crate::event::NetworkEvent;
+use crate::event_loop::EventLoop;
+use crate::listeners::ListenerSet;
+use crate::reachability::outcome::is_taken;
 use crate::{
-    behaviour::NodeBehaviour,
     client::{NetworkClient, NetworkShared},
-    config::NetworkConfig,
     discovery::{MulticastStatus, addresses, protocols},
-    error::StartError,
-    event::NetworkEvent,
-    event_loop::EventLoop,
     exchange, gossip,
     inbox::{EventReceiver, EventSender},
     link,
-    listeners::ListenerSet,
     membership::{self, LocalMembership},
     paths::{DialTarget, LocalPaths, new_socket},
-    reachability::outcome::is_taken,
     relay, transport,
 };
 
@@ -60,7 +60,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let membership = Arc::new(membership.with_statements(config.statements.clone(), config.promised));
     let (asker, asks) = relay::channel();
     let (relay_transport, arrivals) = relay::transport::RelayTransport::new(asker.clone());
-    let relays = relay::service::RelayServer::new(me, asker, arrivals);
+    let relays = relay::server::RelayServer::new(me, asker, arrivals);
     let paths = Arc::new(LocalPaths::default());
     let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
     for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {

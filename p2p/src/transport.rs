@@ -12,12 +12,10 @@ use libp2p::{
     noise,
 };
 
-use crate::{
-    config::NetworkLimits,
-    membership::{AdmissionUpgrade, LocalMembership},
-    paths::LocalPaths,
-    relay::transport::RelayTransport,
-};
+use crate::config::NetworkLimits;
+use crate::membership::{AdmissionUpgrade, LocalMembership};
+use crate::paths::LocalPaths;
+use crate::relay::transport::RelayTransport;
 
 mod base;
 mod closing;

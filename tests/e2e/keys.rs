@@ -37,7 +37,7 @@ pub fn submit_all(node: &Device, prefix: &str) -> Vec<String> {
     requests().into_iter().enumerate().map(submit).collect()
 }
 
-/// If this fails, a default or an encoding has changed: see `node/daemon/engine/src/service/earlier_releases.rs`.
+/// If this fails, a default or an encoding has changed: see `node/daemon/engine/src/operations/earlier_releases.rs`.
 #[test]
 fn the_ids_of_requests_with_a_key_never_change() {
     let recorded = [

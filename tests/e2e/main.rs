@@ -3,6 +3,7 @@
 mod advice;
 mod agree;
 mod aliases;
+mod autostart;
 mod batches;
 mod blobs;
 mod cancel;
@@ -67,7 +68,6 @@ mod schedule;
 mod schedule_trouble;
 mod secrets;
 mod serve;
-mod service;
 mod shared_software;
 mod small_files;
 mod software;

@@ -7,7 +7,11 @@ use libp2p::PeerId;
 use tokio::time::timeout;
 
 use super::EventLoop;
-use crate::{command::NetworkCommand, link::task::LinkStopMode, membership::peer_of, relay, stats::count};
+use crate::command::NetworkCommand;
+use crate::link::task::LinkStopMode;
+use crate::membership::peer_of;
+use crate::relay;
+use crate::stats::count;
 
 /// Time for the links to write what is queued: a little longer than each link's own limit.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(700);

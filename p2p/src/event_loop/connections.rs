@@ -5,12 +5,12 @@ use std::time::Instant;
 use libp2p::swarm::{ListenError, SwarmEvent};
 
 use super::{DialPurpose, EventLoop};
+use crate::behaviour::NodeBehaviourEvent;
+use crate::event::NetworkEvent;
+use crate::stats::count;
 use crate::{
-    behaviour::NodeBehaviourEvent,
-    event::NetworkEvent,
     reachability::{bootstrap::without_peer, outcome},
     relay,
-    stats::count,
 };
 
 impl EventLoop {

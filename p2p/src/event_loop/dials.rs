@@ -11,11 +11,11 @@ use libp2p::{
 };
 
 use super::{DialPurpose, EventLoop};
+use crate::discovery::addresses;
+use crate::stats::count;
 use crate::{
-    discovery::addresses,
     event::{NetworkEvent, RejectReason},
     reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::peer_behind},
-    stats::count,
 };
 
 impl EventLoop {

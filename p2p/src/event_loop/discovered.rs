@@ -13,11 +13,11 @@ use libp2p::{
 };
 
 use super::EventLoop;
+use crate::behaviour::NodeBehaviourEvent;
+use crate::event::NetworkEvent;
+use crate::reachability::AddressSource;
 use crate::{
-    behaviour::NodeBehaviourEvent,
     discovery::{self, MulticastStatus, addresses, protocols},
-    event::NetworkEvent,
-    reachability::AddressSource,
     relay,
 };
 

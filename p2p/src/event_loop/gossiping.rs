@@ -10,7 +10,9 @@ use libp2p::{
 };
 
 use super::EventLoop;
-use crate::{event::NetworkEvent, gossip, stats::count};
+use crate::event::NetworkEvent;
+use crate::gossip;
+use crate::stats::count;
 
 /// Gossip messages waiting for the caller; more are dropped, which gossip permits.
 const UNREAD_MAX: usize = 256;

@@ -6,14 +6,12 @@ use libp2p::{Multiaddr, PeerId, Stream, swarm::ConnectionId};
 use tokio::sync::oneshot;
 
 use super::EventLoop;
-use crate::{
-    event::NetworkEvent,
-    link::{
-        SendQueue,
-        streams::{StreamEvent, StreamEventKind},
-        table::LinkAction,
-        task::{LinkActivity, LinkEnded, LinkStopMode, LinkTask},
-    },
+use crate::event::NetworkEvent;
+use crate::link::{
+    SendQueue,
+    streams::{StreamEvent, StreamEventKind},
+    table::LinkAction,
+    task::{LinkActivity, LinkEnded, LinkStopMode, LinkTask},
 };
 
 impl EventLoop {

@@ -21,9 +21,9 @@ use libp2p::{
 use tokio::sync::oneshot;
 
 use super::{DialPurpose, EventLoop};
+use crate::discovery::addresses;
+use crate::error::OpenStreamError;
 use crate::{
-    discovery::addresses,
-    error::OpenStreamError,
     interfaces::{self, LocalAddress},
     paths::{SocketEnds, choice::better_paths, swapped},
     reachability::{AddressSource, DialFailure, bootstrap::without_peer},

@@ -6,12 +6,10 @@ use std::time::Instant;
 use libp2p::PeerId;
 
 use super::EventLoop;
-use crate::{
-    error::OpenStreamError,
-    exchange::StreamReplySender,
-    link::streams::{StreamEvent, StreamEventKind},
-    relay::RelayQuery,
-};
+use crate::error::OpenStreamError;
+use crate::exchange::StreamReplySender;
+use crate::link::streams::{StreamEvent, StreamEventKind};
+use crate::relay::RelayQuery;
 
 impl EventLoop {
     pub(super) fn open(&mut self, peer: PeerId, answer: StreamReplySender) {

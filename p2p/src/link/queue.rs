@@ -5,10 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use bytes::Bytes;
 use tokio::sync::{Notify, mpsc};
 
-use crate::{
-    error::SendError,
-    stats::{PeerStats, count},
-};
+use crate::error::SendError;
+use crate::stats::{PeerStats, count};
 
 /// The sender's end, with the counters of the link.
 pub(crate) struct SendQueue {

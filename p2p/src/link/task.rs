@@ -22,11 +22,9 @@ use super::{
     frame,
     queue::{LinkCounters, ReplyExpectation},
 };
-use crate::{
-    event::{NetworkEvent, RejectReason},
-    inbox::EventSender,
-    stats::count,
-};
+use crate::event::{NetworkEvent, RejectReason};
+use crate::inbox::EventSender;
+use crate::stats::count;
 
 /// Small frames that are waiting are written together, up to about this many bytes.
 const BATCH_BYTES: usize = 64 << 10;

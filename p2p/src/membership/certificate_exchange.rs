@@ -14,7 +14,8 @@ use std::io;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::PeerId;
 
-use super::{AdmissionError, LocalMembership, proof::send};
+use super::proof::send;
+use super::{AdmissionError, LocalMembership};
 
 /// Longest part in bytes: thousands of devices.
 pub(super) const PART_BYTES_MAX: usize = 4 << 20;
@@ -114,10 +115,8 @@ mod tests {
     use rc_membership::{CertifiedRights, DeviceStanding, SecretKey, SignedStatement, StatementSet};
 
     use super::*;
-    use crate::{
-        membership::{ClusterSecret, certified::peer_of, key_of, proof},
-        parsers::MemoryPipe,
-    };
+    use crate::membership::{ClusterSecret, certified::peer_of, key_of, proof};
+    use crate::parsers::MemoryPipe;
 
     /// Devices are called by a number, from which their keys are made; 0 is the recovery phrase.
     fn key(device: u8) -> SecretKey {

@@ -9,11 +9,10 @@ use tokio::sync::mpsc;
 use super::{
     ClusterSecret, LocalMembership, RecoveryPhrase, certificate_exchange, key_of, peer_of, proof, read_words, words,
 };
+use crate::client::NetworkShared;
+use crate::discovery::MulticastStatus;
 use crate::{
-    NetworkClient, NetworkLimits,
-    client::NetworkShared,
-    discovery::MulticastStatus,
-    exchange,
+    NetworkClient, NetworkLimits, exchange,
     parsers::{FuzzStream, finish_now},
 };
 

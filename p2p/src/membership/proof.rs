@@ -173,7 +173,8 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{membership::ClusterSecret, parsers::MemoryPipe};
+    use crate::membership::ClusterSecret;
+    use crate::parsers::MemoryPipe;
 
     fn member(secret: u8) -> LocalMembership {
         LocalMembership::new(&ClusterSecret::from([secret; 32]), PeerId::random(), [], 8)

@@ -264,10 +264,8 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        membership::{ClusterSecret, proof},
-        parsers::MemoryPipe,
-    };
+    use crate::membership::{ClusterSecret, proof};
+    use crate::parsers::MemoryPipe;
 
     fn inviter() -> LocalMembership {
         LocalMembership::new(&ClusterSecret::from([1; 32]), PeerId::random(), [], 8)

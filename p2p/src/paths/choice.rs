@@ -11,10 +11,8 @@ use std::{
 use libp2p::{Multiaddr, multiaddr::Protocol};
 
 use super::SocketEnds;
-use crate::{
-    discovery::addresses::{self, is_link_local},
-    interfaces::LocalAddress,
-};
+use crate::discovery::addresses::{self, is_link_local};
+use crate::interfaces::LocalAddress;
 
 /// Paths that are tried at one time.
 const CANDIDATES_MAX: usize = 4;

@@ -20,8 +20,10 @@ use hickory_proto::{
 };
 use tokio::{net::UdpSocket, time::timeout};
 
-use super::{locked, resolver::look_up_host};
-use crate::{discovery::addresses::is_link_local, interfaces::LocalAddress};
+use super::locked;
+use super::resolver::look_up_host;
+use crate::discovery::addresses::is_link_local;
+use crate::interfaces::LocalAddress;
 
 const MDNS_PORT: u16 = 5353;
 /// How often a multicast question is sent, and the time for each answer. Together less than the time for a dial.

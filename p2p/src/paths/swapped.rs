@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use libp2p::{Multiaddr, PeerId};
 
-use crate::{discovery::addresses, interfaces::LocalAddress};
+use crate::discovery::addresses;
+use crate::interfaces::LocalAddress;
 
 /// One member that is found tells where the others are.
 const MEMBERS_MAX: usize = 8;

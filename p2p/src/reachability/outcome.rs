@@ -7,7 +7,8 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, TransportError, core::upgrade::NegotiationError, swarm::DialError};
 
-use crate::{membership::AdmissionError, relay};
+use crate::membership::AdmissionError;
+use crate::relay;
 
 /// Limit on the length of an error chain; libp2p's own chains are shorter.
 const DEPTH_MAX: usize = 16;

@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::{ReconnectVerdict, pace::DialUrgency};
+use super::ReconnectVerdict;
+use super::pace::DialUrgency;
 use crate::discovery::addresses;
 
 /// The addresses that an attempt tries.

@@ -24,8 +24,8 @@ use tokio::{
 };
 
 use super::send_queue::ShortQueueSocket;
+use crate::discovery::addresses;
 use crate::{
-    discovery::addresses,
     interfaces,
     paths::{DialTarget, LocalPaths, large_packets, new_socket},
 };

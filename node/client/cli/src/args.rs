@@ -1,5 +1,6 @@
 //! The arguments and examples of the verbs, as clap definitions.
 
+mod autostart;
 mod batch;
 mod blob;
 mod cluster;
@@ -10,11 +11,11 @@ mod map;
 mod mcp;
 mod owner;
 mod schedule;
-mod service;
 pub(super) mod stored;
 mod task;
 mod verbs;
 
+pub(super) use autostart::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
 pub(super) use blob::{BlobArgs, BlobVerb, RmArgs};
 pub(super) use cluster::{
@@ -27,7 +28,6 @@ pub(super) use map::{EachFileFlags, MapArgs, WatchArgs};
 pub(super) use mcp::McpArgs;
 pub(super) use owner::{ChangeArgs, DeviceArgs, PeersVerb, PolicyArgs, PolicyVerb};
 pub(super) use schedule::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb};
-pub(super) use service::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
     AttachArgs, CancelArgs, ExecArgs, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb,

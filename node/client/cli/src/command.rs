@@ -1,6 +1,7 @@
 //! Lists the verbs and runs the chosen one; each verb has a file of its own.
 
 mod attach;
+mod autostart;
 mod batch;
 mod blob;
 mod breakage;
@@ -45,7 +46,6 @@ mod sched;
 mod schedule;
 mod secret;
 mod serve;
-mod service;
 mod show;
 mod software;
 mod stats;
@@ -339,7 +339,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Schedule(args)) => block(schedule::schedule(&place?, args)),
         Some(CliVerb::Serve(args)) => block(serve::serve(&place?, args)),
         Some(CliVerb::Forward(args)) => block(forward::forward(&place?, args)),
-        Some(CliVerb::Service(args)) => block(service::service(&place?, args)),
+        Some(CliVerb::Service(args)) => block(autostart::service(&place?, args)),
         Some(CliVerb::Config(args)) => block(config::config(&place?, args)),
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),

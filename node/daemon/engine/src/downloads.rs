@@ -8,6 +8,7 @@
 //! before the task counts only after the server has confirmed it, which is a download without a body.
 
 mod index;
+pub(crate) mod url_data;
 mod wire;
 
 pub use wire::fuzz_decode;

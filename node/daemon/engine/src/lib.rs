@@ -5,14 +5,24 @@
 #![forbid(unsafe_code)]
 
 pub mod aliases;
+pub mod batches;
+mod catalog;
+mod checkpoints;
+mod devices;
 pub mod downloads;
 pub mod driver;
 pub mod events;
+mod examine;
+mod forecast;
+pub mod health;
+pub mod membership;
 pub mod metrics;
 pub mod node;
 mod notifications;
+pub mod operations;
+pub mod schedules;
 pub mod secrets;
-pub mod service;
+mod services;
 pub mod software;
 pub mod stats;
 pub mod stores;

@@ -6,14 +6,11 @@
 mod allowed;
 pub mod api;
 mod boot;
-pub mod checkup;
 mod command;
 mod error;
 mod hardware;
 mod hooks;
-pub mod invitations;
 mod local_device;
-pub mod membership;
 mod multicast;
 mod start;
 mod streams;
@@ -21,7 +18,7 @@ pub(crate) mod subsystems;
 mod types;
 
 use crate::driver::NodeHandle;
-pub use crate::service::ClusterOperations;
+pub use crate::operations::ClusterOperations;
 pub use allowed::check_allowed;
 pub use error::NodeError;
 use rc_node_base::boxed;
@@ -52,7 +49,7 @@ impl Node {
     pub async fn start(mut config: NodeConfig) -> Result<Self, NodeError> {
         let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
-        let runners = crate::service::spawn_runners(&handle, std::mem::take(&mut config.forward));
+        let runners = crate::operations::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {
             driver.run().await;
             drop((runners, hooks));

@@ -1,5 +1,8 @@
 //! Gives the notifier what it needs of a node: HTTP, a file that only this device can read, and the roles of the members.
 
+pub(crate) mod driver;
+mod troubles;
+
 use crate::driver::NodeHandle;
 use rc_node_base::network::PeerNetwork;
 use rc_node_base::outgoing::PostResponse;

@@ -4,11 +4,12 @@
 //! lists the permission `secret:NAME` for each value that it has, and tasks require that permission.
 
 mod check;
+pub(crate) mod operations;
 
 pub(crate) use check::ApprovalError;
 
 use crate::driver::NodeHandle;
-use crate::service::ClusterOperations;
+use crate::operations::ClusterOperations;
 use crate::software::peers::trust;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};

@@ -11,10 +11,12 @@
 //! device, so the only lasting state is the catalog and the files.
 
 pub(crate) mod attachments;
+pub(crate) mod driver;
 #[cfg(unix)]
 mod installer;
 mod jobs;
 pub(crate) mod locks;
+pub mod operations;
 mod packs;
 pub(crate) mod peers;
 pub(crate) mod planner;

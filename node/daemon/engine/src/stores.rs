@@ -3,8 +3,11 @@
 //!
 //! A request is a [`StoreRequest`], and the answer a [`StoreAnswer`] or the text of an error.
 
+mod driver;
 mod files;
 mod local;
+mod operations;
+mod removal;
 
 pub(crate) use files::{OpenNeeds, TaskFiles, used_tasks};
 

@@ -158,7 +158,7 @@ async fn in_time(request: Request, next: Next) -> Result<Response, ApiProblem> {
 }
 
 async fn with_notices(request: Request, next: Next) -> Response {
-    let (mut response, notices) = rc_node_engine::service::with_software_notices(next.run(request)).await;
+    let (mut response, notices) = rc_node_engine::software::operations::with_software_notices(next.run(request)).await;
     for notice in notices.iter().take(NOTICES_MAX) {
         if let Ok(value) = notice.replace(|c: char| !c.is_ascii_graphic(), " ").parse() {
             response.headers_mut().append(rc_node_model::conventions::NOTICE_HEADER, value);

@@ -5,7 +5,7 @@ use super::page::WebPage;
 use super::series::MetricSeries;
 use rc_node_config::PageReach;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_engine::service::ClusterOperations;
+use rc_node_engine::operations::ClusterOperations;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::Path;

@@ -2,7 +2,7 @@
 //!
 //! A fact carries only a few KiB; longer data is a blob that the fact names, and the blob is stored before that fact.
 //! [`store`] holds the files, [`tree`] checks single groups of bytes, [`serve`] and [`receive`] are the two ends of a
-//! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks need which blobs.
+//! stream, [`repository`] is the interface for the rest of the node, and [`refs`] records which tasks need which blobs.
 //! None of them knows what a blob contains.
 //!
 //! Devices that need the same blob form a chain: a source refers further devices to its fetcher ([`fetchers`]), which
@@ -24,10 +24,10 @@ mod reader;
 mod receive;
 mod refs;
 mod removal;
+mod repository;
 mod route;
 mod search;
 mod serve;
-mod service;
 mod store;
 mod survey;
 mod traffic;
@@ -43,8 +43,8 @@ pub use keepers::BlobHandover;
 pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};
 pub use reader::BlobReader;
 pub use refs::{BodyBlobs, TaskBlobs, TaskStage};
+pub use repository::{BlobRepository, BlobStats};
 pub use search::FetchError;
-pub use service::{BlobRepository, BlobStats};
 pub use store::PinGuard;
 pub use store::{BlobRow, StoreLimits, StoreUsage};
 pub use traffic::BlobTransfer;

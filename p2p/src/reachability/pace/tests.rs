@@ -3,10 +3,8 @@
 use libp2p::{Multiaddr, PeerId};
 
 use super::*;
-use crate::{
-    config::NetworkLimits,
-    reachability::{AddressSource, DialFailure, ReconnectVerdict},
-};
+use crate::config::NetworkLimits;
+use crate::reachability::{AddressSource, DialFailure, ReconnectVerdict};
 
 fn address() -> Multiaddr {
     "/ip4/192.0.2.1/tcp/4001".parse().unwrap()

@@ -1,6 +1,6 @@
 //! `config`: reads and changes the configuration file.
 
-use super::service::{InstalledUnit, drop_options, serving};
+use super::autostart::{InstalledUnit, drop_options, serving};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;

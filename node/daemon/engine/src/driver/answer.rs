@@ -4,9 +4,9 @@ use rc_node_model::reports::DriverError;
 use tokio::sync::oneshot;
 
 /// The channel for an answer. Dropping it tells the caller that the node is stopping.
-pub(super) type ReplySender<T> = oneshot::Sender<Result<T, DriverError>>;
+pub(crate) type ReplySender<T> = oneshot::Sender<Result<T, DriverError>>;
 
 /// Sends an answer. The caller may have stopped waiting, which is no error.
-pub(super) fn answer<T>(to: ReplySender<T>, with: Result<T, DriverError>) {
+pub(crate) fn answer<T>(to: ReplySender<T>, with: Result<T, DriverError>) {
     drop(to.send(with));
 }

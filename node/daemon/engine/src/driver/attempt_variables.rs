@@ -63,7 +63,7 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> 
         return Some(device.to_string());
     }
 
-    let record = super::software::record_of(view, device);
+    let record = crate::software::driver::record_of(view, device);
     let has_checked = record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY));
     Some(if has_checked || !view.members().is_certified() { "" } else { NO_CACHE_SCOPE }.to_owned())
 }

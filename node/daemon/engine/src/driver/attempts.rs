@@ -170,7 +170,7 @@ pub(super) fn outcome(
 }
 
 /// Marks a failure as this device's fault, or as one that no retry can mend.
-pub(super) fn marked(outcome: AttemptOutcome, fault: Option<DeviceFault>, over_own_limit: bool) -> AttemptOutcome {
+pub(crate) fn marked(outcome: AttemptOutcome, fault: Option<DeviceFault>, over_own_limit: bool) -> AttemptOutcome {
     match fault {
         Some(fault) => outcome.with_device_fault(fault),
         None if over_own_limit => outcome.with_own_limit(),
@@ -187,7 +187,7 @@ pub(super) fn stop_reason(why: StopReason) -> executor::AttemptStopReason {
     }
 }
 
-pub(super) fn class(class: HandlerErrorClass) -> ErrorClass {
+pub(crate) fn class(class: HandlerErrorClass) -> ErrorClass {
     use HandlerErrorClass as From;
     match class {
         From::NetworkError => ErrorClass::Network,

@@ -16,7 +16,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 
 /// The other devices that are online and store tasks of others. With a task, those likely to run it come first,
 /// because they need its blobs anyway.
-pub(super) fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) -> Vec<DeviceId> {
+pub(crate) fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) -> Vec<DeviceId> {
     let mut hosts: BTreeSet<_> = view.members().replica_hosts().collect();
     let online = view.peers().filter(|peer| peer.liveness == Liveness::Online && hosts.remove(&peer.device));
     let mut online: Vec<_> = online.map(|peer| peer.device).collect();
@@ -28,13 +28,13 @@ pub(super) fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) ->
 }
 
 /// The devices that have left the cluster or were revoked.
-pub(super) fn departed(view: SchedulerView<'_>) -> BTreeSet<DeviceId> {
+pub(crate) fn departed(view: SchedulerView<'_>) -> BTreeSet<DeviceId> {
     view.members().iter().map(|member| member.device).filter(|device| view.members().has_left(*device)).collect()
 }
 
 impl Driver {
     /// Sends records to a device that has their blobs.
-    pub(super) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
+    pub(crate) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
         self.core.share(tasks, device);
         self.drain();
     }
@@ -42,7 +42,7 @@ impl Driver {
 
 impl NodeHandle {
     /// Sends records to devices, and returns those that have stored all of them.
-    pub(super) async fn share_records(&self, tasks: &[TaskId], devices: &BTreeSet<DeviceId>) -> Vec<DeviceId> {
+    pub(crate) async fn share_records(&self, tasks: &[TaskId], devices: &BTreeSet<DeviceId>) -> Vec<DeviceId> {
         let share = |device| async move { self.share_with(tasks.to_vec(), device).await.map(|()| device) };
         futures_util::future::join_all(devices.iter().copied().map(share)).await.into_iter().flatten().collect()
     }

@@ -3,11 +3,11 @@
 //! and end later, and report their transfers meanwhile.
 
 use super::attempts;
-use super::checkpoints::has_checkpoints;
 use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
 use super::task_blobs;
-use super::url_data::UrlTransfers;
+use crate::checkpoints::has_checkpoints;
+use crate::downloads::url_data::UrlTransfers;
 use crate::downloads::{DownloadProgress, JobStart, UrlDownloader};
 use crate::secrets::SecretDistributor;
 use rc_node_base::text::mentions;
@@ -333,7 +333,7 @@ async fn stored(
 }
 
 /// The outcome of an attempt that never started.
-pub(super) fn failed(class: ErrorClass, message: String) -> AttemptOutcome {
+pub(crate) fn failed(class: ErrorClass, message: String) -> AttemptOutcome {
     let now = clock::now().wall_ms;
     AttemptOutcome {
         error: Some((class, message)),
@@ -371,7 +371,7 @@ pub(super) fn without_data(
 }
 
 /// The outcome of an attempt whose data, of which `which` says more, can come only from devices that are `away`.
-pub(super) fn waiting_for(view: SchedulerView<'_>, away: &[DeviceId], which: &str) -> AttemptOutcome {
+pub(crate) fn waiting_for(view: SchedulerView<'_>, away: &[DeviceId], which: &str) -> AttemptOutcome {
     let name = |id: &DeviceId| Some(name_of(view, *id).to_owned()).filter(|name| !name.is_empty());
     let names: Vec<_> = away.iter().map(|id| name(id).unwrap_or_else(|| id.to_string())).collect();
     let message = format!("waits for its data, {which}; offline: {}", names.join(", "));

@@ -192,7 +192,7 @@ impl<W: BatchSink> DiskWriter<W> {
     }
 
     /// Writes a named value of the driver itself, without a confirmation.
-    pub(super) fn put_cell(&mut self, name: &str, value: &[u8]) {
+    pub(crate) fn put_cell(&mut self, name: &str, value: &[u8]) {
         let mut batch = WriteBatch::new();
         if let Err(error) = batch.put_cell(name, value) {
             tracing::warn!(name, %error, "cannot save this value for the next start");
@@ -202,14 +202,14 @@ impl<W: BatchSink> DiskWriter<W> {
     }
 
     /// Writes several named values of the driver itself, without a confirmation.
-    pub(super) fn put_batch(&mut self, batch: WriteBatch) {
+    pub(crate) fn put_batch(&mut self, batch: WriteBatch) {
         if !batch.is_empty() {
             self.push(batch, None);
         }
     }
 
     /// Removes a named value.
-    pub(super) fn delete_cell(&mut self, name: &str) {
+    pub(crate) fn delete_cell(&mut self, name: &str) {
         let mut batch = WriteBatch::new();
         if batch.delete_cell(name).is_ok() {
             self.push(batch, None);
@@ -361,7 +361,7 @@ impl<W: BatchSink> DiskWriter<W> {
 
 impl DiskWriter {
     /// Reads several records and passes them to `done` on the disk's own thread. Returns false if the disk is too busy.
-    pub(super) fn read(&self, tasks: &[TaskId], done: impl FnOnce(Vec<StoredEntries>) + Send + 'static) -> bool {
+    pub(crate) fn read(&self, tasks: &[TaskId], done: impl FnOnce(Vec<StoredEntries>) + Send + 'static) -> bool {
         let readable = |record: Result<Option<TaskRecord>, ReadError>| match record {
             Ok(record) => record.map(keys::decode_record),
             Err(error) => {

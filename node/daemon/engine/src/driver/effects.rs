@@ -1,9 +1,9 @@
 //! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at
 //! once.
 
-use super::checkpoints::has_checkpoints;
 use super::state::Driver;
 use super::task_blobs;
+use crate::checkpoints::has_checkpoints;
 use rc_scheduler::{DiskEntry, Effect, Fact, SchedulerEvent, SchedulerInput};
 
 impl Driver {
@@ -14,7 +14,7 @@ impl Driver {
     }
 
     /// Carries out effects until the scheduler is idle.
-    pub(super) fn drain(&mut self) {
+    pub(crate) fn drain(&mut self) {
         while let Some(effect) = self.core.poll() {
             self.carry_out(effect);
         }

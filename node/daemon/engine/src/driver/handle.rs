@@ -2,18 +2,18 @@
 //! waits for the answers. Uses the scheduler's types and knows nothing about HTTP, JSON or terminals.
 
 use super::answer::{ReplySender, answer};
-use super::checkpoints::CheckpointCluster;
 use super::request::DriverRequest;
-use super::schedules::ScheduleSignals;
 use super::state::Driver;
 use super::weak_handle::WeakHandle;
 use crate::aliases::AliasFinder;
+use crate::checkpoints::CheckpointCluster;
 use crate::events::EventLog;
-use crate::node::checkup::Checkup;
-use crate::node::invitations::InvitationIssuer;
-use crate::node::membership::MembershipRegistrar;
+use crate::health::checkup::Checkup;
+use crate::membership::MembershipRegistrar;
+use crate::membership::invitations::InvitationIssuer;
 use crate::node::subsystems::NodeSubsystems;
 use crate::notifications::NodeNotifier;
+use crate::schedules::driver::ScheduleSignals;
 use crate::software::SoftwareProvisioner;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
@@ -38,7 +38,7 @@ pub struct NodeHandle {
     log: EventLog,
     pub(super) traces: Arc<TraceIds>,
     pub(super) spans: Option<SpanExporter>,
-    pub(super) subsystems: NodeSubsystems,
+    pub(crate) subsystems: NodeSubsystems,
     schedule_signals: Arc<ScheduleSignals>,
 }
 
@@ -128,7 +128,7 @@ impl NodeHandle {
     }
 
     /// The kept work directories and the terminals.
-    pub(crate) const fn commands(&self) -> &crate::service::examine::CommandAccess {
+    pub(crate) const fn commands(&self) -> &crate::examine::CommandAccess {
         &self.subsystems.commands
     }
 
@@ -223,14 +223,14 @@ impl NodeHandle {
         self.news.subscribe()
     }
 
-    pub(super) async fn ask<T>(&self, request: impl FnOnce(ReplySender<T>) -> DriverRequest) -> Result<T, DriverError> {
+    pub(crate) async fn ask<T>(&self, request: impl FnOnce(ReplySender<T>) -> DriverRequest) -> Result<T, DriverError> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(request(answer)).await?;
         answered.await.map_err(|_| DriverError::Stopping)?
     }
 
     /// Runs a closure in the driver and returns its result.
-    pub(super) async fn query<T: Send + 'static>(
+    pub(crate) async fn query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&mut Driver) -> T + Send + 'static,
     ) -> Result<T, DriverError> {

@@ -2,13 +2,13 @@
 
 use super::answer::ReplySender;
 use super::blob_staging::StagingEvent;
-use super::checkpoints::has_checkpoints;
 use super::device_records::{self, DEVICE_CELL};
 use super::keys;
 use super::links::log_rejection;
-use super::membership::accept_nothing;
 use super::state::Driver;
 use super::watch::CapacityUpdate;
+use crate::checkpoints::has_checkpoints;
+use crate::membership::driver::accept_nothing;
 use rc_node_base::clock;
 use rc_node_base::network::device_id;
 use rc_node_runner::executor::ExecutorEvent;
@@ -72,7 +72,7 @@ impl Driver {
     }
 
     /// Tells the scheduler a capacity, without the work that the state of the node rules out.
-    pub(super) fn update_capacity(&mut self, mut capacity: Capacity) {
+    pub(crate) fn update_capacity(&mut self, mut capacity: Capacity) {
         if self.shutdown.has_begun() {
             capacity.stops();
         } else if let Some(why) = self.membership.why_draining() {
@@ -148,7 +148,7 @@ impl Driver {
 
     /// Handles a device record from another device. Its lasting parts are saved, so that they are known after a restart
     /// even if that device is offline.
-    pub(super) fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
+    pub(crate) fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
         let lasting =
             |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
         let before = lasting(self);

@@ -33,7 +33,7 @@ impl PeerLinks {
         Self { client, peers, ports, listening, has_seeds, bad_messages: 0 }
     }
 
-    pub(super) const fn client(&self) -> &NetworkClient {
+    pub(crate) const fn client(&self) -> &NetworkClient {
         &self.client
     }
 

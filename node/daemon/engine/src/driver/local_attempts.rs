@@ -5,7 +5,8 @@ use super::fetch_ahead::FetchesAhead;
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
-use super::{attempts, overdue, url_data};
+use super::{attempts, overdue};
+use crate::downloads::url_data;
 use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
@@ -58,7 +59,7 @@ impl LocalAttempts {
         }
     }
 
-    pub(super) const fn blobs(&self) -> &BlobRepository {
+    pub(crate) const fn blobs(&self) -> &BlobRepository {
         self.staging.blobs()
     }
 
@@ -115,7 +116,7 @@ impl LocalAttempts {
         if self.staging.needs_fetch(&start) {
             let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
-            let job = super::url_data::job_start(&start, view);
+            let job = crate::downloads::url_data::job_start(&start, view);
             self.staging.fetch(start, is_first, job);
         } else {
             self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);

@@ -9,6 +9,6 @@ pub(super) fn trace_id(view: SchedulerView<'_>, task: TaskId) -> TraceId {
 }
 
 /// A device's name; empty if it is unknown.
-pub(super) fn name_of(view: SchedulerView<'_>, device: DeviceId) -> &str {
+pub(crate) fn name_of(view: SchedulerView<'_>, device: DeviceId) -> &str {
     view.device(device).map_or("", |record| &record.capacity.name)
 }

@@ -54,7 +54,7 @@ impl OwnCapacity {
         }
     }
 
-    pub(super) const fn current(&self) -> &Capacity {
+    pub(crate) const fn current(&self) -> &Capacity {
         &self.current
     }
 
@@ -78,7 +78,7 @@ impl OwnCapacity {
 
     /// Replaces the words about software for the next capacity; `false` if they are the same.
     #[cfg(unix)]
-    pub(super) fn offer_software(&mut self, offer: SoftwareOffer) -> bool {
+    pub(crate) fn offer_software(&mut self, offer: SoftwareOffer) -> bool {
         std::mem::replace(&mut self.software, offer) != self.software
     }
 

@@ -5,8 +5,8 @@ use super::answer::answer;
 use super::handle::NodeHandle;
 use super::pending::{PendingCommand, why_not};
 use super::report::{self, DependencyEnds};
-use super::schedules::LocalSchedules;
 use super::task_data::sizes_here;
+use crate::schedules::driver::LocalSchedules;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::clock;
 use rc_node_model::catalog::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
@@ -35,7 +35,7 @@ pub type BatchList = (Vec<(BatchId, u32)>, Vec<DeviceId>);
 
 impl NodeHandle {
     /// Gives the scheduler a command, and returns what `read` makes of its reply.
-    pub(super) async fn command<T: Send + 'static>(
+    pub(crate) async fn command<T: Send + 'static>(
         &self,
         command: UserCommand,
         read: impl FnOnce(SchedulerView<'_>, CommandReply) -> Result<T, DriverError> + Send + 'static,

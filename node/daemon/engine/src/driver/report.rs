@@ -27,7 +27,7 @@ use rc_scheduler::{
 };
 
 /// Reports a task whose record is on this device.
-pub(super) fn kept(view: SchedulerView<'_>, task: TaskId, now: ClockTimes) -> Option<TaskReport> {
+pub(crate) fn kept(view: SchedulerView<'_>, task: TaskId, now: ClockTimes) -> Option<TaskReport> {
     let record = view.record(task)?;
     Some(build(view, task, record, view.live(task), view.spec(task).cloned(), now))
 }

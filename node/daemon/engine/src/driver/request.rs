@@ -9,7 +9,7 @@ use rc_scheduler::{NewTask, TaskId};
 
 /// A request. Almost all are a [`DriverRequest::Call`]; those that every task causes have variants of their own, which
 /// spares them an allocation.
-pub(super) enum DriverRequest {
+pub(crate) enum DriverRequest {
     Submit {
         tasks: Vec<NewTask>,
         disks: Option<usize>,

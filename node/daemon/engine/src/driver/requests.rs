@@ -106,7 +106,7 @@ impl Driver {
     }
 
     /// Marks a device as one that has left, here and at all others.
-    pub(super) fn remove_member(&mut self, device: DeviceId) {
+    pub(crate) fn remove_member(&mut self, device: DeviceId) {
         self.change_member(device, |member| ClusterMember { retired: true, ..member });
     }
 
@@ -127,7 +127,7 @@ impl Driver {
     }
 
     /// Continues to leave the cluster, or begins.
-    pub(super) fn leave(&mut self, force: bool) -> LeaveProgress {
+    pub(crate) fn leave(&mut self, force: bool) -> LeaveProgress {
         let view = self.core.view();
         let me = view.me();
         let others = view.members().present().filter(|device| *device != me).count();

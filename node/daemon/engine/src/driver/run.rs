@@ -3,10 +3,10 @@
 use super::alarm::DeadlineTimer;
 use super::blob_staging::StagingEvent;
 use super::handle::NodeHandle;
-use super::membership::REMOVED;
 use super::request::DriverRequest;
 use super::state::Driver;
 use super::watch::CapacityUpdate;
+use crate::membership::driver::REMOVED;
 use crate::node::subsystems::NodeSubsystems;
 use rc_node_base::clock;
 use rc_node_runner::executor::ExecutorEvent;

@@ -4,14 +4,14 @@ use super::boot_summary::BootSummary;
 use super::disk::DiskWriter;
 use super::links::PeerLinks;
 use super::local_attempts::LocalAttempts;
-use super::membership::OwnMembership;
 use super::own_capacity::OwnCapacity;
 use super::pending::PendingRequests;
 use super::shutdown::ShutdownState;
 use super::task_index::TaskIndex;
 use super::telemetry::DriverTelemetry;
 use super::timed_scheduler::TimedScheduler;
-use crate::node::checkup::Checkup;
+use crate::health::checkup::Checkup;
+use crate::membership::driver::OwnMembership;
 
 /// The scheduler, and the parts that carry out its effects.
 pub(crate) struct Driver {

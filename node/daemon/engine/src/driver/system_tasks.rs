@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 /// Tasks with a record here that only store something. After a restart, those that had ended are missing: their
 /// specifications are on disk only.
 #[derive(Debug, Default)]
-pub(super) struct SystemTasks(BTreeSet<TaskId>);
+pub(crate) struct SystemTasks(BTreeSet<TaskId>);
 
 /// How many of a device's tasks are not its users'.
 pub(super) struct SystemTaskCounts {
@@ -39,7 +39,7 @@ impl SystemTasks {
     }
 
     /// The tasks of one type, as far as their specifications are in memory.
-    pub(super) fn of_type<'a>(
+    pub(crate) fn of_type<'a>(
         &'a self,
         view: SchedulerView<'a>,
         task_type: &'a str,

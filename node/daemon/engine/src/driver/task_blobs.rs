@@ -53,7 +53,7 @@ pub(crate) fn of_stored(me: DeviceId, facts: &[Fact]) -> Option<TaskBlobs> {
 }
 
 /// The inputs that open tasks of this device do not name. Nothing has copied them to a second disk.
-pub(super) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)> {
+pub(crate) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)> {
     let mut inputs = Vec::new();
     for task in view.tasks() {
         let (Some(record), Some(spec)) = (view.record(task), view.spec(task)) else { continue };

@@ -64,7 +64,7 @@ pub(super) fn sizes_here(blobs: &BlobRepository, task: &NewTask) -> BlobSizes {
 }
 
 /// Notes the lengths of a new task's blobs in its metadata, unless every coordinator can read them from the task.
-pub(super) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
+pub(crate) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
     let here = sizes_here(blobs, task);
     if here.is_empty() {
         return;

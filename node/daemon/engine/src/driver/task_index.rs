@@ -3,11 +3,11 @@
 
 use super::answer::ReplySender;
 use super::overdue::StartDeadlines;
-use super::revoked_work::RevokedWork;
-use super::schedules::{LocalSchedules, ScheduleWatch};
-use super::services::ServiceIndex;
 use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
 use crate::aliases::AliasFinder;
+use crate::membership::revoked_work::RevokedWork;
+use crate::schedules::driver::{LocalSchedules, ScheduleWatch};
+use crate::services::driver::ServiceIndex;
 use crate::software::SoftwareSignals;
 use rc_node_base::text::mentions;
 use rc_scheduler::{Capacity, Fact, SchedulerEvent, SchedulerView, TaskId};
@@ -20,8 +20,8 @@ pub(crate) struct TaskIndex {
     system_tasks: SystemTasks,
     schedule_watch: ScheduleWatch,
     software: Arc<SoftwareSignals>,
-    pub(super) services: ServiceIndex,
-    pub(super) revoked: RevokedWork,
+    pub(crate) services: ServiceIndex,
+    pub(crate) revoked: RevokedWork,
     last_accepted: Option<TaskId>,
 }
 

@@ -129,7 +129,7 @@ impl DriverTelemetry {
         attempts: &LocalAttempts,
         disk: &mut DiskWriter,
     ) {
-        super::troubles::note(&self.notifier, &event, view, disk);
+        crate::notifications::driver::note(&self.notifier, &event, view, disk);
         self.meter(&event, view, attempts);
         self.trace_end(&event, view);
         self.log.offer(at.mono, || event_row(view, &event, at.wall_ms));

@@ -22,7 +22,7 @@ impl TimedScheduler {
         Self { core, fed_at: clock::now(), wake: None }
     }
 
-    pub(super) fn view(&self) -> SchedulerView<'_> {
+    pub(crate) fn view(&self) -> SchedulerView<'_> {
         self.core.view()
     }
 
@@ -45,7 +45,7 @@ impl TimedScheduler {
     }
 
     /// Adds facts of the node's own to records; an input like any other.
-    pub(super) fn annotate(&mut self, facts: Vec<(TaskId, Fact)>) {
+    pub(crate) fn annotate(&mut self, facts: Vec<(TaskId, Fact)>) {
         self.fed_at = clock::now();
         self.core.annotate(self.fed_at, facts);
     }

@@ -14,7 +14,7 @@ const SWEEP_MIN: usize = 1024;
 
 /// A waiting request.
 #[derive(Debug)]
-pub(super) enum TaskWaiter {
+pub(crate) enum TaskWaiter {
     /// Waits for this task only.
     One(ReplySender<TaskReport>),
     /// Waits for several tasks; the queue has room for all answers.
@@ -39,7 +39,7 @@ impl TaskWaiter {
 
 /// All waiting requests.
 #[derive(Debug)]
-pub(super) struct TaskWaiters {
+pub(crate) struct TaskWaiters {
     by_task: HashMap<TaskId, Vec<TaskWaiter>>,
     sweep_at: usize,
 }

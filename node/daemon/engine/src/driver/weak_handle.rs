@@ -5,7 +5,7 @@ use super::ended_tasks::ended_part;
 use super::report;
 use super::request::DriverRequest;
 use super::state::Driver;
-use crate::node::checkup::MemberLookup;
+use crate::health::checkup::MemberLookup;
 use crate::stats::EndedTasks;
 use async_trait::async_trait;
 use rc_node_base::boxed;
@@ -17,11 +17,11 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A [`NodeHandle`](super::NodeHandle) that does not keep the node running.
 #[derive(Clone, Debug)]
-pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<DriverRequest>);
+pub(crate) struct WeakHandle(pub(crate) mpsc::WeakSender<DriverRequest>);
 
 impl WeakHandle {
     /// Runs a closure in the driver that answers by itself. No answer counts as [`DriverError::Busy`].
-    pub(super) async fn call<T: Send + 'static>(
+    pub(crate) async fn call<T: Send + 'static>(
         &self,
         call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
     ) -> Result<T, DriverError> {

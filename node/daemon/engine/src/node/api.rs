@@ -1,11 +1,12 @@
 //! The functions of a node that the API needs. Implemented by the driver's handle, and by fakes in tests.
 
-use crate::driver::{AcceptedTasks, LocalSchedules, NodeHandle};
+use crate::driver::{AcceptedTasks, NodeHandle};
 use crate::events::EventLog;
+use crate::health::checkup::Checkup;
+use crate::membership::MembershipRegistrar;
+use crate::membership::invitations::InvitationIssuer;
 use crate::metrics::MetricsReport;
-use crate::node::checkup::Checkup;
-use crate::node::invitations::InvitationIssuer;
-use crate::node::membership::MembershipRegistrar;
+use crate::schedules::driver::LocalSchedules;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_model::explanation::TaskExplanation;

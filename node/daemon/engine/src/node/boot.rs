@@ -4,9 +4,11 @@ use super::error::NodeError;
 use crate::aliases::AliasIndex;
 use crate::driver::ports::PORTS_CELL;
 use crate::driver::{
-    ALERT_CELL, CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, belongs, decode_addresses, decode_clock,
-    decode_member, decode_peer, decode_purged, decode_record, decode_version, task_blobs,
+    CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, decode_addresses, decode_clock, decode_member,
+    decode_peer, decode_purged, decode_record, decode_version, task_blobs,
 };
+use crate::membership::driver::belongs;
+use crate::notifications::driver::ALERT_CELL;
 use rc_node_base::clock;
 use rc_node_base::network::device_id;
 use rc_node_device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};

@@ -1,11 +1,8 @@
 //! Builds a node in stages, and connects them: log, device, scheduler, network, subsystems and driver.
 
 use super::boot::{self, RestoredNode};
-use super::checkup::Checkup;
 use super::error::NodeError;
-use super::invitations::InvitationIssuer;
 use super::local_device::LocalDevice;
-use super::membership::MembershipRegistrar;
 use super::subsystems::NodeSubsystems;
 use super::{multicast, streams};
 use crate::aliases::AliasFinder;
@@ -13,12 +10,16 @@ use crate::downloads::UrlDownloader;
 use crate::driver::ports::ListenPorts;
 use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
-    OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ServiceIndex, ShutdownState, TaskIndex, TimedScheduler,
-    read_needs,
+    PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
+use crate::examine::CommandAccess;
+use crate::health::checkup::Checkup;
+use crate::membership::MembershipRegistrar;
+use crate::membership::driver::OwnMembership;
+use crate::membership::invitations::InvitationIssuer;
 use crate::notifications::NodeNotifier;
 use crate::secrets::SecretDistributor;
-use crate::service::examine::CommandAccess;
+use crate::services::driver::ServiceIndex;
 use crate::software::SoftwareProvisioner;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;

@@ -1,8 +1,8 @@
 //! Dispatches the streams that peers open, by their first byte. Does not know what they carry.
 
-use super::membership;
 use super::subsystems::NodeSubsystems;
 use crate::driver::NodeHandle;
+use crate::membership;
 use rc_node_base::network::{device_id, holding};
 use rc_node_base::side_protocol::{StreamKind, within};
 use rc_node_base::{boxed, clock};

@@ -1,10 +1,10 @@
 //! The subsystems of a node that work beside its driver. Handles and the streams of other devices share them.
 
-use super::checkup::Checkup;
-use super::invitations::InvitationIssuer;
-use super::membership::MembershipRegistrar;
 use crate::aliases::AliasFinder;
 use crate::downloads::UrlDownloader;
+use crate::health::checkup::Checkup;
+use crate::membership::MembershipRegistrar;
+use crate::membership::invitations::InvitationIssuer;
 use crate::notifications::NodeNotifier;
 use crate::software::SoftwareProvisioner;
 use crate::stats::StatsCollector;
@@ -27,7 +27,7 @@ pub(crate) struct NodeSubsystems {
     pub(crate) software: Arc<SoftwareProvisioner>,
     pub(crate) secrets: Arc<crate::secrets::SecretDistributor>,
     pub(crate) stores: StoreExchange,
-    pub(crate) commands: crate::service::examine::CommandAccess,
+    pub(crate) commands: crate::examine::CommandAccess,
     pub(crate) forwarder: rc_node_serve::ServiceForwarder,
     pub(crate) live: LiveFeeds,
     pub(crate) policy: PolicyHandle,

@@ -7,7 +7,7 @@ use super::attachments::LockAttachments;
 use super::wire::{LockRef, SoftwareFailure};
 use super::{locked, peers};
 use crate::driver::NodeHandle;
-use crate::service::ClusterOperations;
+use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, LockKind, LockRecord, NewEntry};
 use rc_node_model::problem::ApiProblem;

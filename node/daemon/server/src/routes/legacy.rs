@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use rc_node_engine::node::api::NodeApi;
-use rc_node_engine::service::SubmitOptions;
+use rc_node_engine::operations::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, TaskRequests, parse_json, parse_tasks};
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, required};
 use rc_node_model::problem::ApiProblem;

@@ -1,7 +1,7 @@
 //! Says how much of some blobs has arrived on this device or another one, for progress bars. A device is asked only while
 //! somebody watches, so transfers themselves report nothing.
 
-use super::service::BlobRepository;
+use super::repository::BlobRepository;
 use futures_util::future::join_all;
 use rc_node_base::network::PeerStream;
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};

@@ -2,8 +2,8 @@
 //! that this device has to (rule 31b).
 
 use super::copy_watch::CopyWatch;
+use super::repository::{BlobRepository, locked};
 use super::search::FetchError;
-use super::service::{BlobRepository, locked};
 use super::survey::CopyStanding;
 use rc_node_base::boxed;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};

@@ -6,8 +6,8 @@
 
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
+use super::repository::{BlobRepository, locked};
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError};
-use super::service::{BlobRepository, locked};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::network::PeerStream;

@@ -6,9 +6,9 @@
 
 use super::error::BlobError;
 use super::receive::{BlobReceiver, lost_partial};
+use super::repository::{BlobRepository, locked};
 use super::route::FetchRoute;
 use super::search::{BlobSearch, DeliveryFailure, FetchError};
-use super::service::{BlobRepository, locked};
 use super::store::{OpenBlob, PartialBlob};
 use super::tree::GROUP_BYTES;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};

@@ -2,7 +2,7 @@
 
 use super::background::SHORT_BYTES_MAX;
 use super::copy_watch::{ANSWER_TIME_MAX, KEEPERS};
-use super::service::BlobRepository;
+use super::repository::BlobRepository;
 use super::survey::{CopyStanding, QUESTIONS_MAX};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};

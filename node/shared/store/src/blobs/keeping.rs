@@ -3,7 +3,7 @@
 use super::error::BlobError;
 use super::holdings::{BlobHolding, BlobUse, FreedSpace};
 use super::refs::TaskBlobs;
-use super::service::BlobRepository;
+use super::repository::BlobRepository;
 use super::store::{BlobStore, PinGuard};
 use super::wire::{self, BlobWireRequest};
 use rc_node_base::units::show_size;

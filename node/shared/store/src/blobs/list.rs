@@ -5,8 +5,8 @@
 //! its writer understands. Numbers are big-endian.
 
 use super::error::BlobError;
+use super::repository::BlobRepository;
 use super::search::{DROPOUT_MAX, FetchError};
-use super::service::BlobRepository;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io::{self, Read};

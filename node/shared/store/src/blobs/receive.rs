@@ -5,10 +5,10 @@
 
 use super::error::BlobError;
 use super::fetch::{ServableBlob, SharedFetch};
+use super::repository::{BlobRepository, locked};
 use super::route::{FetchRoute, SourceChoice};
 use super::search::DeliveryFailure;
 use super::serve::{SOURCELESS_TIME_MAX, in_time};
-use super::service::{BlobRepository, locked};
 use super::store::PartialBlob;
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};

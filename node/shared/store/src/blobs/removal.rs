@@ -1,6 +1,6 @@
 //! Deletes the blobs of tasks whose files a user has removed (rule 31k), and counts the bytes.
 
-use super::service::{BlobRepository, locked};
+use super::repository::{BlobRepository, locked};
 use rc_node_base::boxed;
 use rc_scheduler::{BlobHash, TaskId};
 use std::sync::Mutex;

@@ -6,7 +6,7 @@
 
 use super::fetch::SourcePulse;
 use super::receive::request;
-use super::service::{BlobRepository, locked};
+use super::repository::{BlobRepository, locked};
 use super::wire::{ChainKey, GetAnswer, GetManner, GetTerms, SourceOffer};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, DeviceId};

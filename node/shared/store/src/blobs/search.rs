@@ -5,8 +5,8 @@
 //! no peer serves without one.
 
 use super::error::BlobError;
+use super::repository::{BlobRepository, locked};
 use super::route::SourceChoice;
-use super::service::{BlobRepository, locked};
 use super::wire::{GetManner, SourceOffer};
 use rc_scheduler::{BlobHash, DeviceId};
 use std::collections::{BTreeMap, BTreeSet};

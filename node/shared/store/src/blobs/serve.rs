@@ -3,8 +3,8 @@
 
 use super::fetch::ServableBlob;
 use super::fetchers::AdmittedStream;
+use super::repository::{BlobRepository, locked};
 use super::search::{DROPOUT_MAX, FetchError};
-use super::service::{BlobRepository, locked};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{

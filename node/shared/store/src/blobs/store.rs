@@ -27,7 +27,7 @@ use super::error::BlobError;
 use super::holdings::BlobUse;
 use super::list::read_list;
 use super::refs::{ClaimKind, TaskBlobs};
-use super::service::locked;
+use super::repository::locked;
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::disk_space::file_system_space;

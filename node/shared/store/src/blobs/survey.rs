@@ -3,7 +3,7 @@
 //! A survey is a number of questions, each a task id and a hash. The answer has one byte for each. Older versions close
 //! the stream.
 
-use super::service::BlobRepository;
+use super::repository::BlobRepository;
 use super::wire::{self, BlobWireRequest};
 use rc_node_base::network::PeerStream;
 use rc_node_base::side_protocol::within;

@@ -1,6 +1,6 @@
 //! Measures the transfers of this device: the bytes sent, the rate at which it receives, and what is under way.
 
-use super::service::{BlobRepository, locked};
+use super::repository::{BlobRepository, locked};
 use super::upload_limit::UploadLimiter;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Limits the rate at which this device sends blobs, to all peers together. Facts and heartbeats travel on other streams
 //! and are not counted.
 
-use super::service::BlobRepository;
+use super::repository::BlobRepository;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, btree_map::Entry as Slot};
 
+use super::error::ReadError;
+use super::index::LogIndex;
+use super::segment::SegmentFiles;
+use super::store::SegmentMap;
 use super::{
     batch::{KEY_BYTES_MAX, TaskKey},
-    error::ReadError,
     frame::{FrameHead, FrameKind, FramePosition, HEAD_LEN, decode_head, value_is_intact},
-    index::LogIndex,
     report::{DamageKind, DamagedRange},
-    segment::SegmentFiles,
-    store::SegmentMap,
 };
 
 /// Bytes read at once: most entries are smaller, so that one call fetches head and value.

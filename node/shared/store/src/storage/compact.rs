@@ -7,9 +7,9 @@
 
 use std::{fs, fs::File};
 
+use super::batch::TaskKey;
+use super::error::CommitError;
 use super::{
-    batch::TaskKey,
-    error::CommitError,
     frame::{FrameContent, FrameKind, FramePosition},
     scan::{ScanItem, SegmentScanner},
     segment::{self, RESERVE_BYTES},

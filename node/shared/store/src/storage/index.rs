@@ -6,10 +6,8 @@
 use foldhash::HashMap;
 use std::collections::BTreeMap;
 
-use super::{
-    batch::TaskKey,
-    frame::{FrameKind, FramePosition},
-};
+use super::batch::TaskKey;
+use super::frame::{FrameKind, FramePosition};
 
 /// A chain of this many frames or more is checked each time its length doubles, and rewritten if half of it is dead.
 const CHAIN_CHECKED_FROM: u16 = 32;

@@ -9,10 +9,10 @@ use std::{
     path::Path,
 };
 
+use super::error::StorageOpenError;
+use super::index::LogIndex;
 use super::{
-    error::StorageOpenError,
     frame::{FrameHead, FrameKind, FramePosition, HEADER_LEN, SegmentHeader, VERSION, decode_header},
-    index::LogIndex,
     report::{DAMAGE_LISTED_MAX, DamageKind, DamagedRange, RecoveryReport, TruncatedTail},
     scan::{ScanItem, SegmentScanner},
     segment::{self, ActiveSegment},

@@ -4,10 +4,8 @@
 
 use std::{fs::File, io};
 
-use super::{
-    frame::{FrameHead, HEAD_LEN, HEADER_LEN, decode_head, value_is_intact},
-    segment::read_at,
-};
+use super::frame::{FrameHead, HEAD_LEN, HEADER_LEN, decode_head, value_is_intact};
+use super::segment::read_at;
 
 /// Bytes read at once: enough to stream from a cold disk, and little for a small device.
 const WINDOW_BYTES: usize = 256 << 10;

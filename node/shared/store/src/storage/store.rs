@@ -9,17 +9,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::compact::CompactionProgress;
+use super::index::LogIndex;
+use super::lock::DirectoryLock;
+use super::report::RecoveryReport;
 use super::{
     batch::{TaskKey, WriteBatch},
     chain::{ChainReader, TaskRecord},
-    compact::CompactionProgress,
     error::{CommitError, ReadError, StorageOpenError, is_full},
     frame::{FrameContent, FrameKind, FramePosition, HEADER_LEN, encode, mark_last},
-    index::LogIndex,
-    lock::DirectoryLock,
     options::{StorageOptions, StorageUsage},
     recover::{RecoveredLog, recover},
-    report::RecoveryReport,
     segment::{ActiveSegment, RESERVE_BYTES, SegmentFiles},
 };
 

@@ -9,11 +9,11 @@ use std::{
     thread::{Builder, JoinHandle},
 };
 
+use super::chain::TaskRecord;
+use super::store::LogStore;
 use super::{
     batch::{TaskKey, WriteBatch},
-    chain::TaskRecord,
     error::{CommitError, ReadError},
-    store::LogStore,
 };
 
 /// Events of the writer, sent from its own thread.

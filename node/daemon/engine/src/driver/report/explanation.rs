@@ -4,7 +4,7 @@
 
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
-use crate::driver::software::with_notes;
+use crate::software::driver::with_notes;
 use rc_node_model::explanation::{DecidedPlacement, TaskExplanation};
 use rc_node_model::reasons::ReasonKind;
 use rc_scheduler::{

@@ -1,7 +1,7 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
-use crate::driver::software::{record_of, with_notes};
+use crate::software::driver::{record_of, with_notes};
 use rc_node_base::units::show_size;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::software_notes::software_wait;

@@ -2,7 +2,7 @@
 //! the next start check such a blob, and any second user syncs it.
 
 use super::{BlobError, BlobStore, LIST_ENDING, sync_dir};
-use crate::blobs::service::locked;
+use crate::blobs::repository::locked;
 use crate::blobs::tree::GROUP_BYTES;
 use rc_node_base::durable;
 use rc_scheduler::{BlobHash, BlobRef};

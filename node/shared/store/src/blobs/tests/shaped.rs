@@ -1,7 +1,7 @@
 //! Stores on simulated links with a rate and a delay, for tests with paused time.
 
 use super::{device, put};
-use crate::blobs::service::locked;
+use crate::blobs::repository::locked;
 use crate::blobs::{BlobRepository, StoreLimits, encode_list};
 use async_trait::async_trait;
 use rc_node_base::network::{PeerNetwork, PeerStream};

@@ -1,0 +1,40 @@
+//! Ends the job of a `map` whose process was killed. That process holds the lock of a file, and removes it at its end.
+
+use super::state::BatchState;
+use crate::driver::NodeHandle;
+use crate::operations::ClusterOperations;
+use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION};
+use rc_scheduler::BatchId;
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+impl ClusterOperations<NodeHandle> {
+    fn map_jobs_dir(&self) -> PathBuf {
+        self.node().log_dir().with_file_name(JOBS_DIR)
+    }
+
+    /// Waits for the processes that an earlier run of the node has known.
+    pub(crate) async fn watch_map_processes(self) {
+        let files = fs::read_dir(self.map_jobs_dir()).into_iter().flatten().flatten().map(|file| file.path());
+        let locks = files.filter(|path| path.extension().is_some_and(|extension| extension == LOCK_EXTENSION));
+        let jobs: Vec<BatchId> = locks.filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).collect();
+        futures_util::future::join_all(jobs.into_iter().map(|job| self.clone().watch_map_process(job))).await;
+    }
+
+    pub(super) async fn watch_map_process(self, job: BatchId) {
+        let path = self.map_jobs_dir().join(format!("{job}.{LOCK_EXTENSION}"));
+        let Ok(file) = File::options().write(true).open(&path) else { return };
+        let (tell, unlocked) = tokio::sync::oneshot::channel();
+        // The runtime would wait for one of its own threads when it stops.
+        let waiting = std::thread::Builder::new().spawn(move || tell.send(file.lock().is_ok()));
+
+        if waiting.is_ok() && unlocked.await == Ok(true) && path.exists() {
+            let head = BatchState::first_task(&self, job).await;
+            if let Ok(head) = &head {
+                // It may be cancelled already.
+                drop(self.node().cancel(head.id).await);
+            }
+            drop(fs::remove_file(path));
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! Stores, shows, cancels and retries the [jobs of `map`](rc_node_model::map_job).
+
+use super::parts::never_run;
+use super::state::{BatchState, TaskFilter, is_open};
+use super::{cancel_all, done_to, retry_all, rows_of};
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use crate::operations::concurrently::each;
+use rc_node_model::api::{
+    BatchDone, BatchHead, BatchTaskView, BatchView, DeviceNames, ErrorView, InvalidRequest, WAITING, is_bad_end,
+};
+use rc_node_model::catalog::MAP_JOB_KEPT_AS;
+use rc_node_model::map_job::{ListedCommand, MAP_KIND, MapHead, MapJobRequest, MapJobView, MapProgress};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::reports::TaskReport;
+use rc_scheduler::{BatchId, BatchPlace, ErrorClass, NewTask, PAYLOAD_BYTES_MAX, Status, TaskId, TaskSpec};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// Each detached command costs a request to learn its device, so this many stand for all.
+const SAMPLE_MAX: usize = 500;
+
+/// A job as the devices have it now.
+pub(super) struct MapJob {
+    id: BatchId,
+    /// The task that is open while a process works on the job: the agent's, or else the head.
+    life: Option<TaskReport>,
+    has_agent: bool,
+    /// The newest report, and the name of the device that stored it.
+    progress: MapProgress,
+    device: Option<String>,
+}
+
+/// The task at this place of a job.
+fn note(job: BatchId, index: u32, content: &impl Serialize) -> NewTask {
+    let batch = Some(BatchPlace { batch: job, index, of: index.saturating_add(1) });
+    NewTask::new(
+        TaskSpec { batch, ..never_run(MAP_JOB_KEPT_AS) },
+        serde_json::to_vec(content).unwrap_or_default().into(),
+    )
+}
+
+fn job_id(text: &str) -> Result<BatchId, InvalidRequest> {
+    let id = text.parse().ok().filter(|id: &BatchId| id.part().is_none());
+    id.ok_or_else(|| InvalidRequest::new("id", "is not the id of a job"))
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Stores the head of a job, and returns its id. An agent and its submitter both do that.
+    #[doc(hidden)]
+    pub async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
+        let agent = request.agent.map(|task| task.parse()).transpose();
+        let agent = agent.map_err(|_| InvalidRequest::new("agent", "is not the id of a task"))?;
+        let job = job_id(id)?;
+        let mut head = note(job, 0, &MapHead { agent });
+        head.spec.extra = BatchHead::new(request.name, request.description, false)?.encode_sorted();
+        head.spec.idempotency_key = agent.map(|agent| format!("map/{agent}"));
+
+        let head = self.node().submit(vec![head], Some(1)).await?.tasks.first().copied().unwrap_or_default();
+        if agent.is_some() {
+            // The other one may have done it.
+            drop(self.node().cancel(head).await);
+        } else if let Some(node) = self.node().driver_handle() {
+            rc_node_base::boxed::spawn(ClusterOperations::new(node.detached()).watch_map_process(job));
+        }
+        Ok(head)
+    }
+
+    /// Stores a report, and returns the number of disks that have it.
+    #[doc(hidden)]
+    pub async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
+        let (job, number) = (job_id(id)?, progress.number.max(1));
+        let mut report = note(job, number, &progress);
+        while report.payload.len() > PAYLOAD_BYTES_MAX && progress.commands.pop().is_some() {
+            report = note(job, number, &progress);
+        }
+
+        // A job that goes on without this device must be known elsewhere.
+        let goes_on = progress.detached.is_some() || progress.commands.iter().any(|listed| listed.error.is_none());
+        let accepted = self.node().submit(vec![report], (!goes_on).then_some(1)).await?;
+        each(accepted.tasks.into_iter(), |task| self.node().cancel(task)).await;
+        Ok(accepted.least)
+    }
+
+    /// The facts of the job that `id` means.
+    #[doc(hidden)]
+    pub async fn show_map_job(&self, id: &str) -> Result<MapJobView, ApiProblem> {
+        let batch = self.resolve_batch(id).await?;
+        let state = BatchState::of(self, batch, TaskFilter::first(0, &[])).await?;
+        let Some(job) = MapJob::of(self, &state).await? else {
+            return Err(ApiProblem::new(ErrorCode::NoBatch, format!("batch {batch} is not a map")));
+        };
+
+        Ok(MapJobView {
+            batch_id: batch.to_string(),
+            devices: job.devices(self).await,
+            device: job.device,
+            task_id: job.life.map(|task| task.id.to_string()).unwrap_or_default(),
+            has_agent: job.has_agent,
+            progress: job.progress,
+        })
+    }
+}
+
+/// Adds files with a status to the counts of a view.
+fn count(view: &mut BatchView, word: &str, files: usize) {
+    if files > 0 {
+        *view.by_status.entry(word.to_owned()).or_default() += files;
+    }
+    match Status::from_word(word) {
+        Some(Status::Completed) => view.completed += files,
+        Some(Status::Cancelled) => view.cancelled += files,
+        Some(status) if is_bad_end(status) => view.failed += files,
+        _ if word == rc_node_model::api::FORGOTTEN => view.forgotten += files,
+        _ => {}
+    }
+    view.total += files;
+}
+
+impl MapJob {
+    /// `None` for a batch that is no job of `map`.
+    pub(super) async fn of<N: NodeApi>(
+        cluster: &ClusterOperations<N>,
+        state: &BatchState,
+    ) -> Result<Option<Self>, ApiProblem> {
+        let is_head = |task: &&TaskReport| task.spec.as_ref().is_some_and(|spec| spec.task_type == MAP_JOB_KEPT_AS);
+        let Some(head) = state.first.as_ref().filter(is_head) else { return Ok(None) };
+        let MapHead { agent } = serde_json::from_slice(&head.payload).unwrap_or_default();
+        let life = match agent {
+            Some(agent) => cluster.node().task(agent).await.ok(),
+            None => Some(head.clone()),
+        };
+
+        let id = state.found.batch;
+        let (notes, _) = cluster.node().batch(id, Status::ALL.to_vec()).await?;
+        let newest = match notes.tasks.last().filter(|(index, _)| *index > 0) {
+            Some((_, task)) => Some(cluster.node().task(*task).await?),
+            None => None,
+        };
+        let progress = newest.and_then(|report| serde_json::from_slice(&report.payload).ok()).unwrap_or_default();
+
+        let device = if agent.is_some() { life.as_ref().and_then(|task| task.device) } else { head.acceptor };
+        let names = cluster.names().await;
+        Ok(Some(Self { id, life, has_agent: agent.is_some(), progress, device: device.map(|id| names.name(id)) }))
+    }
+
+    fn is_running(&self) -> bool {
+        is_open(self.life.as_ref().map(|task| task.status)) && (self.has_agent || !self.progress.is_last)
+    }
+
+    fn detached(&self) -> Option<(BatchId, usize)> {
+        let detached = self.progress.detached.as_ref()?;
+        Some((detached.batch_id.parse().ok()?, detached.files as usize))
+    }
+
+    /// The listed commands whose tasks have the last word.
+    fn followed(&self) -> impl Iterator<Item = (&ListedCommand, TaskId)> {
+        let followed = self.progress.commands.iter().filter(|listed| listed.error.is_none());
+        followed.filter_map(|listed| Some((listed, listed.task_id.as_ref()?.parse().ok()?)))
+    }
+
+    /// The error of an agent that has ended for another reason than failed commands.
+    fn agent_failure(&self) -> Option<&TaskReport> {
+        let is_explained = self.progress.is_last && self.progress.failed > 0;
+        self.life.as_ref().filter(|task| is_bad_end(task.status) && !is_explained)
+    }
+
+    /// Turns the view of the job's own tasks into one of its files. Lists the commands that the filter asks for.
+    pub(super) async fn view<N: NodeApi>(
+        &self,
+        cluster: &ClusterOperations<N>,
+        own: BatchView,
+        filter: TaskFilter<'_>,
+    ) -> BatchView {
+        let (progress, is_running) = (&self.progress, self.is_running());
+        let mut view = BatchView { kind: MAP_KIND.to_owned(), by_status: BTreeMap::new(), ..own };
+        (view.total, view.completed, view.failed, view.cancelled, view.forgotten) = Default::default();
+        view.eta_seconds = progress.eta_seconds.filter(|_| is_running);
+        count(&mut view, Status::Completed.word(), progress.completed as usize);
+        count(&mut view, Status::Failed.word(), progress.failed as usize);
+
+        let mut rows = self.listed_rows(cluster, &mut view).await;
+        rows.retain(|row| Status::from_word(&row.status).is_some_and(|status| filter.which.contains(&status)));
+        // The detached commands have the places behind the listed ones.
+        let listed = progress.commands.iter().map(|listed| listed.index.saturating_add(1)).max().unwrap_or(0);
+        if let Some((batch, files)) = self.detached() {
+            let filter = TaskFilter { from: filter.from.saturating_sub(listed), ..filter };
+            let detached = self.add_detached(cluster, &mut view, (batch, files), filter).await;
+            rows.extend(detached.into_iter().map(|row| BatchTaskView { index: row.index + listed, ..row }));
+        }
+
+        let rest = (progress.total as usize).saturating_sub(view.total);
+        if is_running {
+            let running = rest.min(progress.running as usize);
+            count(&mut view, Status::Running.word(), running);
+            // The job is not over while its process looks for further files.
+            count(&mut view, WAITING, (rest - running).max(usize::from(running == 0)));
+        } else if self.agent_failure().is_some() {
+            count(&mut view, Status::Failed.word(), rest.max(1));
+        } else {
+            count(&mut view, Status::Cancelled.word(), rest.max(usize::from(progress.number == 0)));
+        }
+
+        rows.retain(|row| row.index >= filter.from);
+        rows.sort_by_key(|row| row.index);
+        view.more |= filter.limit > 0 && rows.len() > filter.limit;
+        rows.truncate(filter.limit);
+        view.progress = if view.total == 0 { 1.0 } else { view.completed as f64 / view.total as f64 };
+        BatchView { tasks: rows, ..view }
+    }
+
+    /// The rows of the listed commands. Counts those whose tasks have the last word.
+    async fn listed_rows<N: NodeApi>(
+        &self,
+        cluster: &ClusterOperations<N>,
+        view: &mut BatchView,
+    ) -> Vec<BatchTaskView> {
+        let row = |listed: &ListedCommand| BatchTaskView {
+            index: listed.index,
+            task_id: listed.task_id.clone().unwrap_or_default(),
+            status: Status::Failed.word().to_owned(),
+            name: Some(listed.name.clone()),
+            input: None,
+            device: None,
+            error: listed.error.clone().map(|message| ErrorView { class: ErrorClass::Task.word().to_owned(), message }),
+        };
+        let mut rows: Vec<_> = self.progress.commands.iter().filter(|it| it.error.is_some()).map(row).collect();
+
+        let followed: Vec<_> = self.followed().map(|(listed, task)| (listed.index, task)).collect();
+        for (found, (listed, _)) in rows_of(cluster, followed, 1, |_| None).await.into_iter().zip(self.followed()) {
+            count(view, &found.status, listed.files as usize);
+            rows.push(BatchTaskView { name: Some(listed.name.clone()), input: None, ..found });
+        }
+        if let Some(agent) = self.agent_failure() {
+            rows.extend(rows_of(cluster, vec![(0, agent.id)], 1, |_| None).await);
+        }
+        rows
+    }
+
+    /// Counts the files of the detached commands, and returns the rows that the filter asks for.
+    async fn add_detached<N: NodeApi>(
+        &self,
+        cluster: &ClusterOperations<N>,
+        view: &mut BatchView,
+        (batch, files): (BatchId, usize),
+        filter: TaskFilter<'_>,
+    ) -> Vec<BatchTaskView> {
+        let Ok(BatchState { view: commands, wanted, .. }) = BatchState::of(cluster, batch, filter).await else {
+            count(view, if view.silent.is_empty() { rc_node_model::api::FORGOTTEN } else { WAITING }, files);
+            return Vec::new();
+        };
+
+        // With `-N`, a command stands for several files. Rounding the sums keeps the total exact.
+        let (mut commands_so_far, mut files_so_far) = (0, 0);
+        for (word, number) in &commands.by_status {
+            commands_so_far += *number as u64;
+            let sum = (commands_so_far * files as u64 / commands.total as u64) as usize;
+            count(view, word, sum - files_so_far);
+            files_so_far = sum;
+        }
+        (view.eta_seconds, view.more) = (commands.eta_seconds, filter.limit > 0 && commands.more);
+
+        let rows = rows_of(cluster, wanted, 1, |_| None).await;
+        rows.into_iter().map(|row| BatchTaskView { input: None, ..row }).collect()
+    }
+
+    /// The completed files of each device.
+    pub(super) async fn devices<N: NodeApi>(&self, cluster: &ClusterOperations<N>) -> BTreeMap<String, u32> {
+        let mut weighted: Vec<_> = self.followed().map(|(listed, task)| (task, f64::from(listed.files))).collect();
+        if let Some((batch, files)) = self.detached()
+            && let Ok(state) = BatchState::of(cluster, batch, TaskFilter::first(usize::MAX, &[Status::Completed])).await
+        {
+            let sample = state.wanted.iter().step_by(state.wanted.len().div_ceil(SAMPLE_MAX).max(1));
+            let weight = (files * state.wanted.len()) as f64 / (state.view.total * sample.len()) as f64;
+            weighted.extend(sample.map(|(_, task)| (*task, weight)));
+        }
+
+        let names = cluster.names().await;
+        let read = |(task, weight)| async move { (cluster.node().task(task).await, weight) };
+        let mut sums: BTreeMap<_, _> =
+            self.progress.devices.iter().map(|(name, files)| (name.clone(), f64::from(*files))).collect();
+        for (task, weight) in each(weighted.into_iter(), read).await {
+            if let Some(device) = task.ok().filter(|task| task.status == Status::Completed).and_then(|task| task.device)
+            {
+                *sums.entry(names.name(device)).or_default() += weight;
+            }
+        }
+        sums.into_iter().map(|(name, files)| (name, files.round() as u32)).collect()
+    }
+
+    /// Stops the process, and cancels the commands that run without it.
+    pub(super) async fn cancel<N: NodeApi>(&self, cluster: &ClusterOperations<N>, view: BatchView) -> BatchDone {
+        let life = self.life.iter().filter(|task| is_open(Some(task.status))).map(|task| task.id);
+        let tasks: Vec<_> = life.chain(self.followed().map(|(_, task)| task)).collect();
+        // Some may have ended.
+        each(tasks.into_iter(), |task| cluster.node().cancel(task)).await;
+
+        let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
+        let answer = match self.detached() {
+            Some((batch, _)) => Box::pin(cancel_all(cluster, batch)).await.map(|_| Status::Cancelled),
+            None => Ok(Status::Cancelled),
+        };
+        done_to(view, vec![(open, answer)])
+    }
+
+    /// Starts the agent again, which does what is left; or retries the tasks, whose results wait for `attach`.
+    pub(super) async fn retry<N: NodeApi>(
+        mut self,
+        cluster: &ClusterOperations<N>,
+        view: BatchView,
+        with_cancelled: bool,
+    ) -> Result<BatchDone, ApiProblem> {
+        let wanted = view.failed + if with_cancelled { view.cancelled } else { 0 };
+        let mut done = done_to(view, Vec::<(usize, Result<Status, ApiProblem>)>::new());
+        let why = match &self.life {
+            _ if wanted == 0 => return Ok(done),
+            _ if self.is_running() => "the map still runs; retry it when it has ended, or cancel it first".to_owned(),
+            Some(agent) if self.has_agent => {
+                cluster.node().reopen(agent.id).await?;
+                return Ok(BatchDone { tasks: wanted, ..done });
+            }
+            _ => {
+                done.tasks = self.retry_tasks(cluster, with_cancelled).await?.min(wanted);
+                let device = self.device.as_deref().unwrap_or("its device");
+                format!("only {device} has these files; repeat the command there with --resume")
+            }
+        };
+        done.refused = wanted - done.tasks;
+        Ok(BatchDone { why: (done.refused > 0).then_some(why), ..done })
+    }
+
+    /// Returns the number of their files.
+    async fn retry_tasks<N: NodeApi>(
+        &mut self,
+        cluster: &ClusterOperations<N>,
+        with_cancelled: bool,
+    ) -> Result<usize, ApiProblem> {
+        let (mut files, before) = (0, self.progress.clone());
+        for listed in &mut self.progress.commands {
+            let Some(Ok(task)) = listed.task_id.as_ref().map(|task| task.parse()) else { continue };
+            let is_wanted = |status| is_bad_end(status) || (with_cancelled && status == Status::Cancelled);
+            if cluster.node().task(task).await.is_ok_and(|task| is_wanted(task.status))
+                && cluster.reopen_task(task).await.is_ok()
+            {
+                files += listed.files as usize;
+                self.progress.failed =
+                    self.progress.failed.saturating_sub(listed.error.take().map_or(0, |_| listed.files));
+            }
+        }
+        if self.progress != before {
+            self.progress.number += 1;
+            cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
+        }
+
+        if let Some((batch, detached)) = self.detached() {
+            let (retried, commands) = retry_all(cluster, batch, with_cancelled).await?;
+            files += (retried.tasks * detached).div_ceil(commands.max(1));
+        }
+        Ok(files)
+    }
+}

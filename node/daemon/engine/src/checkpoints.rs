@@ -1,0 +1,141 @@
+//! Tells the checkpoint repository what it must know about the cluster, and words its findings for the API.
+
+use crate::driver::answer::answer;
+use crate::driver::blob_replicas::replica_hosts;
+use crate::driver::handle::NodeHandle;
+use crate::driver::request::DriverRequest;
+use crate::driver::weak_handle::WeakHandle;
+use crate::membership::MembershipRegistrar;
+use async_trait::async_trait;
+use rc_node_base::boxed;
+use rc_node_base::timestamp::known;
+use rc_node_checkpoint::{CheckpointSurvey, ClusterKnowledge, TroubleListener};
+use rc_node_device::name::DeviceName;
+use rc_node_device::policy::{LimitKey, PolicyHandle};
+use rc_node_model::api::{CheckpointView, DeviceNames, extra_name};
+use rc_node_model::capabilities::CHECKPOINT_CAPABILITY;
+use rc_node_model::member_role::MembershipRole;
+use rc_node_model::reports::{DriverError, TaskReport};
+use rc_node_notify::{Notifier, TaskJob, TroubleReport};
+use rc_scheduler::{DeviceId, Status, TaskId, TaskSpec};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Time for the other devices to tell their checkpoints to somebody who looks at a task.
+const SHOW_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Whether a task asks for checkpoints.
+pub(crate) fn has_checkpoints(spec: &TaskSpec) -> bool {
+    spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
+}
+
+/// The node, as its checkpoint repository sees it.
+#[derive(Clone)]
+pub(crate) struct CheckpointCluster {
+    pub(crate) driver: WeakHandle,
+    pub(crate) registrar: MembershipRegistrar,
+    pub(crate) policy: PolicyHandle,
+}
+
+impl CheckpointCluster {
+    /// Turns the troubles of checkpoints on the device `name` into notifications.
+    pub(crate) fn listener(self, notifier: Notifier, name: DeviceName) -> TroubleListener {
+        Box::new(move |task, cause| {
+            let key = format!("checkpoint/{task}");
+            let Some(cause) = cause else { return notifier.end_job(&key, "has no trouble with checkpoints any more") };
+            let (this, notifier, device) = (self.clone(), notifier.clone(), name.changes().borrow().clone());
+            boxed::spawn(async move {
+                let found = this.task(task).await.ok();
+                let spec = found.as_ref().and_then(|found| found.spec.as_ref());
+                if spec.is_some_and(|spec| !TaskJob::of(task, spec).is_reported(u64::MAX)) {
+                    return;
+                }
+                let job = found.and_then(|found| extra_name(&found)).unwrap_or_else(|| format!("task {task}"));
+                let title = format!("the checkpoints of {job} fail on {device}");
+                let report = TroubleReport::new("checkpoint_failed", &title, &cause).job(&job).device(&device);
+                notifier.raise(&key, report.hint(&format!("rc-node show {task}")).field("task_id", task.to_string()));
+            });
+        })
+    }
+
+    async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
+        let (answer, answered) = oneshot::channel();
+        let requests = self.driver.0.upgrade().ok_or(DriverError::Stopping)?;
+        requests.send(DriverRequest::Task { task, answer }).await.map_err(|_| DriverError::Stopping)?;
+        drop(requests);
+        answered.await.map_err(|_| DriverError::Stopping)?
+    }
+}
+
+#[async_trait]
+impl ClusterKnowledge for CheckpointCluster {
+    fn is_trusted(&self, device: DeviceId) -> bool {
+        let roles = self.registrar.roles();
+        roles.is_empty()
+            || matches!(roles.get(&device), Some((Some(MembershipRole::Member | MembershipRole::Worker), _)))
+    }
+
+    async fn keepers(&self, task: TaskId) -> Option<Vec<DeviceId>> {
+        let keepers = self.driver.call(move |driver, to| {
+            let view = driver.core.view();
+            let (mut hosts, replicas) = (replica_hosts(view, None), view.replica_set(task));
+            hosts.sort_by_key(|host| !replicas.contains(host));
+            answer(to, Ok(hosts));
+        });
+        keepers.await.ok()
+    }
+
+    async fn has_run(&self, device: DeviceId, task: TaskId) -> bool {
+        self.task(task).await.is_ok_and(|report| report.attempts.iter().any(|attempt| attempt.device == device))
+    }
+
+    async fn stop_grace(&self) -> Option<Duration> {
+        let limits = self.policy.show().await.ok()?.limits;
+        limits.iter().find(|limit| limit.key == LimitKey::StopGrace)?.value.parse().ok().map(Duration::from_secs)
+    }
+
+    async fn is_over(&self, task: TaskId) -> bool {
+        match self.task(task).await {
+            Ok(report) => matches!(report.status, Status::Completed | Status::Cancelled) || report.are_files_removed(),
+            Err(error) => matches!(error, DriverError::NotFound),
+        }
+    }
+}
+
+impl NodeHandle {
+    /// The checkpoints of each task that asks for them and may run again.
+    #[doc(hidden)]
+    pub async fn checkpoints(
+        &self,
+        reports: &[TaskReport],
+        names: &(dyn DeviceNames + Sync),
+    ) -> Vec<Option<CheckpointView>> {
+        let is_meant = |report: &TaskReport| {
+            report.spec.as_ref().is_some_and(has_checkpoints)
+                && !matches!(report.status, Status::Completed | Status::Cancelled)
+        };
+        let tasks: Vec<_> = reports.iter().filter(|report| is_meant(report)).map(|report| report.id).collect();
+        if tasks.is_empty() {
+            return Vec::new();
+        }
+        let (mut surveys, _) = self.subsystems.checkpoints.survey(&tasks, SHOW_TIME_MAX).await;
+        let of = |report: &TaskReport| {
+            is_meant(report).then(|| view(&surveys.remove(&report.id).unwrap_or_default(), names))
+        };
+        reports.iter().map(of).collect()
+    }
+}
+
+fn view(survey: &CheckpointSurvey, names: &dyn DeviceNames) -> CheckpointView {
+    let mut view = CheckpointView::default();
+    if let Some(note) = survey.newest() {
+        (view.number, view.made_at) = (Some(note.number), known(note.made_ms));
+        (view.bytes, view.blob) = (Some(note.bytes), Some(note.root.hash.to_string()));
+        view.devices = survey.holders(note).iter().map(|device| names.name(*device)).collect();
+        view.devices.sort();
+    }
+    if let Some(attempt) = survey.attempt().cloned() {
+        (view.resumed_from, view.fallback, view.problem) = (attempt.resumed_from, attempt.fallback, attempt.problem);
+    }
+    view
+}

@@ -1,0 +1,194 @@
+//! Finds the device that keeps the work directory of a failed command, or has the terminal of a running one.
+
+use crate::driver::NodeHandle;
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use async_trait::async_trait;
+use rc_node_base::boxed;
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::side_protocol::StreamKind;
+use rc_node_model::api::{DeviceNames, InvalidRequest, OpenAttempt, WorkDirView};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::compat;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::removal::files_removed;
+use rc_node_model::reports::{AttemptReport, DriverError, TaskReport};
+use rc_node_model::routes::WorkDirQuery;
+use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub};
+use rc_node_workdirs::{KeptDirs, WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest};
+use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
+use std::io;
+use std::sync::Arc;
+
+const NOT_KEPT: &str = "the task's work directory is not kept";
+/// Longest path in a request, in bytes.
+const PATH_BYTES_MAX: usize = 4096;
+
+/// The kept directories and the terminals of this device, and the way to those of others.
+#[derive(Clone)]
+pub(crate) struct CommandAccess {
+    pub(crate) me: DeviceId,
+    pub(crate) network: Arc<dyn PeerNetwork>,
+    pub(crate) kept: KeptDirs,
+    pub(crate) terminals: TerminalHub,
+    pub(crate) tunnels: rc_node_base::tunnel::TunnelHub,
+}
+
+impl std::fmt::Debug for CommandAccess {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CommandAccess")
+    }
+}
+
+impl CommandAccess {
+    async fn open_work_dirs(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
+        if device == self.me {
+            let (near, far) = tokio::io::duplex(64 * 1024);
+            boxed::spawn(rc_node_workdirs::serve(self.kept.clone(), Box::new(far)));
+            return Ok(Box::new(near));
+        }
+        let mut stream = self.network.open(device).await?;
+        StreamKind::WorkDirs.begin(&mut stream, &[]).await.map(|()| stream)
+    }
+}
+
+/// The device of a command's last failed attempt, or else of its successful one.
+fn kept_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
+    let has_failed = |attempt: &&AttemptReport| {
+        let class = ErrorClass::from_word(&attempt.outcome);
+        matches!(class, Some(ErrorClass::Task | ErrorClass::Timeout | ErrorClass::ResourceExhausted))
+    };
+    let is_command = report.spec.as_ref().is_none_or(|spec| spec.task_type == CommandPayload::TASK_TYPE);
+    let why = match (report.attempts.iter().rev().find(has_failed), report.status) {
+        _ if !is_command => "only tasks of the type `command` leave one".to_owned(),
+        (Some(attempt), _) => return Ok(attempt.device),
+        (None, Status::Completed) if let Some(last) = report.attempts.last() => return Ok(last.device),
+        (None, Status::Failed) => "the command did not start, or was lost with its device".to_owned(),
+        (None, status) => format!("only that of an ended command is, and the task's status is {status}"),
+    };
+    Err(ApiProblem::work_dir_not_found(NOT_KEPT, why))
+}
+
+fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
+    match refusal {
+        WorkDirRefusal::NotKept => {
+            let why = format!(
+                "{device} does not have it: the command left nothing in it, it was too large or too old, it gave way \
+                 to other data, or it was removed; that of a command with secrets or a terminal is never kept"
+            );
+            ApiProblem::work_dir_not_found(NOT_KEPT, why).hint("to run the command again: `rc-node retry`")
+        }
+        WorkDirRefusal::NoSuchPath(dropped) => {
+            let more = format!("; {device} has deleted its {dropped} largest files to stay within --keep-failed-bytes");
+            let why = format!("it has no {path:?}{}", if dropped > 0 { &more } else { "" });
+            ApiProblem::work_dir_not_found("there is no such file in the work directory", why)
+        }
+        WorkDirRefusal::NotAFile(kind) => {
+            InvalidRequest::new("path", format!("{path:?} is not a regular file ({kind})")).into()
+        }
+        WorkDirRefusal::Failed(why) => ApiProblem::new(ErrorCode::NoAnswer, format!("{device} cannot read it: {why}")),
+    }
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
+        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
+    }
+
+    /// Lets kept work directories give way to new data of so many bytes.
+    #[doc(hidden)]
+    pub async fn make_disk_room(&self, bytes: u64) {
+        if let Ok(node) = self.real_node() {
+            node.commands().kept.give_way(bytes).await;
+        }
+    }
+
+    /// Describes the work directory of a failed command, and opens the content that `part` asks for.
+    #[doc(hidden)]
+    pub async fn work_dir(
+        &self,
+        id: &str,
+        query: WorkDirQuery,
+        part: WorkDirPart,
+    ) -> Result<(WorkDirView, WorkDirContent), ApiProblem> {
+        let typed = query.path.unwrap_or_default();
+        let path = typed.split('/').filter(|name| !["", "."].contains(name)).collect::<Vec<_>>().join("/");
+        if typed.starts_with('/') || typed.split('/').any(|name| name == "..") || path.len() > PATH_BYTES_MAX {
+            let rule =
+                format!("must be relative to the work directory, without `..`, and at most {PATH_BYTES_MAX} bytes");
+            return Err(InvalidRequest::new("path", rule).into());
+        }
+        let (report, names) = (self.node().task(self.resolve(id).await?).await?, self.names().await);
+        if report.are_files_removed() {
+            return Err(files_removed(report.id));
+        }
+        let device = match query.device {
+            Some(name) => names.find(&name).map_err(|why| ApiProblem::new(ErrorCode::NoDevice, why))?,
+            None => kept_on(&report)?,
+        };
+        let (name, request) = (names.name(device), WorkDirRequest { task: report.id, path, part });
+        let unreached = |why: String| ApiProblem {
+            title: "cannot reach the task's work directory".into(),
+            ..ApiProblem::new(ErrorCode::NoAnswer, why)
+        };
+        let peers = self.node().peers().await?;
+        let version = peers.into_iter().find(|peer| peer.id == device && !peer.me).and_then(|peer| peer.version);
+        let stream = self.real_node()?.commands().open_work_dirs(device).await.map_err(|_| {
+            unreached(format!("only {name} can have it, and that device is offline"))
+                .hint("try again when it is online")
+        })?;
+        let answer = rc_node_workdirs::ask(stream, &request).await.map_err(|error| match version {
+            Some(version) if !compat::keeps_work_dirs(&version) && error.kind() != io::ErrorKind::TimedOut => {
+                ApiProblem::work_dir_not_found(NOT_KEPT, format!("{name} runs rc-node {version}, which keeps none"))
+                    .hint(format!("upgrade {name}, and run the command again"))
+            }
+            _ => unreached(format!("{name} did not answer: {error}")).hint("try again"),
+        })?;
+        let (view, content) = answer.map_err(|refusal| refused(refusal, &name, &request.path))?;
+        let (task_id, device_id) = (report.id.to_string(), device.to_string());
+        Ok((WorkDirView { task_id, device: name, device_id, ..view }, content))
+    }
+
+    /// Starts relaying between a client and the terminal of a task.
+    #[doc(hidden)]
+    pub async fn relay_terminal(&self, id: &str, key: String, client: Box<dyn PeerStream>) -> Result<(), ApiProblem> {
+        let (task, node) = (self.resolve(id).await?, self.real_node()?.detached());
+        let report = node.task(task).await?;
+        // A long payload is a blob. The command's device checks the key in any case.
+        let is_long = report.spec.is_some_and(|spec| spec.payload_blob.is_some());
+        if !is_long && CommandPayload::decode(&report.payload).terminal.read() != Some(rc_node_terminal::key_hash(&key))
+        {
+            return Err(InvalidRequest::new("key", "does not open a terminal of this task").into());
+        }
+        boxed::spawn(async move {
+            let CommandAccess { me, network, terminals, .. } = node.commands().clone();
+            terminals.relay((me, &*network), (task.to_string(), key), &RelayedTask { node, task }, client).await;
+        });
+        Ok(())
+    }
+}
+
+struct RelayedTask {
+    node: NodeHandle,
+    task: TaskId,
+}
+
+#[async_trait]
+impl TaskLocator for RelayedTask {
+    async fn place(&self) -> TaskPlace {
+        match self.node.task(self.task).await {
+            Ok(report) if !report.status.is_terminal() => {
+                let open = report.attempts.last().filter(|attempt| OpenAttempt::goes_on(&attempt.outcome));
+                open.map_or(TaskPlace::Waiting, |attempt| TaskPlace::On(attempt.device))
+            }
+            Ok(_) | Err(DriverError::Stopping | DriverError::NotFound) => TaskPlace::Ended,
+            Err(_) => TaskPlace::Waiting,
+        }
+    }
+
+    async fn cancel(&self) {
+        if let Err(error) = self.node.cancel(self.task).await {
+            tracing::debug!(task = %self.task, %error, "cannot cancel the task of a closed terminal");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Collects all that needs attention. `rc_node_model::health` judges everything but tasks.
+
+pub mod checkup;
+mod tasks;
+
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use futures_util::future::join_all;
+use rc_node_base::suggest::did_you_mean;
+use rc_node_model::api::{InvalidRequest, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
+use rc_node_model::health;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::routes::StoresQuery;
+
+fn read_topic(word: &str) -> Result<TroubleTopic, InvalidRequest> {
+    TroubleTopic::ALL.iter().copied().find(|topic| topic.word() == word).ok_or_else(|| {
+        let words: Vec<_> = TroubleTopic::ALL.iter().map(|topic| topic.word()).collect();
+        InvalidRequest::new("topics", format!("{word:?} is unknown; {}", did_you_mean(word, &words)))
+    })
+}
+
+/// A check that fails must not pass for "all right".
+fn unchecked(topic: TroubleTopic, problem: &ApiProblem) -> Option<TroubleView> {
+    // A guest may not ask for notifications, and a node may lack a part.
+    let is_meant = problem.code != ApiProblem::may_not_notify().code
+        && ErrorCode::from_word(&problem.code) != Some(ErrorCode::NoRoute);
+    let trouble = health::trouble(TroubleKind::Unchecked, TroubleSeverity::Note, topic.word());
+    let title = format!("the {} could not be checked", topic.word());
+    is_meant.then(|| trouble.saying(title, &problem.detail, "try again; the node's log may say more"))
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// The troubles of the topics in a list with commas, or of all; the worst first.
+    #[doc(hidden)]
+    pub async fn list_troubles(&self, topics: Option<&str>) -> Result<Vec<TroubleView>, ApiProblem> {
+        let named = topics.map(|list| list.split(',').map(read_topic).collect::<Result<Vec<_>, _>>()).transpose()?;
+        let topics = TroubleTopic::ALL.iter().filter(|topic| named.as_ref().is_none_or(|named| named.contains(topic)));
+
+        let mut all = join_all(topics.map(|topic| self.check(*topic))).await.concat();
+        all.sort_by_key(|trouble| trouble.severity);
+        Ok(all)
+    }
+
+    async fn check(&self, topic: TroubleTopic) -> Vec<TroubleView> {
+        let found = self.troubles_of(topic).await;
+        let mut found = found.unwrap_or_else(|problem| Vec::from_iter(unchecked(topic, &problem)));
+        found.iter_mut().for_each(|trouble| trouble.topic = topic);
+        found
+    }
+
+    async fn troubles_of(&self, topic: TroubleTopic) -> Result<Vec<TroubleView>, ApiProblem> {
+        Ok(match topic {
+            TroubleTopic::Schedules => self.list_schedules().await?.iter().filter_map(health::of_schedule).collect(),
+            TroubleTopic::Services => self.list_services().await?.iter().filter_map(health::of_service).collect(),
+            TroubleTopic::Tasks => tasks::troubles(self).await?,
+            TroubleTopic::Stores => {
+                let stores = self.list_stores(StoresQuery { limit: Some(0) }).await?;
+                stores.devices.iter().filter_map(health::of_store).collect()
+            }
+            TroubleTopic::Notifications => {
+                let node = self.notifying_node()?;
+                let targets = node.notifier().list_targets(node, &self.names().await).await?;
+                targets.iter().filter_map(health::of_target).collect()
+            }
+            _ => self.list_peers().await?.iter().flat_map(health::of_device).collect(),
+        })
+    }
+}

@@ -1,0 +1,155 @@
+//! Finds the jobs that have failed, the tasks that no device can run, and those whose checkpoints fail. Schedules and
+//! services report their own tasks.
+
+use crate::batches::batch_status;
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use crate::operations::known_devices::KnownDevices;
+use crate::operations::task_list::open_statuses;
+use rc_node_base::clock;
+use rc_node_model::api::{TaskView, TroubleKind, TroubleSeverity, TroubleView};
+use rc_node_model::catalog::only_stores;
+use rc_node_model::health::trouble;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reasons::{ReasonKind, optional_words};
+use rc_node_model::reports::TaskReport;
+use rc_node_notify::TaskJob;
+use rc_scheduler::service::is_replica;
+use rc_scheduler::{ErrorClass, Reason, Status};
+
+/// A failure is listed for this long.
+const FRESH_MS: u64 = 24 * 3_600_000;
+/// Tasks that are asked for at first, and when all of those may be fresh.
+const FEW: u32 = 20;
+const MANY: u32 = 1_000;
+/// Most failed jobs, and most causes of waiting, with a trouble of their own.
+const LISTED_MAX: usize = 10;
+const NAME_CHARS_MAX: usize = 50;
+
+pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TroubleView>, ApiProblem> {
+    let (names, mut found) = (cluster.names().await, Vec::new());
+
+    let failed = failed_tasks(cluster).await?;
+    let mut jobs = groups(failed.iter(), |task| job_of(task).map(|job| job.key));
+    let rest = jobs.split_off(jobs.len().min(LISTED_MAX)).concat();
+    for tasks in jobs.iter().chain(Some(&rest).filter(|rest| !rest.is_empty())) {
+        found.push(failed_job(cluster, tasks, &names).await);
+    }
+
+    let (mut open, _) = cluster.node().list(MANY, open_statuses()).await?;
+    open.retain(|task| !only_stores(task) && !task.spec.as_ref().is_some_and(is_replica));
+    let causes = groups(open.iter().filter(|task| is_stuck(task)), |task| task.cause.clone());
+    found.extend(causes.iter().take(LISTED_MAX).map(|tasks| stuck(tasks, &names)));
+
+    if let Some(node) = cluster.node().driver_handle() {
+        let problems = node.checkpoints(&open, &names).await.into_iter().map(|checkpoint| checkpoint?.problem);
+        found.extend(open.iter().zip(problems).filter_map(|(task, it)| Some(failing_checkpoints(task, &it?, &names))));
+    }
+    Ok(found)
+}
+
+fn job_of(task: &TaskReport) -> Option<TaskJob> {
+    Some(TaskJob::of(task.id, task.spec.as_ref()?))
+}
+
+fn ended_ms(task: &TaskReport) -> u64 {
+    task.attempt().and_then(|attempt| attempt.finished_wall_ms).unwrap_or(0).max(task.submitted_wall_ms)
+}
+
+/// The fresh failures that a notification would report, too.
+async fn failed_tasks<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TaskReport>, ApiProblem> {
+    let list = |limit| cluster.node().list(limit, vec![Status::Failed, Status::Timeout]);
+    let is_fresh = |task: &TaskReport| clock::now().wall_ms.saturating_sub(ended_ms(task)) < FRESH_MS;
+    let (mut tasks, _) = list(FEW).await?;
+    if tasks.len() >= FEW as usize && tasks.iter().any(is_fresh) {
+        (tasks, _) = list(MANY).await?;
+    }
+
+    let is_reported = |task: &TaskReport| {
+        job_of(task)
+            .is_some_and(|job| job.schedule.is_none() && job.is_reported(ended_ms(task) - task.submitted_wall_ms))
+    };
+    tasks.retain(|task| is_fresh(task) && !only_stores(task) && is_reported(task));
+    Ok(tasks)
+}
+
+/// The tasks with equal keys, in the order of the first of each. No group is empty.
+fn groups<'a, K: PartialEq>(
+    tasks: impl Iterator<Item = &'a TaskReport>,
+    key_of: impl Fn(&TaskReport) -> K,
+) -> Vec<Vec<&'a TaskReport>> {
+    let mut groups: Vec<(K, Vec<_>)> = Vec::new();
+    for (key, task) in tasks.map(|task| (key_of(task), task)) {
+        match groups.iter_mut().find(|(other, _)| *other == key) {
+            Some((_, group)) => group.push(task),
+            None => groups.push((key, vec![task])),
+        }
+    }
+    groups.into_iter().map(|(_, group)| group).collect()
+}
+
+fn short(name: &str) -> String {
+    match name.char_indices().nth(NAME_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &name[..end]),
+        None => name.to_owned(),
+    }
+}
+
+fn about(kind: TroubleKind, severity: TroubleSeverity, task: &TaskView, count: usize) -> TroubleView {
+    let name = task.name.as_ref().or(task.command.as_ref()).or(task.task_type.as_ref()).unwrap_or(&task.task_id);
+    let mut about = trouble(kind, severity, &short(name));
+    (about.task_id, about.count) = (Some(task.task_id.clone()), Some(count));
+    about
+}
+
+async fn failed_job<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    tasks: &[&TaskReport],
+    names: &KnownDevices,
+) -> TroubleView {
+    let is_cause = |task: &&&TaskReport| !matches!(task.error, Some((ErrorClass::DependencyFailed, _)));
+    let task = TaskView::new(tasks.iter().find(is_cause).unwrap_or(&tasks[0]), names);
+    let mut job = about(TroubleKind::TaskFailed, TroubleSeverity::Failure, &task, tasks.len());
+    (job.key, job.at) = (Some(format!("{} {}", tasks[0].id, ended_ms(tasks[0]))), task.finished_at);
+    let cause = Vec::from_iter(task.device.into_iter().chain(task.error.map(|error| error.message))).join(": ");
+
+    let batch_of = |task: &TaskReport| job_of(task)?.batch;
+    if let Some(batch) = batch_of(tasks[0]).filter(|batch| tasks.iter().all(|task| batch_of(task) == Some(*batch)))
+        && let Ok(whole) = batch_status(cluster, batch).await
+    {
+        let failed = whole.failed.max(tasks.len());
+        job.name = short(&whole.name.or(whole.description).unwrap_or_else(|| batch.to_string()));
+        (job.batch_id, job.count, job.total) = (Some(whole.batch_id), Some(failed), Some(whole.total));
+        let title = format!("{failed} of {} tasks of {} have failed", whole.total, job.name);
+        return job.saying(title, &cause, format!("see `rc-node batch show {batch}`"));
+    }
+
+    let title = match tasks.len() - 1 {
+        0 => format!("{} has failed", job.name),
+        more => format!("{} and {more} more tasks have failed", job.name),
+    };
+    job.saying(title, &cause, format!("see `rc-node show {}`", task.task_id))
+}
+
+fn is_stuck(task: &TaskReport) -> bool {
+    let lasts =
+        |kind: &ReasonKind| matches!(kind, ReasonKind::SoftwareUnavailable { .. } | ReasonKind::Stranded { .. });
+    task.status == Status::Pending
+        && (task.reason == Some(Reason::NoEligibleDevice) || task.cause.as_ref().is_some_and(|it| lasts(it.kind())))
+}
+
+fn stuck(tasks: &[&TaskReport], names: &KnownDevices) -> TroubleView {
+    let task = TaskView::new(tasks[0], names);
+    let mut stuck = about(TroubleKind::TaskStuck, TroubleSeverity::Warning, &task, tasks.len());
+    (stuck.key, stuck.at) = (Some(format!("waits {}", task.task_id)), task.submitted_at.clone());
+
+    let what = if tasks.len() > 1 { format!("{} tasks", tasks.len()) } else { stuck.name.clone() };
+    let cause = optional_words(task.cause.as_ref(), task.detail.as_ref()).unwrap_or_default();
+    stuck.saying(format!("no device can run {what}"), cause, format!("see `rc-node explain {}`", task.task_id))
+}
+
+fn failing_checkpoints(task: &TaskReport, problem: &str, names: &KnownDevices) -> TroubleView {
+    let about = about(TroubleKind::CheckpointFailed, TroubleSeverity::Warning, &TaskView::new(task, names), 1);
+    let title = format!("the checkpoints of {} fail", about.name);
+    about.saying(title, problem, "until that is mended, the task loses its progress if its device stops")
+}

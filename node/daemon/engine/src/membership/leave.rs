@@ -1,0 +1,77 @@
+//! Ends memberships: this device leaves the cluster, or a device that is gone for good is removed.
+//!
+//! To leave, this device accepts no more work, waits for what it runs, and hands its records over to the others. The
+//! files of its membership are removed after the node has stopped (`identity::leave`).
+
+use crate::driver::blob_replicas::{departed, replica_hosts};
+use crate::driver::handle::NodeHandle;
+use crate::driver::task_blobs::unnamed_inputs;
+use futures_util::stream::{self, StreamExt};
+use rc_node_model::reports::{DriverError, LeaveProgress};
+use rc_node_store::blobs::BlobHandover;
+use rc_scheduler::DeviceId;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time for copying large data within one request; the next request continues.
+const BLOBS_TIME_MAX: Duration = Duration::from_secs(20);
+/// Blobs that are handed over at once, so that short ones do not each cost several round trips.
+const HANDOVERS_AHEAD: usize = 8;
+
+impl NodeHandle {
+    /// Removes a device that is gone for good from the members. If it returns, it works for the cluster as long as it
+    /// is online, but stores nothing for others.
+    pub async fn forget(&self, device: DeviceId) -> Result<(), DriverError> {
+        self.query(move |driver| driver.remove_member(device)).await
+    }
+
+    /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing
+    /// is. Nothing happens if no other device is online to take over, unless `force` is set.
+    pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
+        let mut leaving = self.query(move |driver| driver.leave(force)).await?;
+        if leaving.has_begun && leaving.running == 0 && leaving.tasks_only_here == 0 && !force {
+            leaving.blobs_only_here = self.hand_over_blobs().await?;
+        }
+        if leaving.has_begun && (force || leaving.is_ready()) {
+            match self.registrar().leave().await {
+                // From now on, nobody waits for this device.
+                Ok(()) => self.forget(leaving.id).await?,
+                Err(error) if force => tracing::warn!(%error, "the other devices were not told"),
+                Err(error) => leaving.refused = Some(error.to_string()),
+            }
+        }
+        Ok(leaving)
+    }
+
+    /// Gives the blobs that tasks need from this disk to as many other devices as keep them in a healthy cluster.
+    /// Returns the number of those that no other device keeps yet.
+    async fn hand_over_blobs(&self) -> Result<usize, DriverError> {
+        let look = self.query(|driver| {
+            let view = driver.core.view();
+            (replica_hosts(view, None), unnamed_inputs(view), departed(view))
+        });
+        let (hosts, unnamed, gone) = look.await?;
+        let handovers = self.blobs().handovers(&hosts, unnamed).await;
+        let deadline = Instant::now() + BLOBS_TIME_MAX;
+        let hand_over = |handover: BlobHandover| async move {
+            let mut is_only_here = handover.is_only_here;
+            if Instant::now() < deadline {
+                let (blobs, blob) = (self.blobs(), [handover.blob]);
+                let copying = blobs.copying(&blob);
+                let holders = blobs.replicate_among(&blob, handover.copies, handover.candidates, copying.time).await;
+                is_only_here &= self.share_records(&handover.tasks, &holders).await.is_empty();
+            }
+            usize::from(is_only_here)
+        };
+        let left = stream::iter(handovers).map(hand_over).buffer_unordered(HANDOVERS_AHEAD);
+        let mut left: usize = left.collect::<Vec<_>>().await.into_iter().sum();
+        // These are on one disk, and go to the device whose user will ask for them, unless that is gone for good.
+        for (blob, reader) in self.blobs().unfetched_results().into_iter().filter(|(_, reader)| !gone.contains(reader))
+        {
+            let within = deadline.saturating_duration_since(Instant::now());
+            left +=
+                usize::from(within.is_zero() || self.blobs().replicate_to(&[blob], &[reader], within).await.is_empty());
+        }
+        Ok(left)
+    }
+}

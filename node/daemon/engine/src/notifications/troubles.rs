@@ -1,0 +1,150 @@
+//! Raises and ends the troubles of jobs, devices and this device's store. The notifier delivers them.
+
+use crate::batches::batch_status;
+use crate::driver::NodeHandle;
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use rc_node_base::clock;
+use rc_node_model::api::{BatchHead, BatchView, is_bad_end};
+use rc_node_model::catalog::ScheduleKind;
+use rc_node_model::log_event::LogEvent;
+use rc_node_model::map_job::summary;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::reports::{DriverError, TaskReport};
+use rc_node_notify::{OfflineWatch, OutputTail, StoreWatch, TaskEnd, TaskJob, TroubleReport, failure_report};
+use rc_scheduler::{MonoTime, Status};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Time for finding the output of a task, and for the name of its job. A message goes out without them.
+const DETAIL_TIME_MAX: Duration = Duration::from_secs(10);
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// The node's driver, unless it is an imitation.
+    #[doc(hidden)]
+    pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
+        self.node()
+            .driver_handle()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node sends no notifications"))
+    }
+}
+
+impl ClusterOperations<NodeHandle> {
+    /// Looks at the devices and the store whenever the node is awake, while there is a target.
+    pub(crate) async fn watch_devices(self) {
+        let (node, notifier) = (self.node(), self.node().notifier());
+        let (mut devices, mut store, mut incarnation) = (OfflineWatch::default(), StoreWatch::default(), None);
+        loop {
+            notifier.next_look().await;
+            let Ok((current, me, others)) = node.watched_devices().await else { return };
+            if incarnation.replace(current) != Some(current) {
+                devices = OfflineWatch::default();
+            }
+            let now = Duration::from_millis(clock::now().mono.since(MonoTime(0)).as_ms());
+            devices.look(notifier, now, &me, &others);
+            if store.is_due(now, node.blobs().stats().usage.used) {
+                let is_disk_working = node.status().await.map_or(true, |status| status.storage_healthy);
+                StoreWatch::look(notifier, &me, &node.stores().summary(), is_disk_working);
+            }
+        }
+    }
+
+    /// Looks at the tasks whose ends may begin or end a trouble.
+    pub(crate) async fn watch_jobs(self) {
+        let (node, notifier) = (self.node(), self.node().notifier());
+        loop {
+            let end = notifier.next_end().await;
+            let found = match end.task.parse() {
+                Ok(task) => node.task(task).await,
+                Err(_) => Err(DriverError::NotFound),
+            };
+            let is_done = match found {
+                Ok(task) => self.judge(&end, &task).await,
+                Err(DriverError::Stopping) => return,
+                Err(DriverError::Busy) => notifier.postpone(&end),
+                Err(_) => true,
+            };
+            if is_done && notifier.save(node).await.is_ok() {
+                node.delete_task_end(end.name).await;
+            }
+        }
+    }
+
+    /// Acts on the present state of a task. Returns false if its end must stay on disk.
+    async fn judge(&self, end: &TaskEnd, task: &TaskReport) -> bool {
+        let notifier = self.node().notifier();
+        let Some(job) = task.spec.as_ref().map(|spec| TaskJob::of(task.id, spec)) else { return true };
+        // An attempt that was lost has no time.
+        let at_ms = task.attempt().and_then(|attempt| attempt.finished_wall_ms.or(attempt.started_wall_ms));
+        let at_ms = at_ms.filter(|at_ms| *at_ms > 0).unwrap_or_else(|| end.time_or(task.submitted_wall_ms));
+        if is_bad_end(task.status) && end.key.is_none() {
+            let (name, id) = (self.node().name().to_string(), notifier.device().to_string());
+            let report = self.describe(task, &job).await.field("decided_by", name).field("decided_by_id", id);
+            notifier.alert(end, report, at_ms);
+            return false;
+        } else if is_bad_end(task.status) {
+            let is_reported = job.is_reported(at_ms.saturating_sub(task.submitted_wall_ms));
+            if is_reported && notifier.is_new_failure(end, &job, at_ms) {
+                notifier.job_failed(end, &job, at_ms, self.describe(task, &job).await);
+            }
+        } else if task.status == Status::Completed && notifier.is_recovery(&job, at_ms) {
+            if let Some(batch) = job.batch {
+                match batch_status(self, batch).await {
+                    Ok(view) if view.failed + view.cancelled > 0 => return true,
+                    Ok(view) if view.is_over() => {}
+                    Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoBatch) => return true,
+                    _ => return notifier.postpone(end),
+                }
+            }
+            notifier.end_job(&job.key, "has succeeded");
+        }
+        true
+    }
+
+    async fn describe(&self, task: &TaskReport, job: &TaskJob) -> TroubleReport {
+        let (group, output) = (timeout(DETAIL_TIME_MAX, self.job_name(job)), timeout(DETAIL_TIME_MAX, self.tail(task)));
+        let (group, output, map) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.map_state(job)));
+        let report = failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await);
+        match map {
+            Ok(Some((command, progress))) => report.field("command", command).field("progress", progress),
+            _ => report,
+        }
+    }
+
+    /// The command line of a `map`, and how far it is, once it has said that.
+    async fn map_state(&self, job: &TaskJob) -> Option<(String, Option<String>)> {
+        let view = batch_status(self, job.map_job?).await.ok()?;
+        let state = self.show_map_job(&view.batch_id).await.ok()?;
+        // The report with this failure may still be to come.
+        let view = BatchView { failed: view.failed.max(1), ..view };
+        Some((view.description.clone()?, (state.progress.number > 0).then(|| summary(&view, &state.devices))))
+    }
+
+    /// The name of a schedule, a batch or a flow.
+    async fn job_name(&self, job: &TaskJob) -> Option<String> {
+        if let Some(id) = &job.schedule {
+            let schedules = self.catalog().list::<ScheduleKind>().await.unwrap_or_default();
+            if let Some(schedule) = schedules.into_values().find(|schedule| schedule.metadata.id == *id) {
+                return Some(schedule.name);
+            }
+        }
+        let (found, _) = self.node().batch(job.map_job.or(job.batch)?, Vec::new()).await.ok()?;
+        let head = BatchHead::of(&self.node().task(found.tasks.first()?.1).await.ok()?.spec?);
+        // The commands that a `map` has detached have no other name.
+        head.name.or(head.description.filter(|_| job.map_job.is_some() && job.batch.is_some()))
+    }
+
+    /// The end of the output of the last attempt.
+    pub(crate) async fn tail(&self, task: &TaskReport) -> OutputTail {
+        let mut tail = OutputTail::default();
+        let Ok(mut events) = self.node().logs(task.id, false).await else { return tail };
+        while let Some(event) = events.recv().await {
+            match event {
+                LogEvent::Attempt { .. } => tail = OutputTail::default(),
+                LogEvent::Output { bytes, .. } => tail.push(&bytes),
+                _ => {}
+            }
+        }
+        tail
+    }
+}

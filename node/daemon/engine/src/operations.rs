@@ -1,0 +1,86 @@
+//! The application on top of the driver: submits tasks, batches and flows, runs schedules, manages the members,
+//! and finds things by their names. Reaches the node only through [`NodeApi`], and knows nothing about HTTP.
+
+pub(crate) mod accept;
+pub(crate) mod concurrently;
+pub(crate) mod convert;
+pub(crate) mod earlier_releases;
+pub(crate) mod guest_caches;
+mod hardware;
+mod inline_room;
+pub(crate) mod known_devices;
+pub(crate) mod listed_devices;
+pub(crate) mod registered;
+mod resolve;
+pub(crate) mod submit;
+pub(crate) mod task_list;
+
+pub use submit::SubmitOptions;
+
+use crate::driver::NodeHandle;
+use crate::node::api::NodeApi;
+use crate::schedules::driver::ScheduleSignals;
+use known_devices::DeviceCache;
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
+use registered::ModuleLookup;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// The operations that the command line and the HTTP API offer, for any node; cheap to clone.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ClusterOperations<N>(Arc<OperationsState<N>>);
+
+struct OperationsState<N> {
+    node: N,
+    devices: DeviceCache,
+    modules: ModuleLookup,
+    schedule_signals: Arc<ScheduleSignals>,
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Creates the operations for `node`.
+    #[must_use]
+    pub fn new(node: N) -> Self {
+        let schedule_signals = node.driver_handle().map(NodeHandle::schedule_signals).cloned().unwrap_or_default();
+        let (devices, modules) = Default::default();
+        Self(Arc::new(OperationsState { node, devices, modules, schedule_signals }))
+    }
+
+    /// The node on which the operations act.
+    #[doc(hidden)]
+    pub fn node(&self) -> &N {
+        &self.0.node
+    }
+
+    pub(crate) fn schedule_signals(&self) -> &ScheduleSignals {
+        &self.0.schedule_signals
+    }
+
+    /// Longest payload that the node accepts, in bytes.
+    #[doc(hidden)]
+    pub fn payload_bytes_max(&self) -> u64 {
+        let default = || StoreLimits::default().payload_bytes_max;
+        self.0.node.blobs().map_or_else(default, BlobRepository::payload_bytes_max)
+    }
+}
+
+/// Starts running schedules, services with their ports, large batches, notifications and the work on software,
+/// until the result is dropped. The runners do not keep the node alive.
+pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
+    let (cluster, mut runners) = (ClusterOperations::new(handle.detached()), JoinSet::new());
+    runners.spawn(cluster.clone().run_schedules());
+    runners.spawn(cluster.clone().watch_jobs());
+    runners.spawn(cluster.clone().watch_devices());
+    runners.spawn(handle.notifier().clone().deliver(handle.detached()));
+    runners.spawn(crate::services::keep_services(cluster.clone()));
+    runners.spawn(crate::services::publish_replicas(handle.detached()));
+    for rule in ports {
+        runners.spawn(crate::services::keep_port(handle.detached(), rule));
+    }
+    runners.spawn(cluster.clone().watch_map_processes());
+    runners.spawn(cluster.run_large_batches());
+    runners.spawn(crate::secrets::run(handle.detached()));
+    runners.spawn(crate::software::run(handle.detached()));
+    runners
+}

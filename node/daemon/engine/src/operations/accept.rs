@@ -1,0 +1,87 @@
+//! Gives tasks to the node, and tells where they are stored and placed.
+
+use super::ClusterOperations;
+use super::known_devices::KnownDevices;
+use crate::membership::MembershipRegistrar;
+use crate::node::api::NodeApi;
+use rc_node_model::api::{AcceptedView, DeviceNames, PlacementView};
+use rc_node_model::member_role::MembershipRole;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::states::DeviceState;
+use rc_node_model::trace::{self, TaskTrace, TraceContext};
+use rc_scheduler::{NewTask, Status, TaskId};
+
+/// Up to this many tasks, the answer includes their placement.
+const PLACED_MAX: usize = 16;
+
+/// Submits tasks and returns their state.
+pub(crate) async fn accept<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    mut tasks: Vec<NewTask>,
+    disks: Option<usize>,
+    context: Option<TraceContext>,
+) -> Result<Vec<AcceptedView>, ApiProblem> {
+    cluster.node().trace(&mut tasks, context);
+    let traces: Vec<_> = tasks.iter().map(|task| trace::named(&task.spec.extra)).collect();
+    let accepted = cluster.node().submit(tasks, disks).await?;
+    let names = cluster.names().await;
+    let ack_devices: Vec<_> = accepted.disks.iter().map(|id| names.name(*id)).collect();
+    let devices_up = devices_up(cluster, accepted.least).await;
+    let mut views = Vec::with_capacity(accepted.tasks.len());
+    for (task, trace) in accepted.tasks.iter().zip(traces) {
+        let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
+        let mut view = AcceptedView {
+            task_id: task.to_string(),
+            status: Status::Pending.word().to_owned(),
+            acks: accepted.least,
+            ack_devices: ack_devices.clone(),
+            devices_up,
+            placement: None,
+            trace_id: trace.id.to_string(),
+            traceresponse: trace.response(*task).to_string(),
+            reason: None,
+            detail: None,
+            cause: None,
+        };
+        if accepted.tasks.len() <= PLACED_MAX {
+            place(cluster, *task, &mut view, &names).await;
+        }
+        views.push(view);
+    }
+    Ok(views)
+}
+
+/// The number of online devices that store tasks, if only one disk has stored this one: it tells the user whether
+/// others could.
+pub(crate) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks: usize) -> Option<usize> {
+    if disks > 1 {
+        return None;
+    }
+    let up = cluster.node().status().await.ok()?.peers_up;
+    let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+    let stores = |role: &Option<MembershipRole>| matches!(role, Some(MembershipRole::Member | MembershipRole::Worker));
+    if roles.values().all(|(role, _)| stores(role)) {
+        return Some(up);
+    }
+    let peers = cluster.node().peers().await.ok()?;
+    let online = peers.iter().filter(|peer| DeviceState::answers(peer.state));
+    Some(online.filter(|peer| roles.get(&peer.id).is_some_and(|(role, _)| stores(role))).count())
+}
+
+async fn place<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    task: TaskId,
+    view: &mut AcceptedView,
+    names: &KnownDevices,
+) {
+    // Without an answer, the placement is just left out.
+    let Ok(report) = cluster.node().task(task).await else {
+        return;
+    };
+    view.status = report.status.word().to_owned();
+    view.reason = report.reason.map(|reason| reason.word().to_owned());
+    view.detail = report.detail;
+    view.cause = report.cause;
+    view.placement =
+        report.device.map(|device| PlacementView { device: names.name(device), device_id: device.to_string() });
+}

@@ -1,0 +1,11 @@
+//! Asks the node about many tasks, some at a time.
+
+use futures_util::{StreamExt, stream};
+
+/// Number of concurrent requests about single tasks.
+const AT_ONCE: usize = 64;
+
+/// Runs a function for each item, a limited number at a time; the results keep their order.
+pub(crate) async fn each<T, F: Future>(items: impl Iterator<Item = T>, what: impl Fn(T) -> F) -> Vec<F::Output> {
+    stream::iter(items.map(what)).buffered(AT_ONCE).collect().await
+}

@@ -1,0 +1,31 @@
+//! Keeps a guest from the caches of members. A device tells the two apart by the device that accepted a task, but a member
+//! accepts the tasks of a guest's schedule or large batch.
+
+use super::ClusterOperations;
+use crate::node::api::NodeApi;
+use crate::software::peers::trust;
+use rc_node_model::api::InvalidRequest;
+use rc_node_model::capabilities::CACHE_CAPABILITY;
+use rc_node_model::problem::ApiProblem;
+use rc_scheduler::{NewTask, TaskId};
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Whether a guest has stored the work in this task; without one, whether this device is a guest.
+    pub(crate) async fn is_of_guest(&self, stored_as: Option<TaskId>) -> Result<bool, ApiProblem> {
+        let certified = self.node().driver_handle().filter(|node| !node.registrar().roles().is_empty());
+        let Some(node) = certified else { return Ok(false) };
+        let author = match stored_as {
+            Some(task) => node.task(task).await?.acceptor,
+            None => Some(node.software().me()),
+        };
+        Ok(!author.is_some_and(trust(node)))
+    }
+}
+
+/// Checks the stored work of a guest.
+pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
+    if tasks.iter().any(|task| task.spec.required_permissions.contains(CACHE_CAPABILITY)) {
+        return Err(InvalidRequest::new("payload.cache", "cannot be set in a guest's schedule or large batch"));
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Lists the tasks that a query asks for. The members know only statuses, so the rest is compared here.
+
+use super::ClusterOperations;
+use crate::node::api::NodeApi;
+use rc_node_base::suggest::did_you_mean;
+use rc_node_model::api::{DeviceNames, InvalidRequest, TaskView, parse_priority, status_filter};
+use rc_node_model::catalog::only_stores;
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::TaskReport;
+use rc_node_model::routes::TaskListQuery;
+use rc_node_model::trace::{TaskTrace, TraceContext, TraceId};
+use rc_scheduler::{DeviceId, Priority, Status};
+
+const LIST_DEFAULT: u32 = 100;
+const LIST_MAX: u32 = 1_000;
+
+/// The newest tasks that match a query.
+pub struct TaskListing {
+    /// The tasks, newest first.
+    pub tasks: Vec<TaskView>,
+    /// More tasks match than the limit allows.
+    pub has_more: bool,
+    /// The number of the newest tasks that were compared, if older ones may match as well.
+    pub searched: Option<u32>,
+    /// The members that did not answer, with their names.
+    pub silent: Vec<(DeviceId, String)>,
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Lists tasks. Leaves out those that only store something, unless the query asks for their type with `open_of`.
+    #[doc(hidden)]
+    pub async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, ApiProblem> {
+        let limit = query.limit.unwrap_or(LIST_DEFAULT);
+        if !(1..=LIST_MAX).contains(&limit) {
+            return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
+        }
+        let open_of = query.open_of.take();
+        let wanted = TaskListFilter::new(self, query).await?;
+        // One more tells whether there are more.
+        let enough = if wanted.is_fine() { LIST_MAX } else { LIST_MAX.min(limit + 1) };
+        // The facts alone do not tell open statuses apart, so all open tasks are fetched and filtered here.
+        let (asked, which) = match wanted.status {
+            Some(status) if status.is_terminal() => (enough, vec![status]),
+            Some(_) => (LIST_MAX, open_statuses()),
+            None => (enough, Vec::new()),
+        };
+        let with_stored = open_of.is_some();
+        let (mut reports, silent) = match open_of {
+            Some(task_type) => self.node().open_of(task_type).await?,
+            None => list_of(self, asked, which).await?,
+        };
+        let is_cut = reports.len() >= LIST_MAX as usize;
+        reports.retain(|report| wanted.wants(report) && (with_stored || !only_stores(report)));
+        let names = self.names().await;
+        let shown = &reports[..reports.len().min(limit as usize)];
+        let mut views: Vec<_> = shown.iter().map(|report| TaskView::new(report, &names)).collect();
+        if let Some(node) = self.node().driver_handle() {
+            views
+                .iter_mut()
+                .zip(node.checkpoints(shown, &names).await)
+                .for_each(|(view, found)| view.checkpoint = found);
+        }
+        Ok(TaskListing {
+            tasks: views,
+            has_more: reports.len() > limit as usize,
+            searched: (is_cut && reports.len() < limit as usize).then_some(LIST_MAX),
+            silent: silent.into_iter().map(|device| (device, names.name(device))).collect(),
+        })
+    }
+}
+
+/// The newest tasks; more than `asked`, if some of them only store something.
+async fn list_of<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    asked: u32,
+    which: Vec<Status>,
+) -> Result<(Vec<TaskReport>, Vec<DeviceId>), ApiProblem> {
+    let listed = cluster.node().list(asked, which.clone()).await?;
+    if listed.0.len() >= asked as usize && listed.0.iter().any(only_stores) {
+        return Ok(cluster.node().list(LIST_MAX, which).await?);
+    }
+    Ok(listed)
+}
+
+/// The statuses of tasks that have not ended.
+pub(crate) fn open_statuses() -> Vec<Status> {
+    Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect()
+}
+
+/// The requested tasks. `None` allows any.
+struct TaskListFilter {
+    status: Option<Status>,
+    task_type: Option<String>,
+    /// The device that runs the task, or ran it last.
+    device: Option<DeviceId>,
+    priority: Option<Priority>,
+    trace: Option<TraceId>,
+}
+
+impl TaskListFilter {
+    /// Checks the query's words.
+    async fn new<N: NodeApi>(cluster: &ClusterOperations<N>, query: TaskListQuery) -> Result<Self, ApiProblem> {
+        let status = |word: String| {
+            status_filter(&word).ok_or_else(|| {
+                let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();
+                InvalidRequest::new("status", format!("{word:?} is unknown; {}", did_you_mean(&word, &words)))
+            })
+        };
+        let device = match &query.device {
+            Some(text) => {
+                Some(cluster.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
+            }
+            None => None,
+        };
+        Ok(Self {
+            status: query.status.map(status).transpose()?,
+            task_type: query.task_type,
+            device,
+            priority: query.priority.as_deref().map(|word| parse_priority("priority", word)).transpose()?,
+            trace: query.trace.as_deref().map(trace).transpose()?,
+        })
+    }
+
+    /// Whether tasks must be compared in more than their status.
+    const fn is_fine(&self) -> bool {
+        self.task_type.is_some() || self.device.is_some() || self.priority.is_some() || self.trace.is_some()
+    }
+
+    fn wants(&self, report: &TaskReport) -> bool {
+        let spec = report.spec.as_ref();
+        self.status.is_none_or(|status| report.status == status)
+            && self.task_type.as_ref().is_none_or(|wanted| spec.is_some_and(|spec| spec.task_type == *wanted))
+            && self.device.is_none_or(|device| report.device == Some(device))
+            && self.priority.is_none_or(|priority| spec.is_some_and(|spec| spec.priority == priority))
+            && self.trace.is_none_or(|trace| TaskTrace::of(report.id, spec).id == trace)
+    }
+}
+
+/// A trace's id, or a whole trace context, as `RC_TRACEPARENT` has it.
+fn trace(text: &str) -> Result<TraceId, InvalidRequest> {
+    let context = text.parse::<TraceContext>().map(|context| context.trace);
+    context.or_else(|_| text.to_ascii_lowercase().parse()).map_err(|_| {
+        InvalidRequest::new("trace", format!("{text:?} is not a trace; give the 32 digits of a task's `trace_id`"))
+    })
+}

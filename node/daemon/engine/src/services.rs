@@ -1,0 +1,184 @@
+//! Stores, lists, scales, restarts and removes services, and opens ports that lead to them.
+
+pub(crate) mod driver;
+mod keeper;
+mod ports;
+mod replica_failures;
+mod template;
+mod view;
+
+pub(crate) use keeper::{keep_services, publish_replicas};
+pub(crate) use ports::keep_port;
+
+use crate::catalog::take_entry;
+use crate::driver::NodeHandle;
+use crate::node::api::NodeApi;
+use crate::operations::ClusterOperations;
+use rc_node_base::clock;
+use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
+use rc_node_model::catalog::{CatalogEntry, NewEntry};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::serve::{ReplicaTemplate, ServiceKind, ServiceSpec, checked_name};
+use rc_scheduler::PAYLOAD_BYTES_MAX;
+use rc_scheduler::catalog::{EntryEdit, EntryStamps};
+
+/// Most services of a cluster: a device lists its replicas in its record.
+const SERVICES_MAX: usize = 64;
+
+type ServiceEntry = CatalogEntry<ServiceKind>;
+
+impl<N: NodeApi> ClusterOperations<N> {
+    fn serving_node(&self) -> Result<&NodeHandle, ApiProblem> {
+        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
+    }
+
+    async fn service_named(&self, name: &str) -> Result<ServiceEntry, ApiProblem> {
+        take_entry(self.catalog().list().await?, name, ApiProblem::service_not_found)
+    }
+
+    async fn edit_service(&self, name: &str, edit: EntryEdit) -> Result<(ServiceEntry, EntryStamps), ApiProblem> {
+        clock::confirmed().await;
+        let (all, stamps) = self.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
+        Ok((take_entry(all, name, ApiProblem::service_not_found)?, stamps))
+    }
+
+    /// Stores a service, or replaces the one of its name. Replicas that would be the same keep running.
+    #[doc(hidden)]
+    pub async fn add_service(&self, request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
+        let invalid = |why| InvalidRequest::new("name", format!("{:?} is not a valid name: it {why}", request.name));
+        let name = checked_name(&request.name).map_err(invalid)?;
+        let (options, replicas) = (template::options(&request)?, request.replicas.map(checked_count).transpose()?);
+        let (template, what) = template::of(self, &name, &request.task, &options).await?;
+        let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
+        clock::confirmed().await;
+        let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit, clock::now().wall_ms).await?;
+        let before = all.remove(&name);
+        if all.len() >= SERVICES_MAX {
+            return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
+        }
+        let replicas = replicas.or(before.as_ref().map(|before| before.metadata.replicas)).unwrap_or(1);
+        if let Some(before) = &before
+            && self.catalog().payload(before).await.is_ok_and(|stored| stored == template)
+        {
+            let is_same = before.metadata.replicas == replicas;
+            return if is_same { self.show_service(&name).await } else { self.scale_service(&name, replicas).await };
+        }
+
+        let (version, revision) = (next_version(before.as_ref()).max(stamps.defined), stamps.revision);
+        let watched = template::is_watched(&request.task).then_some(revision);
+        let spec = ServiceSpec { version, revision, replicas, what, options, watched };
+        self.store_service(&name, (spec, stamps), &template, before).await
+    }
+
+    /// Changes the number of replicas.
+    #[doc(hidden)]
+    pub async fn scale_service(&self, name: &str, replicas: u32) -> Result<ServiceView, ApiProblem> {
+        let replicas = checked_count(replicas)?;
+        self.change_service(name, EntryEdit::Set, Some(replicas)).await
+    }
+
+    /// Begins a new revision with the same command.
+    #[doc(hidden)]
+    pub async fn restart_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
+        self.change_service(name, EntryEdit::Restart, None).await
+    }
+
+    /// Stores a service again with the command that it has.
+    async fn change_service(
+        &self,
+        name: &str,
+        edit: EntryEdit,
+        replicas: Option<u32>,
+    ) -> Result<ServiceView, ApiProblem> {
+        let (before, stamps) = self.edit_service(name, edit).await?;
+        let (name, template) = (before.name.clone(), self.catalog().payload(&before).await?);
+        let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(before.metadata.replicas));
+        let spec = ServiceSpec { version, revision: stamps.revision, replicas, ..before.metadata.clone() };
+        self.store_service(&name, (spec, stamps), &template, Some(before)).await
+    }
+
+    /// Only the oldest revision and those that serve stay beside it: one of them counts again if this one fails.
+    async fn store_service(
+        &self,
+        name: &str,
+        (spec, stamps): (ServiceSpec, EntryStamps),
+        template: &ReplicaTemplate,
+        before: Option<ServiceEntry>,
+    ) -> Result<ServiceView, ApiProblem> {
+        let bytes = serde_json::to_vec(template).map_or(0, |json| json.len());
+        if bytes > PAYLOAD_BYTES_MAX {
+            let why = format!("is {bytes} bytes long; the limit is {PAYLOAD_BYTES_MAX}");
+            return Err(InvalidRequest::too_large("task", why).into());
+        }
+        let blobs: Vec<_> = template.spec().iter().flat_map(|it| &it.blobs).map(|blob| blob.hash.to_string()).collect();
+        let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
+        let stored = self.catalog().add(&entry, Some(stamps)).await?;
+        let older: Vec<_> = before.iter().flat_map(ServiceEntry::versions).collect();
+        let mut fallbacks = view::ready_revisions(name, &self.serving_node()?.seen_replicas().await?);
+        fallbacks.extend(older.first().map(|it| it.metadata.revision));
+        fallbacks.remove(&spec.revision);
+        let outdated = older.iter().filter(|it| !fallbacks.contains(&it.metadata.revision)).map(|it| it.stored_as);
+        self.catalog().remove_versions(outdated.collect()).await?;
+        let mut view = view::of(self, name, spec, &self.serving_node()?.seen_replicas().await?).await;
+        view.ack_devices = stored.ack_devices;
+        Ok(view)
+    }
+
+    /// The cluster's services by name.
+    #[doc(hidden)]
+    pub async fn list_services(&self) -> Result<Vec<ServiceView>, ApiProblem> {
+        let (all, mut views) = (self.catalog().list::<ServiceKind>().await?, Vec::new());
+        let replicas = self.serving_node()?.seen_replicas().await?;
+        for (name, service) in all {
+            views.push(view::of(self, &name, service.metadata, &replicas).await);
+        }
+        Ok(views)
+    }
+
+    /// A service with its replicas.
+    #[doc(hidden)]
+    pub async fn show_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
+        let ServiceEntry { name, metadata, .. } = self.service_named(name).await?;
+        Ok(view::of(self, &name, metadata, &self.serving_node()?.seen_replicas().await?).await)
+    }
+
+    /// Removes a service, and cancels its replicas.
+    #[doc(hidden)]
+    pub async fn remove_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
+        let ((newest, stamps), node) = (self.edit_service(name, EntryEdit::Remove).await?, self.serving_node()?);
+        self.catalog().remove(&newest, stamps).await?;
+        for (task, _) in node.seen_replicas().await?.into_iter().filter(|(_, it)| it.service == newest.name) {
+            node.cancel(task).await?;
+        }
+        node.notifier().end(&keeper::trouble_key(&newest.name), &format!("{} was removed", newest.name));
+        let mut view = view::of(self, &newest.name, newest.metadata, &node.seen_replicas().await?).await;
+        (view.status, view.detail) = (ServiceStatus::Stopped, None);
+        Ok(view)
+    }
+
+    /// The approvals of the services with secrets.
+    pub(crate) async fn service_approvals(&self) -> Result<Vec<rc_node_model::secrets::TaskApproval>, ApiProblem> {
+        let mut approvals = Vec::new();
+        for entry in self.catalog().versions::<ServiceKind>().await? {
+            let spec = self.catalog().payload(&entry).await.ok().and_then(|template| template.spec());
+            approvals.extend(spec.as_ref().and_then(rc_node_model::secrets::TaskApproval::of));
+        }
+        Ok(approvals)
+    }
+}
+
+fn checked_count(replicas: u32) -> Result<u32, InvalidRequest> {
+    let why = || format!("{replicas} is out of range; it must be 0 to {REPLICAS_MAX}");
+    (replicas <= REPLICAS_MAX).then_some(replicas).ok_or_else(|| InvalidRequest::new("replicas", why()))
+}
+
+/// The version after those of a service. A change that keeps the command takes no later one, so that earlier releases
+/// prefer a new command from the other side of a split.
+fn next_version(before: Option<&ServiceEntry>) -> u64 {
+    before
+        .into_iter()
+        .flat_map(ServiceEntry::versions)
+        .map(|it| it.metadata.version.saturating_add(1))
+        .max()
+        .unwrap_or(0)
+}

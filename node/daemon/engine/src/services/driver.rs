@@ -1,0 +1,280 @@
+//! Finds the entries of the catalog and the replicas whose records are on this device, and reads from the device records
+//! where replicas run. The keeper acts on them.
+
+use super::replica_failures::{LatestRevision, ReplicaFailure, last_failure};
+use crate::driver::handle::NodeHandle;
+use crate::driver::request::DriverRequest;
+use crate::driver::state::Driver;
+use async_trait::async_trait;
+use rc_node_model::catalog::version_of;
+use rc_node_model::reports::DriverError;
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceSpec};
+use rc_node_serve::{ListedReplica, ServiceDirectory};
+use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
+use rc_scheduler::service::{
+    DEFINITION_TYPE, KeeperStep, ReplicaStage, ReplicaState, could_run, is_replica, keeper_turn, lacking_devices,
+    listed_replicas, may_be_well_elsewhere,
+};
+use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId, TaskSpec};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tokio::sync::{Notify, watch};
+
+/// The entries and replicas that were open when they were last looked at.
+pub(crate) struct ServiceIndex {
+    tasks: BTreeMap<TaskId, Option<NamedVersion>>,
+    /// Signals that one of them, or a device, has changed.
+    changes: watch::Sender<()>,
+    /// Notified of a new one, so that a device without services is not woken by `changes`.
+    arrived: Arc<Notify>,
+    latest: BTreeMap<String, LatestRevision>,
+}
+
+/// A version with the name of its entry.
+type NamedVersion = (String, EntryVersion);
+
+/// A task as the index has it: a version, or `None` for a replica.
+fn indexed(view: SchedulerView<'_>, task: TaskId) -> Option<(TaskId, Option<NamedVersion>)> {
+    let spec = view.spec(task)?;
+    if ENTRY_TYPES.contains(&spec.task_type.as_str()) {
+        return Some((task, Some(version_of(task, &spec.task_type, &spec.extra)?)));
+    }
+    is_replica(spec).then_some((task, None))
+}
+
+impl ServiceIndex {
+    /// Looks through the tasks that the last run of the node left.
+    pub(crate) fn new(view: SchedulerView<'_>, changes: watch::Sender<()>) -> Self {
+        let tasks = view.tasks().filter_map(|task| indexed(view, task)).collect();
+        Self { tasks, changes, arrived: Arc::default(), latest: BTreeMap::new() }
+    }
+
+    /// A fact is about to be stored.
+    pub(crate) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+        if matches!(fact, Fact::Submitted(_) | Fact::Reopened(_))
+            && let Some((task, version)) = indexed(view, task)
+        {
+            self.tasks.insert(task, version);
+            self.arrived.notify_one();
+        }
+        self.task_changed(task);
+    }
+
+    pub(crate) fn task_changed(&self, task: TaskId) {
+        if self.tasks.contains_key(&task) {
+            self.device_changed();
+        }
+    }
+
+    /// A device has another record, or has come or gone.
+    pub(crate) fn device_changed(&self) {
+        self.changes.send_replace(());
+    }
+}
+
+/// One service, as its keeper sees it.
+pub(crate) struct KeptService {
+    pub(crate) name: String,
+    /// The number of replicas that should run; `None` without a definition.
+    pub(crate) wanted: Option<usize>,
+    pub(crate) ready: usize,
+    /// All replicas that have a device are ready.
+    pub(crate) is_steady: bool,
+    /// The failures that nobody has seen at a terminal.
+    pub(crate) failures: Vec<ReplicaFailure>,
+    /// This device hears nobody, and cannot tell how the service is.
+    pub(crate) may_be_well_elsewhere: bool,
+}
+
+/// The services on this device.
+pub(crate) struct KeptServices {
+    pub(crate) services: Vec<KeptService>,
+    /// The steps for them, and for the other entries of the catalog.
+    pub(crate) steps: Vec<KeeperStep>,
+    /// This device has neither entries nor replicas.
+    pub(crate) is_empty: bool,
+    /// The number of devices that act before this one; `None` until it has learned what the others did.
+    pub(crate) turn: Option<usize>,
+    /// The blobs of the replicas that this device could run.
+    pub(crate) standby: BTreeSet<BlobRef>,
+    /// The device takes work now.
+    pub(crate) is_working: bool,
+    pub(crate) arrived: Arc<Notify>,
+}
+
+/// A replica, for people.
+pub(crate) struct SeenReplica {
+    pub(crate) service: String,
+    pub(crate) revision: u64,
+    pub(crate) device: Option<DeviceId>,
+    pub(crate) phase: Option<ReplicaPhase>,
+    pub(crate) stage: ReplicaStage,
+    /// The error of its last attempt, until the next one begins.
+    pub(crate) failure: Option<String>,
+    /// The failure from which its program has not recovered.
+    pub(crate) trouble: Option<String>,
+}
+
+/// The records of this device and of all others that are not lost.
+fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+    let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
+    peers.filter_map(|peer| peer.record).chain([view.own()])
+}
+
+impl Driver {
+    /// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
+    fn keep_services(&mut self) -> KeptServices {
+        let (view, index, revoked) = (self.core.view(), &mut self.tasks.services, &self.tasks.revoked);
+        index.tasks.retain(|task, _| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
+
+        let (mut catalog, mut standby) = (LocalCatalog::default(), BTreeSet::new());
+        for (task, version) in index.tasks.iter().filter(|(task, _)| !revoked.bars(view, **task)) {
+            match (version, view.spec(*task)) {
+                (Some((name, version)), _) => catalog.add_version(view, name, *version),
+                (None, spec) => {
+                    standby.extend(
+                        spec.filter(|spec| could_run(spec, view.own())).into_iter().flat_map(TaskSpec::all_blobs),
+                    );
+                    catalog.add_replica(view, *task);
+                }
+            }
+        }
+
+        let spec_of = |task| Some(ServiceSpec::of(view.spec(task)?)?.1);
+        let count_of = |task| Some(spec_of(task)?.replicas as usize);
+        let newest_of = |name| spec_of(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task);
+        index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
+        let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
+            let live = || replicas.iter().filter(|it| !it.is_ending);
+            let latest = index.latest.entry(str::to_owned(name)).or_default();
+            if let Some(newest) = newest_of(name) {
+                latest.update(view, &newest, replicas);
+            }
+
+            let is_unseen = |it: &&ReplicaState<'_>| latest.is_current(it) && !latest.is_attended();
+            let mut failures: Vec<_> = live().filter(is_unseen).filter_map(|it| last_failure(view, it)).collect();
+            failures.extend(latest.withdrawal().filter(|_| !latest.has_failed_in_sight()));
+            KeptService {
+                may_be_well_elsewhere: may_be_well_elsewhere(view, replicas),
+                name: str::to_owned(name),
+                wanted: catalog.history(DEFINITION_TYPE, name).and_then(|history| count_of(history.setting()?.task)),
+                ready: live().filter(|it| it.is_ready).count(),
+                is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none()))
+                    && !failures.iter().any(|it| it.is_current),
+                failures,
+            }
+        };
+        let kept = KeptServices {
+            services: catalog.services().map(kept).collect(),
+            steps: if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() },
+            is_empty: index.tasks.is_empty(),
+            turn: view.is_synced().then(|| keeper_turn(view)),
+            standby,
+            is_working: view.own().capacity.blocked.is_empty(),
+            arrived: Arc::clone(&index.arrived),
+        };
+
+        let mut lacked = BTreeMap::<_, Vec<_>>::new();
+        for (task, device) in lacking_devices(view, index.tasks.keys().copied()) {
+            lacked.entry(device).or_default().push(task);
+        }
+        lacked.into_iter().for_each(|(device, tasks)| self.share(&tasks, device));
+        kept
+    }
+
+    /// The number of replicas here that no other online device could run. They end only with the node.
+    pub(crate) fn immovable_replicas(&self) -> usize {
+        let view = self.core.view();
+        let can_move = |spec| records(view).any(|other| other.device != view.me() && could_run(spec, other));
+        let is_here = |replica: &SeenReplica| replica.device == Some(view.me());
+        let stays = |task| view.spec(task).is_some_and(|spec| !can_move(spec));
+        self.seen_replicas().iter().filter(|(task, replica)| is_here(replica) && stays(**task)).count()
+    }
+
+    /// A guest stores no records of others, and knows only the replicas that devices list.
+    fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
+        let (view, mut seen) = (self.core.view(), BTreeMap::new());
+        for replica in self.tasks.services.tasks.keys().filter_map(|task| ReplicaState::of(view, *task)) {
+            let (service, revision) = (replica.id.service.to_owned(), replica.id.revision);
+            let (device, failure) = (replica.holder.map(|record| record.device), replica.failure.map(str::to_owned));
+            let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
+            let trouble =
+                last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
+            seen.insert(
+                replica.task,
+                SeenReplica { service, revision, device, phase, stage: replica.stage, failure, trouble },
+            );
+        }
+        for record in records(view) {
+            for (id, note) in listed_replicas(&record.capacity) {
+                let Some((Ok(task), note)) = ReplicaNote::decode(note).map(|it| (it.task.parse(), it)) else {
+                    continue;
+                };
+                let (service, revision, device) = (id.service.to_owned(), id.revision, Some(record.device));
+                if !view.keeps(task) {
+                    let (phase, stage, trouble) = (Some(note.phase), note.stage, note.crash_loop.map(str::to_owned));
+                    seen.insert(task, SeenReplica { service, revision, device, phase, stage, failure: None, trouble });
+                } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
+                    replica.phase.get_or_insert(note.phase);
+                }
+            }
+        }
+        seen
+    }
+}
+
+impl NodeHandle {
+    /// See [`Driver::keep_services`].
+    pub(crate) async fn keep_services(&self) -> Result<KeptServices, DriverError> {
+        self.query(Driver::keep_services).await
+    }
+
+    /// The replicas of all services that have not ended.
+    pub(crate) async fn seen_replicas(&self) -> Result<BTreeMap<TaskId, SeenReplica>, DriverError> {
+        self.query(|driver| driver.seen_replicas()).await
+    }
+
+    /// The failure for which the last update of a service was withdrawn.
+    pub(crate) async fn withdrawal(&self, service: &str) -> Option<ReplicaFailure> {
+        let service = service.to_owned();
+        self.query(move |driver| driver.tasks.services.latest.get(&service)?.withdrawal()).await.ok()?
+    }
+
+    /// Completes the task of a replica with all that a submit adds, so that its id is the same on every device.
+    pub(crate) async fn finish_replica(&self, task: &mut NewTask) -> Result<(), DriverError> {
+        crate::driver::submit::stage(self.blobs(), std::slice::from_mut(task)).await?;
+        crate::driver::task_data::note_sizes(self.blobs(), task);
+        Ok(())
+    }
+
+    /// Submits a replica as it is; its definition keeps its blobs.
+    pub(crate) async fn submit_replica(&self, task: NewTask) -> Result<TaskId, DriverError> {
+        let accepted = self.ask(|answer| DriverRequest::Submit { tasks: vec![task], disks: Some(1), answer }).await?;
+        accepted.tasks.first().copied().ok_or(DriverError::NotFound)
+    }
+
+    /// Whether a device may connect to services: one that may not submit tasks may not.
+    pub(crate) async fn may_connect(&self, device: DeviceId) -> bool {
+        self.query(move |driver| driver.core.view().members().may_submit(device)).await.unwrap_or(false)
+    }
+}
+
+#[async_trait]
+impl ServiceDirectory for NodeHandle {
+    async fn replicas(&self, service: &str) -> Option<Vec<ListedReplica>> {
+        let service = service.to_owned();
+        let listed = move |record: &DeviceRecord| {
+            let own = listed_replicas(&record.capacity).filter(|(id, _)| id.service == service);
+            let phases = own.filter_map(|(_, note)| Some(ReplicaNote::decode(note)?.phase));
+            let is_idle = phases.filter(|it| it.takes_connections()).map(|it| it == ReplicaPhase::Idle).min()?;
+            Some(ListedReplica { device: record.device, is_idle })
+        };
+        let all = move |driver: &mut Driver| {
+            let view = driver.core.view();
+            // A guest writes its own record, and must not draw the connections of others.
+            let runners = records(view).filter(|record| view.members().may_run(record.device));
+            view.members().may_submit(view.me()).then(|| runners.filter_map(listed).collect())
+        };
+        self.query(all).await.ok()?
+    }
+}

@@ -1,0 +1,222 @@
+//! Carries out the steps of `rc_scheduler::service` and `rc_scheduler::catalog`, keeps the files of services on the devices
+//! that could run them, and reports services in trouble. Sleeps while nothing changes.
+
+use super::driver::{KeptService, KeptServices};
+use crate::driver::NodeHandle;
+use crate::operations::ClusterOperations;
+use rc_node_base::boxed;
+use rc_node_model::api::DeviceNames;
+use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::DriverError;
+use rc_node_model::serve::{ServiceKind, ServiceSpec};
+use rc_node_notify::TroubleReport;
+use rc_node_store::blobs::BlobRepository;
+use rc_scheduler::catalog::EntryEdit;
+use rc_scheduler::service::{KeeperStep, ReplicaId};
+use rc_scheduler::{BlobRef, Epoch, TaskId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The pause before a step or a fetch is repeated; it doubles.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pause while this device learns what the others did.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
+/// Time for one step, and for finding the output of a replica.
+const STEP_TIME_MAX: Duration = Duration::from_secs(5);
+/// A trouble ends when the replicas have been ready for this long.
+const STEADY_TIME: Duration = Duration::from_secs(60);
+/// A service without a ready replica is reported after this long.
+const DOWN_TIME: Duration = Duration::from_mins(15);
+
+/// The key of a service's trouble.
+pub(super) fn trouble_key(name: &str) -> String {
+    format!("service/{name}")
+}
+
+#[derive(Default)]
+struct ServiceKeeper {
+    /// Since when each step has been wanted.
+    wanted: BTreeMap<KeeperStep, Instant>,
+    /// When a step was last carried out, and the pause before the next time.
+    done: BTreeMap<KeeperStep, (Instant, Duration)>,
+    /// Since when a service has been steady (`true`) or down.
+    states: BTreeMap<String, (bool, Instant)>,
+    /// The failed attempts of each service at the last look. A busy device may first see one after the next has begun.
+    failed: BTreeMap<String, Vec<(TaskId, Epoch)>>,
+    standby: BTreeMap<BlobRef, AbortOnDropHandle<()>>,
+    wake_at: Option<Instant>,
+}
+
+/// Keeps the notes about this device's replicas current in its record.
+pub(crate) async fn publish_replicas(node: NodeHandle) {
+    while let Ok(lacks_room) = node.publish_replicas().await {
+        let changed = node.forwarder().hub().changed();
+        if lacks_room { drop(timeout(PAUSE_MIN, changed).await) } else { changed.await }
+    }
+}
+
+/// Runs until the node stops.
+pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
+    let (node, mut keeper) = (cluster.node(), ServiceKeeper::default());
+    let mut changes = node.forwarder().changes().subscribe();
+    while let Ok(here) = node.keep_services().await {
+        keeper.wake_at = None;
+        keeper.stand_by(node, &here);
+        if here.is_empty {
+            keeper = ServiceKeeper::default();
+            here.arrived.notified().await;
+            continue;
+        }
+        let Some(turn) = here.turn else {
+            keeper.wanted.clear();
+            sleep(SYNC_PAUSE).await;
+            continue;
+        };
+        let judged = || here.services.iter().filter(|service| turn == 0 && !service.may_be_well_elsewhere);
+        keeper.states.retain(|name, _| judged().any(|service| service.name == *name));
+        keeper.failed.retain(|name, _| judged().any(|service| service.name == *name));
+        for service in judged() {
+            keeper.report(&cluster, service).await;
+        }
+        for step in keeper.due_steps(&here, turn) {
+            if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(&cluster, step)).await {
+                tracing::warn!(?step, error = %problem.detail, "cannot update a service or the catalog now");
+            }
+        }
+        match keeper.wake_at {
+            Some(at) => drop(timeout_at(at, changes.changed()).await),
+            None => drop(changes.changed().await),
+        }
+    }
+}
+
+async fn carry_out(cluster: &ClusterOperations<NodeHandle>, step: KeeperStep) -> Result<(), ApiProblem> {
+    let node = cluster.node();
+    match step {
+        KeeperStep::Merge(newest) => merge(cluster, newest).await,
+        KeeperStep::Start(definition, number) => start(node, definition, number).await,
+        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
+    }
+}
+
+async fn merge(cluster: &ClusterOperations<NodeHandle>, newest: TaskId) -> Result<(), ApiProblem> {
+    let spec = cluster.node().task(newest).await?.spec.ok_or(DriverError::NotFound)?;
+    let (name, _) = version_of(newest, &spec.task_type, &spec.extra).ok_or(DriverError::NotFound)?;
+    match spec.task_type.as_str() {
+        ServiceKind::TASK_TYPE => cluster.change_service(&name, EntryEdit::Merge, None).await.map(drop),
+        SCHEDULE_KEPT_AS => cluster.merge_schedule(&name).await,
+        // The other kinds have no setting.
+        _ => Ok(()),
+    }
+}
+
+async fn start(node: &NodeHandle, definition: TaskId, number: u32) -> Result<(), ApiProblem> {
+    let stored = node.task(definition).await?;
+    let (service, spec) = stored.spec.as_ref().and_then(ServiceSpec::of).ok_or(DriverError::NotFound)?;
+    let id = ReplicaId { service: &service, revision: spec.revision, number };
+    let task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
+    let task = node.submit_replica(task).await?;
+    if node.task(task).await?.status.is_terminal() {
+        node.reopen(task).await?;
+    }
+    Ok(())
+}
+
+/// Fetches a blob, and keeps it here until this is dropped.
+async fn hold(blobs: BlobRepository, blob: BlobRef) {
+    let (_pin, mut pause) = (blobs.pin([blob.hash]), PAUSE_MIN);
+    while blobs.ensure_with_members(blob.hash, Some(blob.bytes)).await.is_err() {
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+    std::future::pending().await
+}
+
+impl ServiceKeeper {
+    /// Whether a time has come; if not, the keeper wakes then.
+    fn has_come(&mut self, at: Instant) -> bool {
+        let has_come = at <= Instant::now();
+        if !has_come {
+            self.wake_at = Some(self.wake_at.map_or(at, |other| other.min(at)));
+        }
+        has_come
+    }
+
+    /// The last device can only run a service if it has fetched the files and the software before.
+    fn stand_by(&mut self, node: &NodeHandle, here: &KeptServices) {
+        self.standby.retain(|blob, _| here.standby.contains(blob));
+        for blob in here.standby.iter().filter(|_| here.is_working) {
+            let fetch = || AbortOnDropHandle::new(boxed::spawn(hold(node.blobs().clone(), *blob)));
+            self.standby.entry(*blob).or_insert_with(fetch);
+        }
+        if here.turn == Some(0) && !here.services.is_empty() {
+            node.software().signals().task_arrived();
+        }
+    }
+
+    fn due_steps(&mut self, here: &KeptServices, turn: usize) -> Vec<KeeperStep> {
+        let (now, mut due) = (Instant::now(), Vec::new());
+        let steps = &here.steps;
+        self.wanted.retain(|step, _| steps.contains(step));
+        self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
+        for step in steps.iter().copied() {
+            let turn_at = *self.wanted.entry(step).or_insert(now) + Duration::from_millis(step.wait_ms(turn));
+            let last = self.done.get(&step).copied();
+            if self.has_come(turn_at) && last.is_none_or(|(at, pause)| self.has_come(at + pause)) {
+                let pause = last.map_or(PAUSE_MIN, |(_, pause)| PAUSE_MAX.min(2 * pause));
+                self.done.insert(step, (now, pause));
+                self.has_come(now + pause);
+                due.push(step);
+            }
+        }
+        due
+    }
+
+    async fn report(&mut self, cluster: &ClusterOperations<NodeHandle>, service: &KeptService) {
+        let (notifier, name, key) = (cluster.node().notifier(), &service.name, trouble_key(&service.name));
+        let known = self.failed.insert(name.clone(), service.failures.iter().map(|it| it.attempt).collect());
+        let failure = service
+            .failures
+            .iter()
+            .find(|it| it.is_current || known.as_ref().is_some_and(|known| !known.contains(&it.attempt)));
+        let Some(wanted) = service.wanted.filter(|_| notifier.has_targets()) else { return };
+        let is_open = notifier.phase(&key) % 2 == 1;
+        let trouble = |title: String, cause: &str| {
+            let report = TroubleReport::new("service_failing", &title, cause).field("service", name.as_str());
+            report.job(name).hint(&format!("rc-node serve show {name}"))
+        };
+        if let Some(failure) = failure.filter(|_| !is_open)
+            && let Ok(report) = cluster.node().task(failure.attempt.0).await
+        {
+            let device = cluster.names().await.name(failure.device);
+            let output = timeout(STEP_TIME_MAX, cluster.tail(&report)).await.unwrap_or_default();
+            let trouble = trouble(format!("the service {name} fails on {device}"), &failure.error);
+            notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", report.id.to_string()));
+        }
+        let is_steady = match (wanted > 0 && service.ready == 0, service.is_steady) {
+            (true, _) => false,
+            (false, true) => true,
+            (false, false) => {
+                self.states.remove(name);
+                return;
+            }
+        };
+        let state = self.states.entry(name.clone()).or_insert((is_steady, Instant::now()));
+        if state.0 != is_steady {
+            *state = (is_steady, Instant::now());
+        }
+        let since = state.1;
+        if is_steady && is_open && self.has_come(since + STEADY_TIME) {
+            notifier.end(&key, &format!("the service {name} is well again"));
+        } else if !is_steady && !is_open && self.has_come(since + DOWN_TIME) {
+            notifier.raise(
+                &key,
+                trouble(format!("the service {name} is down"), "no replica has been ready for 15 minutes"),
+            );
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Tells the [provisioner](crate::software) which tasks wait for software, and puts its words into this device's
+//! record.
+
+use super::PLATFORM_NOTE;
+use super::planner::{FittingDevice, SoftwareDemand};
+use crate::driver::handle::NodeHandle;
+use rc_node_model::reports::DriverError;
+use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
+use rc_scheduler::reservation::Reservation;
+use rc_scheduler::service::{is_replica, keeper_turn};
+use rc_scheduler::{
+    Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskSpec, UnmetRequirement,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Most groups of tasks with different software or requirements that one look considers.
+const DEMANDS_MAX: usize = 128;
+
+impl NodeHandle {
+    /// The tasks that wait for software, and the time that it took to find them; `None` if no open task names any,
+    /// but for replicas whose devices all have it.
+    pub(crate) async fn software_demands(&self) -> Result<Option<(Vec<SoftwareDemand>, Duration)>, DriverError> {
+        self.query(|driver| {
+            let (view, begun) = (driver.core.view(), Instant::now());
+            let demands = view.tasks_with_software().next().map(|_| demands(view))?;
+            let is_met = demands.iter().all(|demand| demand.devices.iter().all(|device| device.is_ready));
+            let has_tasks = view.tasks_with_software().any(|task| !view.spec(task).is_some_and(is_replica));
+            (has_tasks || !is_met).then(|| (demands, begun.elapsed()))
+        })
+        .await
+    }
+
+    /// The ids of the locks of open tasks on this device, each with whether one of them was submitted here.
+    pub(crate) async fn software_in_use(&self) -> Result<BTreeMap<String, bool>, DriverError> {
+        self.query(|driver| {
+            let (view, mut in_use) = (driver.core.view(), BTreeMap::<String, bool>::new());
+            for task in view.tasks_with_software() {
+                let Some(id) = view.spec(task).and_then(software_of) else { continue };
+                let submitted = view.record(task).and_then(|record| record.resolve().submitted);
+                *in_use.entry(id.to_owned()).or_default() |= submitted.is_some_and(|fact| fact.by == view.me());
+            }
+            in_use
+        })
+        .await
+    }
+
+    /// Changes the words about software in this device's record.
+    #[cfg(unix)]
+    pub(crate) async fn offer_software(&self, offer: super::SoftwareOffer) -> Result<(), DriverError> {
+        self.query(|driver| {
+            if driver.capacity.offer_software(offer) {
+                driver.update_capacity(driver.capacity.current().clone());
+            }
+        })
+        .await
+    }
+}
+
+/// The latest record of any device, this one included.
+pub(crate) fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_scheduler::DeviceRecord> {
+    (device == view.me()).then(|| view.own()).or_else(|| view.device(device))
+}
+
+fn capacity_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&Capacity> {
+    record_of(view, device).map(|record| &record.capacity)
+}
+
+/// Adds to each row what its device says about the task's software.
+pub(crate) fn with_notes(view: SchedulerView<'_>, mut rows: Vec<ExplanationRow>) -> Vec<ExplanationRow> {
+    for row in rows.iter_mut().filter(|row| !row.unmet.contains(&UnmetRequirement::Unreachable)) {
+        if let Some(unmet) = row.unmet.iter_mut().find(|unmet| unmet.awaited_software().is_some())
+            && let Some(capacity) = capacity_of(view, row.device)
+        {
+            SoftwareNote::attach(unmet, capacity);
+        }
+    }
+    rows
+}
+
+/// The waiting tasks that this device looks after: its own, and those whose acceptor is offline or a guest.
+fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
+    if !view.members().may_serve(view.me()) {
+        return Vec::new();
+    }
+    let others = view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device);
+    let online: BTreeSet<_> = others.chain([view.me()]).collect();
+    let mut groups: Vec<(&TaskSpec, SoftwareDemand)> = Vec::new();
+    for task in view.tasks_with_software() {
+        let (Some(spec), Some(record)) = (view.spec(task), view.record(task)) else { continue };
+        let state = record.resolve();
+        let (Some(id), Some(submitted)) = (software_of(spec), state.submitted) else { continue };
+        let is_own = submitted.by == view.me();
+        let waits = match state.status() {
+            Status::Pending | Status::Queued | Status::Retrying => true,
+            Status::Assigned => state.lease.is_some_and(|lease| !online.contains(&lease.to)),
+            _ => false,
+        };
+        let is_looked_after = online.contains(&submitted.by) && view.members().may_serve(submitted.by);
+        let is_mine = if is_replica(spec) { keeper_turn(view) == 0 } else { waits && (is_own || !is_looked_after) };
+        if !is_mine {
+            continue;
+        }
+        let is_alike = |(other, _): &(&TaskSpec, SoftwareDemand)| {
+            (&other.required_permissions, &other.requirements) == (&spec.required_permissions, &spec.requirements)
+        };
+        let at = groups.iter().position(is_alike).unwrap_or(groups.len());
+        if at == groups.len() && at < DEMANDS_MAX {
+            groups.push((spec, SoftwareDemand { id: id.to_owned(), ..SoftwareDemand::default() }));
+        }
+        let Some((_, demand)) = groups.get_mut(at) else { continue };
+        let may_start = spec.after.is_empty() || record.facts().any(|fact| matches!(fact, Fact::DepDone(_)));
+        demand.tasks += usize::from(may_start);
+        if is_own || online.contains(&submitted.by) {
+            demand.newest = demand.newest.max(submitted.wall_ms.saturating_add(state.round.into()));
+        }
+    }
+    let with_devices = |(spec, mut demand): (&TaskSpec, SoftwareDemand)| {
+        demand.devices = fitting(view, spec, &software_permission(&demand.id));
+        if is_replica(spec) {
+            // Each of them may have to take over, when no other device has the software any more.
+            demand.devices.iter_mut().for_each(|device| device.free_slots = 1);
+            demand.tasks = demand.devices.len();
+        }
+        demand
+    };
+    groups.into_iter().map(with_devices).collect()
+}
+
+/// The devices that could run a task if they had its software, the best first.
+fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<FittingDevice> {
+    let mut without = spec.clone();
+    without.required_permissions.remove(permission);
+    let needs_all = spec.requirements.exclusive || spec.requirements.requires_gpu;
+    let fits = |row: ExplanationRow| {
+        let is_busy = |unmet: &UnmetRequirement| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
+        let has = capacity_of(view, row.device).filter(|has| has.notes.contains_key(PLATFORM_NOTE))?;
+        let slots = if needs_all { 1 } else { Reservation::of(spec).slots_on(has) };
+        row.unmet.iter().all(is_busy).then(|| FittingDevice {
+            id: row.device,
+            free_slots: if row.unmet.is_empty() { slots.saturating_sub(row.active_tasks) as usize } else { 0 },
+            is_ready: has.permissions.contains(permission),
+            note: has.notes.get(permission).and_then(|note| SoftwareNote::decode(note)),
+        })
+    };
+    view.plan(&without).rows.into_iter().filter_map(fits).collect()
+}
