@@ -1,6 +1,8 @@
-//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the services on top of
-//! it (submitting, batches, schedules, the catalog), and its events, metrics and logs. Knows neither HTTP nor the
-//! command line.
+//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the operations on top
+//! of it, and its events, metrics and logs. Knows neither HTTP nor the command line.
+//!
+//! [`node`] starts it. A task takes its way through [`operations`] and [`driver`]. Every other module is one feature:
+//! within it, `driver` is the part that uses the driver's state, and `operations` the part that the API calls.
 
 #![forbid(unsafe_code)]
 

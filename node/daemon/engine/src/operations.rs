@@ -1,5 +1,6 @@
-//! The application on top of the driver: submits tasks, batches and flows, runs schedules, manages the members,
-//! and finds things by their names. Reaches the node only through [`NodeApi`], and knows nothing about HTTP.
+//! The application on top of the driver: checks and submits tasks, lists them, and finds things by their names. Each
+//! feature adds its own methods to [`ClusterOperations`]. Reaches the node only through [`NodeApi`], and knows nothing
+//! about HTTP.
 
 pub(crate) mod accept;
 pub(crate) mod concurrently;

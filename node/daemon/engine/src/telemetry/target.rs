@@ -3,18 +3,28 @@
 
 use std::borrow::Cow;
 
-/// Each crate, with the module of `rc_node` in which its modules appear.
-const CRATES: [(&str, &str); 10] = [
+/// Each crate that logs, with the module of `rc_node` in which its modules appear. The first match counts. A feature has
+/// one name for its crate and its directory in the engine.
+const CRATES: [(&str, &str); 19] = [
+    ("rc_node_engine::membership::invitations", "rc_node::node::invitations"),
+    ("rc_node_engine::membership", "rc_node::node::membership"),
     ("rc_node_base", "rc_node"),
+    ("rc_node_checkpoint", "rc_node::checkpoints"),
     ("rc_node_cli", "rc_node::cli"),
     ("rc_node_config", "rc_node::config"),
     ("rc_node_device", "rc_node"),
     ("rc_node_engine", "rc_node"),
     ("rc_node_model", "rc_node"),
+    ("rc_node_notify", "rc_node::notifications"),
     ("rc_node_runner", "rc_node"),
     ("rc_node_sandbox", "rc_node::sandbox"),
+    ("rc_node_secrets", "rc_node::secrets"),
     ("rc_node_server", "rc_node::api"),
+    ("rc_node_serve", "rc_node::services"),
+    ("rc_node_software", "rc_node::software"),
     ("rc_node_store", "rc_node"),
+    ("rc_node_terminal", "rc_node::terminal"),
+    ("rc_node_workdirs", "rc_node::workdirs"),
 ];
 
 /// The name of a module in logs.
@@ -29,7 +39,10 @@ pub(super) fn in_crates(filter: &str) -> String {
     // `rc_node` alone is a prefix of every crate's name.
     for directive in filter.split(',').map(str::trim).filter(|directive| directive.starts_with("rc_node::")) {
         for (name, module) in CRATES {
-            all.extend(directive.strip_prefix(module).map(|rest| format!(",{name}{rest}")));
+            let Some(rest) = directive.strip_prefix(module) else { continue };
+            // A directive matches by prefix, and this name is a prefix of `rc_node_server`.
+            let end = if name == "rc_node_serve" && !rest.starts_with("::") { "::" } else { "" };
+            all += &format!(",{name}{end}{rest}");
         }
     }
     all
@@ -45,6 +58,8 @@ mod tests {
             ("rc_node_store::storage::store", "rc_node::storage::store"),
             ("rc_node_engine::driver::run", "rc_node::driver::run"),
             ("rc_node_engine::node::boot", "rc_node::node::boot"),
+            ("rc_node_engine::membership::sync", "rc_node::node::membership::sync"),
+            ("rc_node_serve::forward", "rc_node::services::forward"),
             ("rc_node_server", "rc_node::api"),
             ("rc_p2p::link", "rc_p2p::link"),
         ] {
@@ -54,9 +69,9 @@ mod tests {
 
     #[test]
     fn a_filter_finds_a_module_in_its_crate() {
-        let filter = in_crates("info,rc_node::storage=debug,rc_node::api=trace");
+        let filter = in_crates("info,rc_node::storage=debug,rc_node::api=trace,rc_node::services=off");
         assert!(filter.starts_with("info,rc_node::storage=debug,"), "{filter}");
-        for directive in ["rc_node_store::storage=debug", "rc_node_server=trace"] {
+        for directive in ["rc_node_store::storage=debug", "rc_node_server=trace", "rc_node_serve::=off"] {
             assert!(filter.split(',').any(|part| part == directive), "{filter}");
         }
         assert!(filter.parse::<tracing_subscriber::EnvFilter>().is_ok());
