@@ -28,6 +28,7 @@ fn read(path: &Path) -> String {
 fn documents() -> Vec<(PathBuf, String)> {
     let dirs = ["node/docs", "scheduler/protocol"].map(|dir| fs::read_dir(root().join(dir)));
     let docs = dirs.into_iter().flatten().flatten().flatten().map(|entry| entry.path());
+    let docs = docs.filter(|path| path.extension().is_some_and(|ending| ending == "md"));
     let others = ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md"].map(|name| root().join(name));
     let mut all: Vec<_> =
         docs.chain(others).filter(|path| path.exists()).map(|path| (path.clone(), read(&path))).collect();
