@@ -12,7 +12,7 @@ import rc_node
 from rc_node._paths import data_dir, socket_path
 from support import environment, run_script
 
-MANUAL = Path(__file__).parents[2] / "docs/python.md"
+MANUAL = [Path(__file__).parents[2] / "docs" / page for page in ("python.md", "executor.md")]
 
 
 class Embedded(unittest.TestCase):
@@ -67,7 +67,8 @@ class Embedded(unittest.TestCase):
             rc_node.Client().node()
 
     def test_the_programs_of_the_manual(self):
-        programs = re.findall(r"^```python\n(.*?)^```", MANUAL.read_text("utf-8"), re.MULTILINE | re.DOTALL)
+        pages = "".join(page.read_text("utf-8") for page in MANUAL)
+        programs = re.findall(r"^```python\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
         self.assertGreater(len(programs), 3)
         for program in programs:
             with self.subTest(program):
