@@ -22,6 +22,14 @@ fn blocks(heading: &str) -> Vec<Vec<String>> {
     shell.map(|block| block.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()).collect()
 }
 
+/// The commands of the session with which the README opens, apart from the start of the node.
+fn first_session() -> Vec<String> {
+    let text = read("README.md");
+    let block = text.split("```").find_map(|block| block.strip_prefix("console\n")).expect("a session");
+    let typed = block.lines().filter_map(|line| line.strip_prefix("$ "));
+    typed.filter(|line| !starts_a_node(line)).map(str::to_owned).collect()
+}
+
 /// A node in a terminal of its own, closed at the end.
 struct Terminal(Child);
 
@@ -62,13 +70,14 @@ fn starts_a_node(line: &str) -> bool {
 fn the_readme_is_short_and_its_job_is_a_tested_recipe() {
     let (readme, recipe) = (read("README.md"), read("node/docs/recipe-photos.md"));
     assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
-    let job = readme.split("```").find_map(|block| block.strip_prefix("console\n")).expect("a job");
+    let job = readme.split("```").filter_map(|block| block.strip_prefix("console\n")).nth(1).expect("a job");
     assert!(job.contains("--with") && recipe.contains(job), "{job}");
 }
 
 #[test]
 fn a_newcomer_types_what_the_readme_says_and_it_works() {
-    let (start, using) = (blocks("Start a cluster"), blocks("Use it"));
+    let start = blocks("Start a cluster");
+    let using = [first_session(), blocks("Use it").concat()];
     let [first, others] = &start[..] else { panic!("one block for the first device, one for the others: {start:?}") };
     assert!(using.iter().flatten().count() > 3, "{using:?}");
     let Some(lan) = Lan::new(HOSTS, Family::Both) else { return };
