@@ -17,7 +17,7 @@ use super::files::{CommandSpec, InputNaming, InputStager, STDIN};
 use super::input::InputText;
 use super::progress::ProgressReporter;
 use super::replacement::{is_in, left_in, values_in};
-use super::request::RawObject;
+use super::request::{RawObject, apply_flags};
 use rc_node_base::parse_error::json_cause;
 use rc_node_base::shell::values::{ValueSource, edited, protect, uses};
 use rc_node_base::text::{list_of, place_of};
@@ -244,25 +244,41 @@ impl<'a> BatchInput<'a> {
         let wrong = |error: serde_json::Error| {
             refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
-        let mut task = match &self.source {
-            TaskSource::Json(..) => serde_json::from_str(&self.value(index)).map_err(wrong)?,
-            _ => {
-                let (mut payload, spec, _) = self.command(index, files.options.is_keyed)?;
-                files.add(&spec).map_err(|error| self.in_row(index, error.into()))?;
-                spec.fill(files, &mut payload, files.options.is_keyed);
-                let metadata =
-                    if let TaskSource::Table(table) = &self.source { Some(table.row(index).metadata()?) } else { None };
-                RawObject::of(&TaskRequest { metadata, ..TaskRequest::command(&payload) })?
-            }
+
+        let task = if let TaskSource::Json(..) = self.source {
+            let mut task: RawObject = serde_json::from_str(&self.value(index)).map_err(wrong)?;
+            task.apply_flags(&self.flags)?;
+            task
+        } else {
+            self.command_task(index, files)?
         };
-        if let Some(lanes) = self.args.jobs.map(usize::from) {
-            let name = |index: usize| format!("job-{}", index + 1);
-            task.set("name", name(index))?;
-            task.set("after", Vec::from_iter(index.checked_sub(lanes).map(name)))?;
-            task.set("labels", BTreeMap::from([(LANE_LABEL, (index % lanes + 1).to_string())]))?;
-        }
-        task.apply(&self.flags)?;
         serde_json::to_writer(out, &task).map_err(wrong)
+    }
+
+    /// The task for a number, a line or a row.
+    fn command_task(&self, index: usize, files: &mut InputStager) -> Result<RawObject, CliError> {
+        let (mut payload, spec, _) = self.command(index, files.options.is_keyed)?;
+        files.add(&spec).map_err(|error| self.in_row(index, error.into()))?;
+        spec.fill(files, &mut payload, files.options.is_keyed);
+
+        let mut task = TaskRequest::command(&payload);
+        if let TaskSource::Table(table) = &self.source {
+            task.metadata = Some(table.row(index).metadata()?);
+        }
+        let lanes = self.args.jobs.map(usize::from);
+        let name = |index: usize| format!("job-{}", index + 1);
+        if let Some(lanes) = lanes {
+            task.name = Some(name(index));
+            task.labels.insert(LANE_LABEL.to_owned(), (index % lanes + 1).to_string());
+        }
+        apply_flags(&mut task, &self.flags)?;
+
+        let mut task = RawObject::from(task);
+        if let Some(lanes) = lanes {
+            // Also an empty list, which is part of a request with a key.
+            task.set("after", Vec::from_iter(index.checked_sub(lanes).map(name)));
+        }
+        Ok(task)
     }
 
     /// The request as one JSON value, checked as the node will; `None` if it is too large for that.

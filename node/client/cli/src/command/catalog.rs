@@ -76,7 +76,8 @@ pub(super) async fn put<K: CatalogKind>(
     let older = histories::<K>(session).await?.remove(&composed(entry.name)).unwrap_or_default();
     let stamps = older.stamps_after(EntryEdit::Define, clock::now().wall_ms);
     let request = entry.task_request(Some(stamps)).map_err(|error| CliError::usage(error.to_string(), ""))?;
-    let stored = session.client.call(SUBMIT.call().body(request::check(request)?.bytes)).await?;
+    request::check_json(&request)?;
+    let stored = session.client.call(SUBMIT.call().body(request)).await?;
     cancel(session, &older).await?;
     Ok(stored)
 }
@@ -88,9 +89,10 @@ pub(super) async fn remove<K: CatalogKind>(
     history: &EntryHistory,
 ) -> Result<(), CliError> {
     let stamps = history.stamps_after(EntryEdit::Remove, clock::now().wall_ms);
-    let body = request::check(removal_request(K::TASK_TYPE, name, stamps))?;
+    let body = removal_request(K::TASK_TYPE, name, stamps);
+    request::check_json(&body)?;
     // A removal may be what makes room in a full queue.
-    if session.client.call(SUBMIT.call().body(body.bytes)).await.is_err() {
+    if session.client.call(SUBMIT.call().body(body)).await.is_err() {
         ProgressReporter::stderr().notice("cannot store the removal for devices that are offline");
     }
     cancel(session, history).await

@@ -19,7 +19,7 @@ use crate::interrupt::InterruptListener;
 use crate::logs::{self, PrintedLog};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
-use crate::request::{self, RawObject, RequestBody};
+use crate::request::{self, RequestBody};
 use crate::session::{NodePaths, NodeSession};
 use crate::system;
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState, fits_nowhere};
@@ -64,7 +64,7 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
     let mut files = CommandFiles::open(&args.files, naming)?;
 
     // Check the request before starting or uploading anything.
-    request::of_object(&task(&args, &files, &granted)?)?;
+    request::check(task(&args, &files, &granted)?)?;
     files.list(place)?;
     if args.files.dry_run {
         return print_preview(&(files.preview(&command(&args)) + &granted.describe()));
@@ -90,17 +90,17 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         let own = OwnCommand { args: &args, spec: &files.spec, began };
         if args.all {
             // It covers the command on all devices.
-            task.unset("idempotency_key");
-            return each::run(place, &mut session, &task, own).await;
+            task.idempotency_key = None;
+            return each::run(place, &mut session, task, own).await;
         }
         // A command without any files is hardly meant to work on those here.
         let may_miss_files = !(args.detach || files.spec.ins.is_empty() && files.spec.outs.is_empty());
         let unsent =
             if may_miss_files { files.spec.unsent(&files.stager, &command(&args)) } else { Default::default() };
-        let mut code = run(place, &mut session, request::of_object(&task)?, own).await;
+        let mut code = run(place, &mut session, task.clone(), own).await;
         if code.as_ref().is_err_and(|error| rc_node_model::compat::refuses_keep_files(&error.why)) {
-            task.unset("keep_files");
-            code = run(place, &mut session, request::of_object(&task)?, own).await;
+            task.keep_files = None;
+            code = run(place, &mut session, task, own).await;
         }
         let code = code?;
         // A command that fails says what it lacks, and a file that has changed was a result.
@@ -134,7 +134,7 @@ const fn is_attended(args: &ExecArgs) -> bool {
     !args.detach && args.later.is_none() && args.task.idempotency_key.is_none()
 }
 
-fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Result<RawObject, CliError> {
+fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Result<TaskRequest, CliError> {
     let mut payload = command(args);
     files.fill(&mut payload, args.task.idempotency_key.is_some());
     granted.fill(&mut payload);
@@ -151,17 +151,19 @@ fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Resul
         task.name = program.filter(names).map(str::to_owned);
         each::apply(&mut task, args);
     }
-    request::with_flags(&task, &args.task)
+    request::apply_flags(&mut task, &args.task)?;
+    Ok(task)
 }
 
 async fn run(
     place: &NodePaths,
     session: &mut NodeSession,
-    body: RequestBody,
+    task: TaskRequest,
     own: OwnCommand<'_>,
 ) -> Result<u8, CliError> {
     let args = own.args;
     let interrupt = InterruptListener::arm()?;
+    let body = RequestBody { bytes: request::encode(task), many: false };
     let accepted = send(session, body, None, &ProgressReporter::stderr().with_bars(true)).await?;
     let Some(accepted) = accepted.first() else {
         return Ok(ExitKind::ExecOurs.code());

@@ -5,7 +5,7 @@ use crate::args::SubmitArgs;
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::request;
+use crate::request::SubmitTasks;
 use crate::session::{NodePaths, NodeSession};
 use crate::watch::fits_nowhere;
 use rc_node_model::api::ExplainView;
@@ -13,12 +13,12 @@ use rc_node_model::routes::PLAN;
 
 pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
     let input = SubmitInput::read(place, &args).await?;
-    let files = request::files_of(&args, &input)?;
-    let body = request::of_submit(&args, &input, &files)?;
-    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
+    let (tasks, files) = SubmitTasks::read(&args, &input)?;
+    let draft = tasks.checked_draft(&files)?;
+    let mut session = NodeSession::daemon_or_embedded(place, draft.has_command()).await?;
     let done = async {
         let after = wait::ids(&mut session, &args.after).await?;
-        let body = request::with_after(body, &after)?;
+        let body = draft.with_after(&after)?.body();
         let many = body.many;
         let call = PLAN.call().body(body.bytes);
         let answer = session.client.request(call.method, &call.uri, call.body).await?;

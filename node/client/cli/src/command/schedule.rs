@@ -3,13 +3,13 @@
 use super::map::remote::RemoteMap;
 use super::map::typed_line;
 use super::{flow, submit, template};
-use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
+use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs, TaskFlags};
 use crate::command_files::CommandFiles;
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
 use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
-use crate::request::{self, RawObject};
+use crate::request::{self, RawObject, SubmitTasks};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
 use crate::watch::{NoFitReason, fits_nowhere};
@@ -112,7 +112,7 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
     let mut request =
         NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
     request.late = args.late.map(|late| late.as_secs_f64());
-    let body = serde_json::to_vec(&request).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let body = request::to_json(&request);
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
     if stored.paused {
@@ -154,9 +154,7 @@ async fn work(
         _ => None,
     };
     if let Some((mut flow, files)) = flow {
-        let mut flags = RawObject::default();
-        flags.apply(&args.task)?;
-        flags.unset("submitter");
+        let flags = RawObject::of_flags(&TaskFlags { submitter: None, ..args.task.clone() })?;
         let has_input = args.payload.is_some() || !args.param.is_empty();
         if has_input || !flags.is_empty() || args.files.is_given() {
             let hint = "write them into the flow; only --submitter applies to all of its tasks";
@@ -183,26 +181,22 @@ async fn work(
     }
     if let Some(mut map) = scheduled_map(place, args).await? {
         let mut task = map.task(place, session).await?;
-        task.apply(&args.task)?;
-        return Ok((Some(raw(request::of_object(&task)?.bytes)?), None));
+        request::apply_flags(&mut task, &args.task)?;
+        request::check(task.clone())?;
+        return Ok((Some(request::to_raw(&task.into())), None));
     }
 
-    let submit = as_submit(args);
-    let input = SubmitInput::read(place, &submit).await?;
-    let (mut files, _) = listed(place, &submit, &input)?;
+    let (tasks, mut files, _) = listed(place, args).await?;
     crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
     files.upload(place).await?;
-    let body = request::of_submit(&submit, &input, &files)?;
-    if body.many {
+
+    let Some(mut task) = tasks.with_files(&files)?.single().cloned() else {
         return Err(CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"));
-    }
-    let mut task: RawObject =
-        serde_json::from_slice(&body.bytes).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    };
     if args.all {
-        task.set("each_device", true)?;
+        task.set("each_device", true);
     }
-    let task = serde_json::to_vec(&task).map_err(|error| CliError::usage(error.to_string(), ""))?;
-    Ok((Some(raw(task)?), None))
+    Ok((Some(request::to_raw(&task)), None))
 }
 
 /// The command, if it is `rc-node map`. As an ordinary command it could not reach the node.
@@ -236,12 +230,14 @@ async fn scheduled_map(place: &NodePaths, args: &ScheduleAddArgs) -> Result<Opti
 }
 
 /// Checks a task and lists its files. Returns them with the text of `--dry-run`.
-fn listed(place: &NodePaths, submit: &SubmitArgs, input: &SubmitInput) -> Result<(CommandFiles, String), CliError> {
-    let mut files = request::files_of(submit, input)?;
-    let body = request::of_submit(submit, input, &files)?;
+async fn listed(place: &NodePaths, args: &ScheduleAddArgs) -> Result<(SubmitTasks, CommandFiles, String), CliError> {
+    let submit = as_submit(args);
+    let (tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
+    let draft = tasks.checked_draft(&files)?;
+
     files.list(place)?;
-    let text = body.preview(&files);
-    Ok((files, text))
+    let text = draft.preview(&files);
+    Ok((tasks, files, text))
 }
 
 /// The command or the flow with its files, if the schedule has one.
@@ -253,8 +249,7 @@ async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, Cl
     if args.argv.is_empty() || scheduled_map(place, args).await?.is_some() {
         return Ok(String::new());
     }
-    let submit = as_submit(args);
-    listed(place, &submit, &SubmitInput::read(place, &submit).await?).map(|(_, text)| text)
+    listed(place, args).await.map(|(.., text)| text)
 }
 
 fn raw(json: Vec<u8>) -> Result<Box<RawValue>, CliError> {

@@ -201,7 +201,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     Ok(ExitKind::Ok.code())
 }
 
-fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<request::RequestBody, CliError> {
+fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliError> {
     let mut payload = CommandPayload::of_argv(args.argv.clone());
     files.fill(&mut payload, false);
 
@@ -211,16 +211,21 @@ fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<request::RequestBod
         details.files.iter_mut().chain(&mut details.directories).for_each(|file| file.modified_ns = None);
         payload.set_details(&details);
     }
-    request::of_object(&request::with_flags(&TaskRequest::command(&payload), &args.task)?)
+
+    let mut task = TaskRequest::command(&payload);
+    request::apply_flags(&mut task, &args.task)?;
+    Ok(task)
 }
 
 /// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
 fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
     let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
     files.stager.options.is_keyed = true;
-    let body = task(args, &files)?;
+    let draft = task(args, &files)?;
+    request::check(draft.clone())?;
+
     files.list(place)?;
-    let text = body.preview(&files);
+    let text = files.preview(&CommandPayload::decode(draft.payload.get().as_bytes()));
     Ok((files, text))
 }
 
@@ -229,10 +234,14 @@ async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArg
     let (mut files, _) = listed(place, args)?;
     crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
     transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place)).await?;
-    let (mut request, invalid) = (ServiceRequest::default(), |error| CliError::usage(format!("{error}"), ""));
-    request.task = serde_json::from_slice(&task(args, &files)?.bytes).map_err(invalid)?;
-    (request.name, request.ready) = (args.service.clone(), args.ready.clone());
-    (request.port, request.replicas) = (args.port, args.replicas);
-    [request.idle, request.start_timeout] = [args.idle, args.start_timeout].map(|time| Some(time?.as_secs_f64()));
-    serde_json::to_vec(&request).map_err(invalid)
+
+    let mut request = ServiceRequest::default();
+    request.name = args.service.clone();
+    request.task = request::to_raw(&task(args, &files)?.into());
+    request.replicas = args.replicas;
+    request.port = args.port;
+    request.ready = args.ready.clone();
+    request.idle = args.idle.map(|time| time.as_secs_f64());
+    request.start_timeout = args.start_timeout.map(|time| time.as_secs_f64());
+    Ok(request::to_json(&request))
 }

@@ -8,7 +8,7 @@ use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
-use crate::request::{self, RequestBody};
+use crate::request::{self, RequestBody, SubmitTasks};
 use crate::session::{NodePaths, NodeSession, next};
 use crate::software;
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
@@ -25,31 +25,32 @@ pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8
     if args.wait.is_some() && args.file.is_none() {
         crate::watched::mark(&mut args.task);
     }
-    let input = SubmitInput::read(place, &args).await?;
-    let mut files = request::files_of(&args, &input)?;
-    let body = request::of_submit(&args, &input, &files)?;
+    let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(place, &args).await?)?;
+    let draft = tasks.checked_draft(&files)?;
     files.list(place)?;
     if args.files.dry_run {
-        return print_preview(&body.preview(&files));
+        return print_preview(&draft.preview(&files));
     }
-    body.command().inspect(|payload| warn_ahead(&files.spec, &files.stager, payload));
-    warn_of_idle_limits(&args);
 
-    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
+    if let Some(payload) = draft.command() {
+        warn_ahead(&files.spec, &files.stager, &payload);
+    }
+    warn_of_idle_limits(&args);
+    drop(draft);
+
+    let mut session = NodeSession::daemon_or_embedded(place, tasks.has_command()).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
-        let body = if files.spec.is_empty() {
-            body
-        } else {
+        if !files.spec.is_empty() {
             // Many tasks share a blob.
-            if !body.many {
+            if !tasks.many {
                 files.allow_inline(&mut session.client, false).await?;
             }
             transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(place)).await?;
-            request::of_submit(&args, &input, &files)?
-        };
+        }
+
         let after = wait::ids(&mut session, &args.after).await?;
-        let body = request::with_after(body, &after)?;
+        let body = tasks.with_files(&files)?.with_after(&after)?.body();
         submit_with(place, &mut session, &args, body).await
     };
     let done = done.await;

@@ -23,6 +23,12 @@ pub enum BlobRequest {
     },
 }
 
+impl From<BlobHash> for BlobRequest {
+    fn from(hash: BlobHash) -> Self {
+        Self::Hash(hash)
+    }
+}
+
 impl BlobRequest {
     /// Blobs that a command's payload uses and that `named` does not list yet. An invalid payload has none.
     pub(crate) fn of_command(payload: &RawValue, named: &[Self]) -> Vec<Self> {

@@ -8,7 +8,7 @@ use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
-use crate::request::RawObject;
+use crate::request::{RawObject, to_json};
 use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::watch::{NO_FIT_AFTER, end_of};
@@ -143,17 +143,16 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
 pub(super) async fn run(
     place: &NodePaths,
     session: &mut NodeSession,
-    task: &RawObject,
+    task: TaskRequest,
     own: super::OwnCommand<'_>,
 ) -> Result<u8, CliError> {
     let args = own.args;
     #[derive(Serialize)]
-    struct BatchTaskList<'a> {
-        tasks: [&'a RawObject; 1],
+    struct BatchTaskList {
+        tasks: [RawObject; 1],
     }
     let mut interrupt = InterruptListener::arm()?;
-    let unsent = |error: serde_json::Error| CliError::usage(error.to_string(), "");
-    let body = serde_json::to_vec(&BatchTaskList { tasks: [task] }).map_err(unsent)?;
+    let body = to_json(&BatchTaskList { tasks: [task.into()] });
     let key = args.task.idempotency_key.as_deref();
     let observer = software::observer(&session.client, &body);
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent).await?;

@@ -8,7 +8,7 @@ use crate::client::{ApiClient, post_pieces};
 use crate::error::{CliError, ExitKind};
 use crate::notices::NoticeKind;
 use crate::progress::ProgressReporter;
-use crate::request::RawObject;
+use crate::request;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::units::show_size;
 use rc_node_model::api::{BatchAccepted, ExplainRowView, JSON_LINES, PeerView, StoreView};
@@ -16,6 +16,7 @@ use rc_node_model::conventions::LANE_LABEL;
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::map_job::{DetachedCommands, LISTED_COMMANDS_MAX};
 use rc_node_model::reasons::ReasonKind;
+use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{EXPLAIN, PEERS, STORES, SUBMIT_BATCH, StoresQuery};
 use rc_scheduler::shell_word;
 use std::cell::Cell;
@@ -161,19 +162,19 @@ impl DetachedBatch {
     }
 
     /// Adds the request for these files, and returns its place.
-    pub(super) fn add(&mut self, request: &[u8], names: &[OsString]) -> Result<u32, CliError> {
-        let mut task: RawObject = serde_json::from_slice(request).map_err(|error| unspooled(&error.into()))?;
-        let mut name = task_name(&super::shown(names));
+    pub(super) fn add(&mut self, mut task: TaskRequest, names: &[OsString]) -> Result<u32, CliError> {
+        task.name = task_name(&super::shown(names));
         if let Some((jobs, last)) = &mut self.lanes {
-            let unique = format!("{} #{}", name.unwrap_or_default(), self.commands + 1).trim().to_owned();
-            task.set("after", Vec::from_iter((last.len() == *jobs).then(|| last.pop_front()).flatten()))?;
-            task.add_label(LANE_LABEL, &(self.commands as usize % *jobs + 1).to_string())?;
+            let unique = format!("{} #{}", task.name.unwrap_or_default(), self.commands + 1).trim().to_owned();
+            if last.len() == *jobs {
+                task.after.extend(last.pop_front());
+            }
+            task.labels.insert(LANE_LABEL.to_owned(), (self.commands as usize % *jobs + 1).to_string());
             last.push_back(unique.clone());
-            name = Some(unique);
+            task.name = Some(unique);
         }
-        task.set("name", name)?;
 
-        self.lines.write_all(&[task.encode()?, b"\n".to_vec()].concat()).map_err(|error| unspooled(&error))?;
+        self.lines.write_all(&[request::encode(task), b"\n".to_vec()].concat()).map_err(|error| unspooled(&error))?;
         self.files += names.len() as u32;
         self.commands += 1;
         Ok(self.commands - 1)

@@ -26,6 +26,7 @@ use crate::watch::end_of;
 use futures_util::future::OptionFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
+use rc_node_model::request::TaskRequest;
 use rc_scheduler::Status;
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -83,7 +84,7 @@ pub(super) struct JobOutcome {
     pub(super) device: Option<String>,
     /// It was left to the cluster: with its task, or else with a `request` for the batch.
     pub(super) is_detached: bool,
-    pub(super) request: Option<Vec<u8>>,
+    pub(super) request: Option<TaskRequest>,
     /// The command, if a later `attach` may have to write its results.
     pub(super) sent: Option<Box<SentCommand>>,
     /// It was detached, and then cancelled.
@@ -279,8 +280,8 @@ impl MapJob<'_> {
             Err(why) => return failed(why),
         };
         let body = match work.command.request(&self.layout, &self.name, &files) {
-            Ok(body) if is_detached => return Ok(self.detached(None, Some(body))),
-            Ok(body) => body,
+            Ok(task) if is_detached => return Ok(self.detached(None, Some(task))),
+            Ok(task) => crate::request::encode(task),
             Err(error) => return failed(error.in_one_line()),
         };
         drop(files);

@@ -15,7 +15,7 @@ use crate::files::{DevicePath, path_and_name};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::replacement::is_in;
-use crate::request::{self, RawObject};
+use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::{LocalSource, SendOptions};
 use crate::watch::{NoFitReason, end_of, fits_nowhere};
@@ -29,7 +29,7 @@ use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
 use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, MAP_JOB, PEERS, SUBMIT};
 use rc_node_tree::TreeSelection;
-use rc_scheduler::{Status, shell_word};
+use rc_scheduler::{BlobHash, Status, shell_word};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::ffi::{OsStr, OsString};
@@ -113,11 +113,12 @@ fn agent_task(device: &str, argv: Vec<String>, paths: Vec<String>, work: &AgentW
 /// Submits the task of an agent. Unless it `may_wait`, that fails if its device cannot run it now.
 async fn submit(
     session: &mut NodeSession,
-    task: &RawObject,
+    task: TaskRequest,
     device: &str,
     may_wait: bool,
 ) -> Result<AcceptedView, CliError> {
-    let accepted = session.client.call(SUBMIT.call().body(request::of_object(task)?.bytes)).await?;
+    request::check(task.clone())?;
+    let accepted = session.client.call(SUBMIT.call().body(request::encode(task))).await?;
     if may_wait || !fits_nowhere(accepted.status(), accepted.reason.as_deref()) {
         return Ok(accepted);
     }
@@ -137,7 +138,7 @@ pub(in crate::command) async fn store(
     let argv = ["rc-node", "exec", flag.word(), &path.to_string()].map(str::to_owned).into();
     let mut task = agent_task(&path.device, argv, vec![path.path.clone()], &AgentWork::Store(vec![flag]));
     task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_OFF.to_owned());
-    let accepted = submit(session, &RawObject::of(&task)?, &path.device, false).await?;
+    let accepted = submit(session, task, &path.device, false).await?;
 
     let view = end_of(&mut session.client, &accepted.task_id).await?;
     let output = crate::command::result::command_output(&view).filter(|_| view.status() == Some(Status::Completed));
@@ -281,7 +282,7 @@ impl RemoteMap {
         &mut self,
         place: &NodePaths,
         session: &mut NodeSession,
-    ) -> Result<RawObject, CliError> {
+    ) -> Result<TaskRequest, CliError> {
         let options = SendOptions { is_confirmed: self.args.each.files.yes, ..SendOptions::default() };
         for (at, path) in &self.local {
             let input = &mut self.work.inputs[*at];
@@ -291,8 +292,9 @@ impl RemoteMap {
         // The agent cannot read the files that list packages.
         crate::software::resolve(&session.client, &self.args.each.files.with, self.args.each.files.needs_gpu).await?;
 
-        let blobs: Vec<_> =
-            self.work.inputs.iter().filter_map(|input| Some(input.stored.as_ref()?.blob.clone())).collect();
+        let stored = self.work.inputs.iter().filter_map(|input| input.stored.as_ref());
+        let blobs: Result<_, _> = stored.map(|file| file.blob.parse::<BlobHash>().map(Into::into)).collect();
+        let blobs = blobs.map_err(|error| CliError::usage(error.to_string(), ""))?;
         let argv = vec![
             "rc-node".to_owned(),
             "map".to_owned(),
@@ -313,9 +315,8 @@ impl RemoteMap {
         task.required_permissions.extend(writes.then(|| WRITE_FILES.to_owned()));
         task.labels.extend(crate::watched::label().filter(|_| !self.args.detach));
         let TaskFlags { name, priority, submitter, labels, .. } = self.args.each.task.clone();
-        let mut task =
-            request::with_flags(&task, &TaskFlags { name, priority, submitter, labels, ..TaskFlags::default() })?;
-        task.set("blobs", blobs)?;
+        request::apply_flags(&mut task, &TaskFlags { name, priority, submitter, labels, ..TaskFlags::default() })?;
+        task.blobs = blobs;
         Ok(task)
     }
 
@@ -326,7 +327,7 @@ impl RemoteMap {
         let task = self.task(place, &mut session).await?;
         session.client.set_trace(request::trace_of(self.args.each.task.traceparent));
         session.client.set_follows(!detaches);
-        let accepted = submit(&mut session, &task, &self.device, detaches).await?;
+        let accepted = submit(&mut session, task, &self.device, detaches).await?;
 
         let mut job = MapJobView { task_id: accepted.task_id.clone(), has_agent: true, ..MapJobView::default() };
         if self.args.each.files.dry_run {

@@ -395,7 +395,7 @@ impl<'a> MapRun<'a> {
             (outcome.sent.take(), &mut self.role)
         {
             if let Some(request) = &outcome.request {
-                sent.place = Some(self.batch.add(request, &command.names)?);
+                sent.place = Some(self.batch.add(request.clone(), &command.names)?);
             }
             file.add(&sent)?;
         }

@@ -32,6 +32,7 @@ use rc_node_model::conventions::{BEGAN_LABEL, FOLLOWING_LABEL, MAP_LABEL};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::map_job::{JOB_LABEL, detached_batch_name};
+use rc_node_model::request::TaskRequest;
 use rc_node_model::task_types::cache::CacheUse;
 use rc_scheduler::BatchId;
 use std::cell::{Cell, RefCell};
@@ -444,7 +445,7 @@ impl FileCommand {
     }
 
     /// The request for one command.
-    pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<Vec<u8>, CliError> {
+    pub(super) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<TaskRequest, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
         let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
@@ -483,22 +484,22 @@ impl FileCommand {
         if !self.watches && !self.file_flags.urls.is_empty() {
             task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
         }
-        let mut task = request::with_flags(&task, &self.task_flags)?;
+        request::apply_flags(&mut task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
-            let mut request = request::of_object(&task)?.bytes;
+            let mut request = request::encode(task.clone());
             request.extend(layout.files().flat_map(|file| file.as_os_str().as_encoded_bytes()));
-            task.set("idempotency_key", format!("watch-{}", String::from(ShortHash::of(&request))))?;
+            task.idempotency_key = Some(format!("watch-{}", String::from(ShortHash::of(&request))));
         }
-        let checked = request::of_object(&task)?;
+        request::check(task.clone())?;
+
         // The check would decode and hash these files once more.
         files.inline.apply(&mut payload, is_attended);
-        if payload.inline_out.clone().read() != Some(true) && !(files.is_detached && files.is_for_new_devices) {
-            return Ok(checked.bytes);
+        if payload.inline_out.clone().read() == Some(true) || (files.is_detached && files.is_for_new_devices) {
+            // The files that went along are here, and would take the room of the results.
+            payload.out_changed.set(true);
+            task.payload = TaskRequest::command(&payload).payload;
         }
-        // The files that went along are here, and would take the room of the results.
-        payload.out_changed.set(true);
-        task.set("payload", &payload)?;
-        task.encode()
+        Ok(task)
     }
 }

@@ -7,6 +7,7 @@ use super::super::trees::JobInputs;
 use super::{JobOutcome, MapJob, RunEnd};
 use crate::error::{CliError, ExitKind};
 use crate::system::file_name;
+use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, TASK};
 use rc_scheduler::Status;
 
@@ -29,7 +30,7 @@ impl MapJob<'_> {
     }
 
     /// Leaves the command to the cluster: with its task, or as a request for the batch.
-    pub(super) fn detached(&mut self, task: Option<&str>, request: Option<Vec<u8>>) -> RunEnd {
+    pub(super) fn detached(&mut self, task: Option<&str>, request: Option<TaskRequest>) -> RunEnd {
         // Its blobs have to stay.
         self.held.clear();
         let (sent, task) = (Some(self.as_sent(task)), task.unwrap_or_default().to_owned());
