@@ -35,3 +35,24 @@ async fn completions_name_the_program() {
     #compdef rc-node
     ");
 }
+
+#[tokio::test]
+async fn a_near_miss_leads_to_the_right_verb() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (typed, meant) in [
+        ("run python3 x.py", Some("exec python3 x.py")),
+        ("run --with python -- python3 -V", Some("exec --with python -- python3 -V")),
+        ("service ls", Some("serve ls")),
+        ("--config service service restart web", Some("--config service serve restart web")),
+        ("serve install", Some("service install")),
+        ("sched add", Some("schedule add")),
+        ("schedule simulate", Some("sched simulate")),
+        // The other verb would refuse these, too.
+        ("service uninstal", None),
+        ("run --alow command", None),
+    ] {
+        let said = finish(command(dir.path(), &Vec::from_iter(typed.split(' ')))).await;
+        let hint = said.err.lines().find_map(|line| line.strip_prefix("  try: rc-node "));
+        assert_eq!((said.code, hint), (2, meant), "{typed}: {said:?}");
+    }
+}

@@ -1,16 +1,17 @@
-//! Suggestions for words that are no commands: those of similar tools, and typing errors after `help`.
+//! Suggestions for a wrong command line: commands of similar tools, verbs that look alike, typing errors after `help`.
 
 use super::error::{CliError, ExitKind};
 use super::{grammar, manual};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;
+use rc_scheduler::shell_word;
 use std::error::Error as _;
 use std::ffi::OsString;
 use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: [(&str, &str); 44] = [
+const ELSEWHERE: [(&str, &str); 46] = [
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("jobs", "`rc-node ps` lists tasks"),
@@ -38,6 +39,7 @@ const ELSEWHERE: [(&str, &str); 44] = [
     ("pause", "`rc-node policy pause` pauses this device, `rc-node peers pause DEVICE` another one"),
     ("resume", "`rc-node policy resume` resumes this device, `rc-node peers resume DEVICE` another one"),
     ("drain", "`rc-node peers drain DEVICE`"),
+    ("cron", "`rc-node schedule` runs tasks at certain times"),
     ("version", "`rc-node --version`"),
     ("update", "`rc-node help upgrading` says how to update a device"),
     ("upgrade", "`rc-node help upgrading` says how to update a device"),
@@ -53,28 +55,66 @@ const ELSEWHERE: [(&str, &str); 44] = [
     ("batch run", "`rc-node batch submit FILE`"),
     ("batch retry", "`rc-node batch retry-failed ID`"),
     ("batch wait", "`rc-node batch show ID --wait`"),
+    ("serve status", "`rc-node serve show NAME` shows a service, `rc-node service status` this device's node"),
     ("task list", "`rc-node task types` lists task types, `rc-node ps` lists tasks"),
     ("task ls", "`rc-node task types` lists task types, `rc-node ps` lists tasks"),
 ];
 
+/// Verbs that are easily taken for each other, and how they differ.
+const LOOKALIKES: [([&str; 2], &str); 3] = [
+    (["run", "exec"], "`run` starts a node on this device; `exec` runs a command in the cluster"),
+    (
+        ["service", "serve"],
+        "`service` starts this device's node at boot; `serve` keeps a program running in the cluster",
+    ),
+    (["sched", "schedule"], "`sched` simulates where tasks would run; `schedule` runs tasks at certain times"),
+];
+
 /// An error with a suggestion, if there is a better one than clap's.
 pub(super) fn of(error: &clap::Error, args: impl Iterator<Item = String>) -> Option<CliError> {
+    let args: Vec<_> = args.collect();
     match error.kind() {
-        ErrorKind::InvalidSubcommand => {}
-        ErrorKind::ValueValidation => return number(error),
-        ErrorKind::UnknownArgument => return unquoted(error, args),
-        _ => return None,
+        ErrorKind::InvalidSubcommand => unknown_command(error, &args).or_else(|| lookalike(error, &args)),
+        ErrorKind::UnknownArgument => lookalike(error, &args).or_else(|| unquoted(error, &args)),
+        ErrorKind::ValueValidation => number(error),
+        _ => None,
     }
+}
+
+fn unknown_command(error: &clap::Error, args: &[String]) -> Option<CliError> {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return None };
-    let before = args.take_while(|arg| arg != word).filter(|arg| !arg.starts_with('-')).last().unwrap_or_default();
-    let (what, hint) = suggest(&before, word)?;
+    let before = args.iter().take_while(|arg| *arg != word).filter(|arg| !arg.starts_with('-')).last();
+    let (what, hint) = suggest(before.map_or("", String::as_str), word)?;
     Some(CliError::usage(what, hint))
 }
 
+/// The error for a command line that makes sense with the verb's lookalike.
+fn lookalike(error: &clap::Error, args: &[String]) -> Option<CliError> {
+    let is_value = |at: usize| at > 0 && ["--data-dir", "--config"].contains(&args[at - 1].as_str());
+    let at = (0..args.len()).find(|at| !args[*at].starts_with('-') && !is_value(*at))?;
+    let typed = args[at].as_str();
+    let (verbs, difference) = LOOKALIKES.into_iter().find(|(verbs, _)| verbs.contains(&typed))?;
+
+    let mut meant: Vec<&str> = args.iter().map(String::as_str).collect();
+    meant[at] = verbs.into_iter().find(|verb| *verb != typed)?;
+    meant.insert(0, "rc-node");
+    let refusal = grammar().try_get_matches_from(&meant).err().map(|error| error.kind());
+
+    let what = match (error.get(ContextKind::InvalidSubcommand), error.get(ContextKind::InvalidArg)) {
+        // Other mistakes in the line are named at the next try.
+        (Some(word), _) if refusal != Some(ErrorKind::InvalidSubcommand) => {
+            format!("there is no command \"{typed} {word}\"")
+        }
+        (None, Some(word)) if refusal.is_none() => format!("unexpected \"{word}\" after `{typed}`"),
+        _ => return None,
+    };
+    let hint: Vec<_> = meant.into_iter().map(shell_word).collect();
+    Some(CliError::new(ExitKind::Usage, what, difference, hint.join(" ")))
+}
+
 /// The error for the times of a schedule, or the command of `map`, that were typed without quotes.
-fn unquoted(error: &clap::Error, args: impl Iterator<Item = String>) -> Option<CliError> {
+fn unquoted(error: &clap::Error, args: &[String]) -> Option<CliError> {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg) else { return None };
-    let args: Vec<_> = args.collect();
     if let Some([_, command, ..]) =
         args.iter().position(|arg| arg == "map").filter(|at| [0, 2].contains(at)).map(|at| &args[at..])
         && !command.starts_with('-')
