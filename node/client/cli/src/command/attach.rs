@@ -1,6 +1,7 @@
 //! `attach`: shows a command or a `map` that runs already, as `exec` or `map` would have, and exits with its code.
 
-use super::exec::{WatchedCommand, ours, see_through};
+use super::exec::follow::{WatchedCommand, see_through};
+use super::exec::ours;
 use crate::args::AttachArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};

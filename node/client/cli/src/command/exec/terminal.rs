@@ -1,6 +1,6 @@
 //! `exec -t`: connects this terminal to the command.
 
-use super::{ExecOutcome, WatchedCommand, cancel, until_end};
+use super::follow::{ExecOutcome, WatchedCommand, cancel, until_end};
 use crate::client::post_duplex;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;

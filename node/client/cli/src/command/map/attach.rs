@@ -246,7 +246,7 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
         Some(error) => Err(error),
         None if job.has_agent => {
             let view = end_of(&mut session.client, &job.task_id).await?;
-            crate::command::exec::finish(&session.client, &view, &log).await
+            crate::command::exec::follow::finish(&session.client, &view, &log).await
         }
         None => report_end(session, &job.batch_id, name).await,
     }

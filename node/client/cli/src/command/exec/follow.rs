@@ -1,0 +1,271 @@
+//! Follows a command to its end: prints its output, saves its files and finds its exit code. `attach` does the same.
+
+use super::choice::{InterruptChoice, ask, is_asked};
+#[cfg(unix)]
+use super::terminal;
+use super::{OwnCommand, hints};
+use crate::client::ApiClient;
+use crate::command::explain::advice;
+use crate::command::result::{command_output, failure, lacked_memory, print_streams};
+use crate::command::workdir;
+use crate::error::{CliError, ExitKind};
+use crate::files::OutputFiles;
+use crate::interrupt::InterruptListener;
+use crate::logs::{self, PrintedLog};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::{ProgressReporter, transfers};
+use crate::session::{NodePaths, NodeSession};
+use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState};
+use rc_node_model::api::ResultView;
+use rc_node_model::removal::files_removed;
+use rc_node_model::routes::CANCEL;
+use rc_scheduler::{ErrorClass, Status};
+
+/// A command that is watched.
+pub(in crate::command) struct WatchedCommand<'a> {
+    pub(in crate::command) id: &'a str,
+    /// How and when it was started, if this process did that. Then it also ends with this process.
+    pub(in crate::command) own: Option<OwnCommand<'a>>,
+    /// Ctrl-C on a terminal asks what to do.
+    pub(in crate::command) asks: bool,
+}
+
+/// How watching a command ended.
+pub(super) enum ExecOutcome {
+    Ended(WaitOutcome),
+    /// The user left it running.
+    Detached,
+    /// The reader of its output is gone.
+    Unread,
+}
+
+/// Prints a command's output from the beginning, waits for its end, and returns its exit code.
+pub(in crate::command) async fn see_through(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    watched: &WatchedCommand<'_>,
+    mut interrupt: InterruptListener,
+) -> Result<u8, CliError> {
+    let (id, args) = (watched.id, watched.own.map(|own| own.args));
+    let mut progress = ProgressReporter::terminal_only().with_bars(true);
+    let mut client = session.client.another();
+    let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
+    let broken = seen.broken.clone();
+    let own = args.is_some();
+    match left {
+        ExecOutcome::Unread => {
+            if own {
+                cancel(session, id).await;
+            }
+            match broken {
+                // A full disk, for example: the command's output would be lost.
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
+                // The reader of the output is gone; end as a program does on a closed pipe.
+                _ => Ok(ExitKind::BrokenPipe.code()),
+            }
+        }
+        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
+            let finished = finish(&session.client, &view, &seen).await;
+            // An error names the device itself.
+            let device = view.device.as_ref().filter(|_| finished.is_ok() && progress.is_terminal());
+            if let Some(device) = device {
+                let below = if seen.within_line { "\n" } else { "" };
+                progress.notice(&format!("{below}rc-node: ran on {device}"));
+            }
+            if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
+                let code = finished.as_ref().ok().copied();
+                let hint = hints::shell(&args.argv, code)
+                    .or_else(|| hints::repository(args))
+                    .or_else(|| hints::missing_file(args, code))
+                    .or_else(|| hints::of_device(&view));
+                let kept =
+                    workdir::listing(&view).filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
+                let kept = kept.filter(|_| progress.is_terminal()).map(|command| {
+                    format!("rc-node: to see the files that it has left: {}", crate::session::next(&command, ""))
+                });
+                for hint in hint.into_iter().chain(crate::software::hint(&view, args)).chain(kept) {
+                    progress.notice(&hint);
+                }
+            }
+            let code = finished?;
+            if let Some(own) = watched.own {
+                let saver = own.saver(place);
+                let top = own.spec.top();
+                // An error of ours must not look like the command's own exit code.
+                let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
+                let ours = |error: rc_node_client::FilesError| {
+                    let error = CliError::from(error);
+                    if view.are_files_removed() || OutputFiles::of(view.result.as_deref()).blobs().next().is_none() {
+                        return error.with_exit(ExitKind::ExecOurs);
+                    }
+                    let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
+                    CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
+                };
+                let bars =
+                    ProgressReporter::stderr().with_bars(true).after_output(seen.within_line && device.is_none());
+                let (files, client) = (OutputFiles::of(view.result.as_deref()), || session.client.another());
+                tokio::select! {
+                    saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, &top)) => saved.map_err(ours)?,
+                    () = interrupt.hit() => {
+                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out {}", top.display()));
+                        return Ok(interrupt.code());
+                    }
+                }
+                saver.end().map_err(ours)?;
+            } else if OutputFiles::of(view.result.as_deref()).blobs().next().is_some() {
+                let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
+                ProgressReporter::stderr().notice(&notice);
+            }
+            match broken {
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
+                _ => Ok(code),
+            }
+        }
+        ExecOutcome::Ended(
+            WaitOutcome::NoFit(NoFitReason { words: why, .. }) | WaitOutcome::TimedOut(WatchedState { words: why, .. }),
+        ) => {
+            let hint = advice(session, id).await;
+            cancel(session, id).await;
+            Err(CliError::new(ExitKind::ExecOurs, "no device can run this command; it was cancelled", why, hint))
+        }
+        ExecOutcome::Ended(WaitOutcome::Interrupted) if own || (watched.asks && is_asked(&interrupt)) => {
+            progress.notice("rc-node: cancelling the command");
+            cancel(session, id).await;
+            Ok(interrupt.code())
+        }
+        ExecOutcome::Ended(WaitOutcome::Interrupted) => {
+            progress.notice(&still_running(id));
+            Ok(interrupt.code())
+        }
+        ExecOutcome::Detached => {
+            progress.notice(&still_running(id));
+            Ok(ExitKind::Ok.code())
+        }
+    }
+}
+
+fn still_running(id: &str) -> String {
+    format!("rc-node: the command continues; to see it again: rc-node attach {id}")
+}
+
+/// Waits for the command's end, or until the user has had enough of it.
+pub(super) async fn until_end(
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<ExecOutcome, CliError> {
+    let limits = WaitLimits { timeout: None, no_fit_after: watched.own.map(|_| NO_FIT_AFTER) };
+    loop {
+        let ended = watch::one(client, watched.id, limits, interrupt, progress).await?;
+        if !matches!(ended, WaitOutcome::Interrupted) || !watched.asks || !is_asked(interrupt) {
+            return Ok(ExecOutcome::Ended(ended));
+        }
+        match ask(interrupt, progress).await {
+            InterruptChoice::Cancel => return Ok(ExecOutcome::Ended(ended)),
+            InterruptChoice::Detach => return Ok(ExecOutcome::Detached),
+            InterruptChoice::GoOn => {}
+        }
+    }
+}
+
+/// Waits for the command's end and prints its output meanwhile.
+async fn attend(
+    session: &mut NodeSession,
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<(ExecOutcome, PrintedLog), CliError> {
+    let mut seen = PrintedLog::for_command();
+    #[cfg(unix)]
+    if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
+        return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
+    }
+    let left = {
+        let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
+        tokio::pin!(logged);
+        let left = tokio::select! {
+            left = until_end(&mut session.client, watched, interrupt, progress) => Some(left?),
+            // The log ended or broke before the result was reported, or the reader of the output is gone.
+            _ = &mut logged => None,
+        };
+        match left {
+            // The rest of the output takes as long as the network and its reader need.
+            Some(ExecOutcome::Ended(WaitOutcome::Settled(_))) => tokio::select! {
+                _ = logged => left,
+                () = interrupt.hit() => Some(ExecOutcome::Ended(WaitOutcome::Interrupted)),
+            },
+            left => left,
+        }
+    };
+    if !matches!(left, Some(ExecOutcome::Ended(WaitOutcome::Interrupted) | ExecOutcome::Detached)) {
+        seen.written().await;
+    }
+    let left = match left {
+        None if seen.broken.is_some() => ExecOutcome::Unread,
+        None => until_end(&mut session.client, watched, interrupt, progress).await?,
+        Some(left) => left,
+    };
+    Ok((left, seen))
+}
+
+/// Cancels the task, because nothing waits for it any more.
+pub(super) async fn cancel(session: &NodeSession, id: &str) {
+    if let Err(error) = session.client.another().call(CANCEL.of(id)).await {
+        CliError::from(error).print();
+    }
+}
+
+/// Prints output that was not printed yet, and returns the exit code.
+pub(in crate::command) async fn finish(
+    client: &ApiClient,
+    view: &ResultView,
+    seen: &PrintedLog,
+) -> Result<u8, CliError> {
+    let left = command_output(view);
+    let code = left.as_ref().and_then(|left| left.return_code);
+    let is_broken_off = seen.status.is_none() && seen.broken.is_none();
+    let missing = match left {
+        Some(left) if is_broken_off && !seen.output => {
+            let left = left.complete(client).await;
+            print_streams(&mut FormatPrinter::stdout(OutputFormat::Table), &left)?;
+            left.missing(&view.task_id)
+        }
+        _ if seen.truncated && view.are_files_removed() => Some(files_removed(&view.task_id).into()),
+        _ if seen.truncated || (is_broken_off && seen.output) => {
+            let why = "a running command keeps only its latest output for readers that come later or pause for long, or \
+                       the connection to its device was lost";
+            let hint = format!("rc-node result {} prints all that is stored", view.task_id);
+            Some(CliError::new(ExitKind::ExecOurs, "part of the output is missing", why, hint))
+        }
+        _ => None,
+    };
+    if let Some(missing) = &missing {
+        missing.print();
+    }
+    let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
+    if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
+        failure(view).print();
+        return Ok(ExitKind::ExecTimeout.code());
+    }
+    if lacked_memory(view) {
+        failure(view).print();
+        return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
+    }
+    let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
+    match code {
+        // Success would hide that output is missing.
+        Some(0) if own_end && missing.is_some() => Ok(ExitKind::ExecOurs.code()),
+        // A shell has reported a missing program, and gone on.
+        Some(0) if failed_with(ErrorClass::Task) => Ok(hints::NOT_FOUND),
+        Some(code) if own_end => Ok(exit_code(code)),
+        _ => Err(failure(view)),
+    }
+}
+
+/// Maps a negative code, which is a signal's number, to 128 + n, as shells do.
+fn exit_code(code: i64) -> u8 {
+    let code = if code < 0 { 128 - code } else { code };
+    u8::try_from(code).unwrap_or(ExitKind::Failed.code())
+}
