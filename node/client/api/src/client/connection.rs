@@ -132,6 +132,7 @@ impl ApiClient {
         self.sender.as_mut().ok_or_else(|| ClientError::Broken("no connection".to_owned()))
     }
 
+    /// Sends a request, and returns the answer unless it is a refusal.
     async fn send(
         &mut self,
         method: Method,
@@ -139,40 +140,70 @@ impl ApiClient {
         body: Option<Vec<u8>>,
         key: Option<&str>,
     ) -> Result<Response<Incoming>, ClientError> {
-        let body = Bytes::from(body.unwrap_or_default());
-        let (trace, preferences) = (self.trace, [("follow", self.follows), ("inline", self.takes_inline)]);
-        let request = || {
-            let mut request = Request::builder();
-            if let Some(key) = key {
-                request = request.header("idempotency-key", key);
-            }
-            if let Some(trace) = trace {
-                request = request.header("traceparent", trace.to_string());
-            }
-            for (word, _) in preferences.iter().filter(|(_, is_set)| *is_set) {
-                request = request.header("prefer", *word);
-            }
-            request
-                .method(&method)
-                .uri(path)
-                .header(header::HOST, "localhost")
-                .header(header::CONTENT_TYPE, "application/json")
-                .body(Full::from(body.clone()))
-                .map_err(|error| ClientError::Broken(error.to_string()))
-        };
+        let request = self.build(method, path, body.unwrap_or_default(), key)?;
+        let response = self.exchange(request).await?;
+
+        if let Some(wall_ms) = response.headers().get(TIME_HEADER).and_then(|ms| ms.to_str().ok()?.parse().ok()) {
+            clock::correct(wall_ms);
+        }
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+
+        let body = read(response.into_body()).await?;
+        Err(match serde_json::from_slice(&body) {
+            Ok(problem) => ClientError::Problem(Box::new(problem)),
+            Err(_) => ClientError::Nonsense(format!("HTTP status {status}")),
+        })
+    }
+
+    fn build(
+        &self,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+        key: Option<&str>,
+    ) -> Result<Request<Full<Bytes>>, ClientError> {
+        let mut request = Request::builder().method(method).uri(path);
+        if let Some(key) = key {
+            request = request.header("idempotency-key", key);
+        }
+        if let Some(trace) = self.trace {
+            request = request.header("traceparent", trace.to_string());
+        }
+        if self.follows {
+            request = request.header("prefer", "follow");
+        }
+        if self.takes_inline {
+            request = request.header("prefer", "inline");
+        }
+
+        request
+            .header(header::HOST, "localhost")
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(Full::from(body))
+            .map_err(|error| ClientError::Broken(error.to_string()))
+    }
+
+    /// Sends the request, again if the node closes the connection instead of answering.
+    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, ClientError> {
         // A node with many clients closes idle connections to make room for new ones, which may cross with a request.
         // It has not read that request; a node that crashed does not answer at once.
-        let again_max = if method == Method::POST { 1 } else { AGAIN_MAX };
-        let (mut again, mut broken) = (0, None);
-        let response = loop {
+        let again_max = if request.method() == Method::POST { 1 } else { AGAIN_MAX };
+        let mut again = 0;
+        let mut broken = None;
+
+        loop {
             let sender = match (self.ready().await, broken.take()) {
                 (Ok(sender), _) => sender,
                 // The node is gone since the request was sent.
                 (Err(_), Some(error)) => return Err(ClientError::Broken(error)),
                 (Err(error), None) => return Err(error),
             };
-            match sender.send_request(request()?).await {
-                Ok(response) => break response,
+
+            match sender.send_request(request.clone()).await {
+                Ok(response) => return Ok(response),
                 Err(error) if again < again_max && (error.is_canceled() || is_closed(&error)) => {
                     self.sender = None;
                     if again > 0 {
@@ -183,19 +214,7 @@ impl ApiClient {
                 }
                 Err(error) => return Err(ClientError::Broken(error.to_string())),
             }
-        };
-        if let Some(wall_ms) = response.headers().get(TIME_HEADER).and_then(|ms| ms.to_str().ok()?.parse().ok()) {
-            clock::correct(wall_ms);
         }
-        if response.status().is_success() {
-            return Ok(response);
-        }
-        let status = response.status();
-        let body = read(response.into_body()).await?;
-        Err(match serde_json::from_slice(&body) {
-            Ok(problem) => ClientError::Problem(Box::new(problem)),
-            Err(_) => ClientError::Nonsense(format!("HTTP status {status}")),
-        })
     }
 
     /// Sends a request and reads the whole answer.
@@ -274,12 +293,14 @@ impl ApiClient {
         let response = self.send(method, path, body, None).await?;
         let mut body = response.into_body();
         let mut rest = Vec::new();
+
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| ClientError::Broken(error.to_string()))?;
             let Some(data) = frame.data_ref() else {
                 continue;
             };
             rest.extend_from_slice(data);
+
             let mut start = 0;
             while let Some(len) = rest[start..].iter().position(|byte| *byte == b'\n') {
                 if !line(&rest[start..start + len]) {
@@ -288,6 +309,7 @@ impl ApiClient {
                 start += len + 1;
             }
             rest.drain(..start);
+
             if rest.len() > LINE_BYTES_MAX {
                 return Err(ClientError::Nonsense("a line is too long".to_owned()));
             }

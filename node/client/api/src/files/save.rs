@@ -96,15 +96,7 @@ impl<'a> FileSaver<'a> {
             return Err(files_removed(&view.task_id).into());
         }
 
-        let results_in = match self.own {
-            Some((spec, _)) => spec.results_in(),
-            None if !left.are_listed() => None,
-            None => {
-                let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
-                task.payload.and_then(|payload| CommandPayload::decode(payload.get().as_bytes()).details().results_in)
-            }
-        };
-        let dir = &SaveTarget { dir, results_in: system::file_name(results_in.unwrap_or_default().0).into() };
+        let dir = &SaveTarget { dir, results_in: self.results_in(&mut client, view, &left).await? };
 
         // A task that keeps its files names them.
         let is_awaited = view.blobs.is_empty();
@@ -113,15 +105,8 @@ impl<'a> FileSaver<'a> {
         let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
 
         let directories = left.directories()?;
-        let existing = arrivals
-            .iter()
-            .filter(|arrival| arrival.is_unchanged || arrival.path.exists())
-            .map(|arrival| arrival.name.clone());
-        let existing_dirs = directories
-            .iter()
-            .filter(|(name, _)| dir.path_of(name).is_dir())
-            .map(|(name, _)| BytePath(path_bytes(name)));
-        let (seen, began) = self.seen(&mut client, view, existing.chain(existing_dirs).collect(), dir.dir).await?;
+        let existing = existing_names(&arrivals, directories.iter().map(|(name, _)| name.as_path()), dir);
+        let (seen, began) = self.seen(&mut client, view, existing, dir.dir).await?;
         arrivals.retain(|arrival| !is_second_name(arrival, &seen));
         let arrived = |(name, attributes): (PathBuf, _)| {
             ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
@@ -134,8 +119,9 @@ impl<'a> FileSaver<'a> {
             let sent = seen.get(&arrival.name);
             missing.extend(self.write(arrival, sent, began, has_unseen).err());
         }
-        missing
-            .extend(left.links().iter().filter_map(|link| self.link(link, dir).err()).map(|error| error.to_string()));
+        for link in left.links() {
+            missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
+        }
         directories.iter().try_for_each(ArrivedDirectory::make)?;
         self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
 
@@ -144,13 +130,27 @@ impl<'a> FileSaver<'a> {
         self.tell_differences(&left, view);
         if may_release {
             self.sync()?;
-            for blob in left.stored_blobs().collect::<BTreeSet<_>>() {
-                // If this fails, the blob stays as long as its task.
-                let call = RELEASE_BLOB.of(blob);
-                drop(client.request(call.method, &call.uri, None).await);
-            }
+            release_blobs(&mut client, &left).await;
         }
         Ok(())
+    }
+
+    /// The directory on the device that the results are relative to.
+    async fn results_in(
+        &self,
+        client: &mut ApiClient,
+        view: &ResultView,
+        left: &OutputFiles,
+    ) -> Result<PathBuf, FilesError> {
+        let results_in = match self.own {
+            Some((spec, _)) => spec.results_in(),
+            None if !left.are_listed() => None,
+            None => {
+                let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
+                task.payload.and_then(|payload| CommandPayload::decode(payload.get().as_bytes()).details().results_in)
+            }
+        };
+        Ok(system::file_name(results_in.unwrap_or_default().0).into())
     }
 
     /// The files that went with a task, of its directories only those with these names; and the time before that.
@@ -199,7 +199,11 @@ impl<'a> FileSaver<'a> {
 
         let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file);
         // Writing compares the content of a file that the command has not seen.
-        let here = metadata.as_ref().map(|_| sent.and_then(|_| hash_of(&path).ok()).unwrap_or_default());
+        let here = match (&metadata, sent) {
+            (None, _) => None,
+            (Some(_), None) => Some(String::new()),
+            (Some(_), Some(_)) => Some(hash_of(&path).unwrap_or_default()),
+        };
         let is_edited = metadata.is_some_and(|metadata| system::changed_at(&metadata) > began);
         let versions = FileVersions {
             sent: sent.map(|sent| &*sent.blob),
@@ -325,6 +329,26 @@ impl SaveTarget<'_> {
     }
 }
 
+/// The names of the results that may have gone along: those that are here already, or came back unchanged.
+fn existing_names<'a>(
+    arrivals: &[FetchedFile],
+    directories: impl Iterator<Item = &'a Path>,
+    dir: &SaveTarget<'_>,
+) -> BTreeSet<BytePath> {
+    let files = arrivals.iter().filter(|arrival| arrival.is_unchanged || arrival.path.exists());
+    let directories = directories.filter(|name| dir.path_of(name).is_dir());
+    files.map(|arrival| arrival.name.clone()).chain(directories.map(|name| BytePath(path_bytes(name)))).collect()
+}
+
+/// Lets the cluster delete the blobs of results that are on the disk here.
+async fn release_blobs(client: &mut ApiClient, left: &OutputFiles) {
+    for blob in left.stored_blobs().collect::<BTreeSet<_>>() {
+        // If this fails, the blob stays as long as its task.
+        let call = RELEASE_BLOB.of(blob);
+        drop(client.request(call.method, &call.uri, None).await);
+    }
+}
+
 /// Whether a result is only the input `a/b` that went along as `b`, too.
 fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) -> bool {
     let ending = [b"/", &arrival.name.0[..]].concat();
@@ -356,7 +380,7 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
 fn is_edited_since(node: &LocalNode, path: &Path, began: SystemTime) -> bool {
     let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
     if !path.is_dir() {
-        return path.metadata().and_then(|about| about.modified()).is_ok_and(is_new);
+        return path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(is_new);
     }
     let options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
     LocalTree::walk(path, &options).is_ok_and(|tree| {
