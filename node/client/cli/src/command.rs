@@ -300,13 +300,18 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         ));
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
+
     let place = NodePaths::of(&global, launcher);
     let needs_software = verb.as_mut().map_or(Ok(false), |verb| software::expand_flags(verb, place.as_ref().ok()))?;
     let place = place.map(|place| place.with_software(needs_software));
+
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
-    if let (Ok(place), false) = (&place, lists.is_empty()) {
+    if let Ok(place) = &place
+        && !lists.is_empty()
+    {
         block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
     }
+
     match verb {
         None => run::run(&place?, run),
         Some(CliVerb::Run(layer)) => run::run(&place?, (*layer).over(run)),

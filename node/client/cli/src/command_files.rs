@@ -32,6 +32,14 @@ pub(crate) struct CommandFiles {
     has_inline_outputs: bool,
 }
 
+/// The small files that may travel inside a task or its result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InlineScope {
+    Inputs,
+    /// For a process that waits for the results and writes them.
+    InputsAndResults,
+}
+
 /// `NAME=VALUE`; for `NAME` alone, with the value that it has here.
 pub(crate) fn variable(text: &str) -> Result<String, CliError> {
     if text.contains('=') {
@@ -152,17 +160,18 @@ impl CommandFiles {
         format!("{}\n{}", command_line(payload), self.spec.describe(&self.stager, &mut BTreeSet::new()))
     }
 
-    /// Lets small files travel inside the task, and with `results` inside its result. Not with a key, whose task must be
-    /// the same in every version. Call it before [`Self::upload`].
-    pub(crate) async fn allow_inline(&mut self, client: &mut ApiClient, results: bool) -> Result<(), CliError> {
-        let wants_results = results && !self.spec.outs.is_empty();
+    /// Lets small files travel inside the task or its result. Not with a key, whose task must be the same in every
+    /// version. Call it before [`Self::upload`].
+    pub(crate) async fn allow_inline(&mut self, client: &mut ApiClient, scope: InlineScope) -> Result<(), CliError> {
+        let takes_results = scope == InlineScope::InputsAndResults;
+        let wants_results = takes_results && !self.spec.outs.is_empty();
         if self.naming.is_keyed || (self.stager.is_empty() && !wants_results) {
             return Ok(());
         }
 
         let mut room = inline_room(client).await;
         self.has_inline_outputs = wants_results && room.bytes > 0;
-        client.set_takes_inline(results);
+        client.set_takes_inline(takes_results);
         room.bytes = room.bytes.saturating_sub(self.spec.text_bytes());
         Ok(self.stager.read_small(room, InlineShare::OneCommand)?)
     }

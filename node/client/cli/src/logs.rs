@@ -34,21 +34,30 @@ pub(super) struct PrintedLog {
     pub(super) within_line: bool,
 }
 
-/// Prints a task's log; with `raw`, as lines of JSON. Progress reports go to `progress`.
+/// How a log is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LogFormat {
+    /// As the task wrote it.
+    Streams,
+    /// As lines of JSON.
+    Json,
+}
+
+/// Prints a task's log. Progress reports go to `progress`.
 pub(super) async fn print(
     client: &mut ApiClient,
     id: &str,
-    follow: bool,
-    raw: bool,
+    query: LogsQuery,
+    format: LogFormat,
     seen: &mut PrintedLog,
     mut progress: ProgressReporter,
 ) -> Result<(), CliError> {
-    let call = LOGS.of(id).query(&LogsQuery { follow });
+    let call = LOGS.of(id).query(&query);
     let mut invalid = None;
     let outlet = seen.outlet.clone();
     let lines = client.get_lines(&call.uri, |line| {
         match serde_json::from_slice(line) {
-            Ok(view) if raw => {
+            Ok(view) if format == LogFormat::Json => {
                 seen.note(&view);
                 seen.out(&[line, b"\n"].concat());
             }
@@ -61,6 +70,7 @@ pub(super) async fn print(
         done = lines => done?,
         () = outlet.until_broken() => {}
     }
+
     seen.broken = outlet.broken();
     match invalid {
         Some(why) => Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, "")),

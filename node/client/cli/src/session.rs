@@ -136,6 +136,13 @@ pub(super) struct NodeSession {
     embedded: Option<EmbeddedNode>,
 }
 
+/// Whether a node in this process has to run commands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CommandPermission {
+    Needed,
+    NotNeeded,
+}
+
 struct EmbeddedNode {
     stop: oneshot::Sender<()>,
     thread: JoinHandle<()>,
@@ -143,46 +150,55 @@ struct EmbeddedNode {
 
 impl NodeSession {
     /// Connects to the running node; an error if there is none.
-    pub(super) async fn daemon(place: &NodePaths) -> Result<Self, CliError> {
-        let mut client = ApiClient::new(&place.socket);
-        client.connect().await.map_err(|error| CliError::from(error).with_start(&place.start()))?;
-        Ok(Self { client, data_dir: place.data_dir.clone(), embedded: None })
+    pub(super) async fn daemon(paths: &NodePaths) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&paths.socket);
+        client.connect().await.map_err(|error| CliError::from(error).with_start(&paths.start()))?;
+        Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
     }
 
     /// Connects to the running node, or starts one in this process.
-    pub(super) async fn daemon_or_embedded(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
-        // The user of this device wants the task done now, so its owner policy does not apply.
-        Self::connected(place, needs_command, false).await
+    pub(super) async fn daemon_or_embedded(paths: &NodePaths, commands: CommandPermission) -> Result<Self, CliError> {
+        let settings = || {
+            let mut settings = embedded_settings(paths, commands)?;
+            // The user of this device wants the task done now, so its owner policy does not apply.
+            settings.node.policy = None;
+            Ok(settings)
+        };
+        Self::connected(paths, settings).await
     }
 
     /// The same for an assistant, which works for longer than one task, so the owner policy applies.
     #[cfg(feature = "mcp")]
-    pub(super) async fn for_assistant(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
-        Self::connected(place, needs_command, true).await
+    pub(super) async fn for_assistant(paths: &NodePaths, commands: CommandPermission) -> Result<Self, CliError> {
+        Self::connected(paths, || embedded_settings(paths, commands)).await
     }
 
-    async fn connected(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<Self, CliError> {
-        let mut client = ApiClient::new(&place.socket);
+    /// Reads the `settings` only if no node runs.
+    async fn connected(
+        paths: &NodePaths,
+        settings: impl Fn() -> Result<DaemonConfig, CliError>,
+    ) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&paths.socket);
         for attempt in 0.. {
             match client.connect().await {
                 Ok(()) => break,
                 Err(ClientError::NoDaemon { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
-            let settings = embedded_settings(place, needs_command, policy_on)?;
-            match EmbeddedNode::start(place, settings).await? {
+
+            match EmbeddedNode::start(paths, settings()?).await? {
                 Ok(embedded) => {
                     HAS_NODE.store(true, Ordering::Relaxed);
-                    return Ok(Self { client, data_dir: place.data_dir.clone(), embedded: Some(embedded) });
+                    return Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: Some(embedded) });
                 }
                 // Another process holds the directory: soon its socket will answer or the directory will be free.
                 Err(NodeLaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Err(error) => return Err(error.explain(&place.data_dir)),
+                Err(error) => return Err(error.explain(&paths.data_dir)),
             }
         }
-        Ok(Self { client, data_dir: place.data_dir.clone(), embedded: None })
+        Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
     }
 
     /// The node runs in this process and ends with it.
@@ -202,16 +218,14 @@ impl NodeSession {
 }
 
 /// The settings of a temporary node.
-fn embedded_settings(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<DaemonConfig, CliError> {
-    let mut settings = place.settings(SettingsLayer::default())?;
+fn embedded_settings(paths: &NodePaths, commands: CommandPermission) -> Result<DaemonConfig, CliError> {
+    let mut settings = paths.settings(SettingsLayer::default())?;
     settings.http = HttpSetting::Off;
-    if !policy_on {
-        settings.node.policy = None;
-    }
+
     // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
-    if needs_command {
+    if commands == CommandPermission::Needed {
         settings.node.allow_alone.insert("command".to_owned());
-        settings.node.allow_alone.extend(place.needs_software.then(|| Capacity::SOFTWARE_PERMISSION.to_owned()));
+        settings.node.allow_alone.extend(paths.needs_software.then(|| Capacity::SOFTWARE_PERMISSION.to_owned()));
     }
     Ok(settings)
 }
@@ -219,43 +233,49 @@ fn embedded_settings(place: &NodePaths, needs_command: bool, policy_on: bool) ->
 impl EmbeddedNode {
     /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
     /// that thread.
-    async fn start(place: &NodePaths, settings: DaemonConfig) -> Result<Result<Self, NodeLaunchError>, CliError> {
-        let (launcher, socket) = (place.launcher, place.socket.clone());
+    async fn start(paths: &NodePaths, settings: DaemonConfig) -> Result<Result<Self, NodeLaunchError>, CliError> {
+        let launcher = paths.launcher;
+        let socket = paths.socket.clone();
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = std::thread::Builder::new()
             .name("node".to_owned())
-            .spawn(move || {
-                let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-                let runtime = match runtime {
-                    Ok(runtime) => runtime,
-                    Err(error) => {
-                        let _ = started.send(Err(NodeLaunchError::Threads(error)));
-                        return;
-                    }
-                };
-                runtime.block_on(async {
-                    match launcher.start(&settings, &socket).await {
-                        Ok(mut node) => {
-                            let _ = started.send(Ok(()));
-                            tokio::select! {
-                                _ = stopped => {}
-                                () = node.stop_requested() => {}
-                            }
-                            node.stop().await;
-                        }
-                        Err(error) => {
-                            let _ = started.send(Err(error));
-                        }
-                    }
-                });
-                runtime.shutdown_timeout(Duration::from_secs(2));
-            })
+            .spawn(move || run_node(launcher, &settings, &socket, started, stopped))
             .map_err(|error| no_runtime(&error))?;
+
         let started = start.await.map_err(|_| {
             let hint = "run `rc-node` to see its log";
             CliError::new(ExitKind::Failed, "the node did not start", "its thread ended unexpectedly", hint)
         })?;
         Ok(started.map(|()| Self { stop, thread }))
     }
+}
+
+/// Runs a node on this thread until it is `stopped`, and reports whether it has `started`.
+fn run_node(
+    launcher: &dyn NodeLauncher,
+    settings: &DaemonConfig,
+    socket: &Path,
+    started: oneshot::Sender<Result<(), NodeLaunchError>>,
+    stopped: oneshot::Receiver<()>,
+) {
+    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return drop(started.send(Err(NodeLaunchError::Threads(error)))),
+    };
+
+    runtime.block_on(async {
+        let mut node = match launcher.start(settings, socket).await {
+            Ok(node) => node,
+            Err(error) => return drop(started.send(Err(error))),
+        };
+        drop(started.send(Ok(())));
+
+        tokio::select! {
+            _ = stopped => {}
+            () = node.stop_requested() => {}
+        }
+        node.stop().await;
+    });
+    runtime.shutdown_timeout(Duration::from_secs(2));
 }

@@ -6,7 +6,7 @@ use super::progress::{ProgressReporter, transfers};
 use crate::client::ApiClient;
 use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
-use rc_node_model::api::{ResultView, TaskDetail};
+use rc_node_model::api::{ArrivalQuery, ResultView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
 use rc_node_model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
@@ -170,17 +170,20 @@ pub(super) async fn one(
 ) -> Result<WaitOutcome, CliError> {
     let start = Instant::now();
     let mut poll = client.another();
-    let (bars, fetching) = (progress.share(), RefCell::new(None));
+    let bars = progress.share();
+    let fetching = RefCell::new(None);
     let asked = transfers::running(&bars, client.another(), &fetching, end_of(client, id));
     tokio::pin!(asked);
+
     let mut tick = tokio::time::interval_at(start + FIRST_POLL, POLL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut no_fit_since = None;
     let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
-    let mut no_fit = None;
-    let (mut waiting, mut software) = (WaitReasonReporter::default(), SoftwareProgress::new(progress.share()));
+    let mut no_fit = NoFitTimer::default();
+    let mut waiting = WaitReasonReporter::default();
+    let mut software = SoftwareProgress::new(progress.share());
     // One look at least: on a busy machine the time may be over before the first one.
     let mut looked = false;
+
     loop {
         let deadline = sleep_until(limits.timeout.map(|timeout| start + timeout));
         tokio::select! {
@@ -192,20 +195,21 @@ pub(super) async fn one(
             () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
             () = deadline, if looked => {
                 progress.clear();
-                return Ok(no_fit.map_or(WaitOutcome::TimedOut(state), WaitOutcome::NoFit));
+                return Ok(no_fit.reason.map_or(WaitOutcome::TimedOut(state), WaitOutcome::NoFit));
             }
             _ = tick.tick() => {}
         }
+
         let task = poll.call(TASK.of(id).query(&NOT_LIVE)).await?;
         looked = true;
         if is_end(task.status()) {
             // The end is not final yet: it is stored on one disk only.
             continue;
         }
+
         state = WatchedState::new(&task);
-        let holder = task.device_id.clone().filter(|_| !waits_for_device(task.status()));
-        let blobs = task.payload.as_ref().filter(|_| holder.is_some());
-        fetching.replace(blobs.map(|payload| transfers::blobs_of(&bars, payload.get().as_bytes(), holder)));
+        fetching.replace(fetched_blobs(&task, &bars));
+
         // The node asks other devices about software, and one of them may be slow to answer.
         let is_preparing = tokio::select! {
             biased;
@@ -214,24 +218,55 @@ pub(super) async fn one(
             () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
         };
         if is_preparing {
-            (no_fit, no_fit_since) = (None, None);
+            no_fit = NoFitTimer::default();
             continue;
         }
+
         waiting.note(&task, &state, progress);
         let (now, ticking) = state.countdown(start.elapsed());
         progress.tell(&format!("{} {now}", task.task_id), &ticking);
+
+        no_fit.note(&task);
+        if limits.no_fit_after.is_some_and(|limit| no_fit.has_lasted(limit)) {
+            progress.clear();
+            return Ok(WaitOutcome::NoFit(no_fit.reason.unwrap_or_default()));
+        }
+    }
+}
+
+/// The blobs that the task's device has to fetch, if the task has a device.
+fn fetched_blobs(task: &TaskDetail, bars: &ProgressReporter) -> Option<ArrivalQuery> {
+    if waits_for_device(task.status()) {
+        return None;
+    }
+    let holder = task.device_id.clone()?;
+    Some(transfers::blobs_of(bars, task.payload.as_ref()?.get().as_bytes(), Some(holder)))
+}
+
+/// Measures for how long no device has been suitable for a task.
+#[derive(Default)]
+struct NoFitTimer {
+    reason: Option<NoFitReason>,
+    since: Option<Instant>,
+}
+
+impl NoFitTimer {
+    fn note(&mut self, task: &TaskDetail) {
         let no_device = task.reason() == Some(Reason::NoEligibleDevice);
-        no_fit = (no_device || fits_nowhere(task.status(), task.reason.as_deref()))
+        self.reason = (no_device || fits_nowhere(task.status(), task.reason.as_deref()))
             .then(|| NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()));
+
         // Only this reason has a time limit; a busy or paused device becomes available again. So may the device that
         // went offline with the task.
-        let no_device = no_device && task.attempts.is_empty();
-        no_fit_since = no_fit_since.filter(|_| no_device).or_else(|| no_device.then(Instant::now));
-        let too_long = |since: Instant| limits.no_fit_after.is_some_and(|after| since.elapsed() >= after);
-        if no_fit_since.is_some_and(too_long) {
-            progress.clear();
-            return Ok(WaitOutcome::NoFit(no_fit.unwrap_or_default()));
+        if no_device && task.attempts.is_empty() {
+            self.since.get_or_insert_with(Instant::now);
+        } else {
+            self.since = None;
         }
+    }
+
+    fn has_lasted(&self, limit: Duration) -> bool {
+        self.since.is_some_and(|since| since.elapsed() >= limit)
     }
 }
 
@@ -300,6 +335,7 @@ pub(super) async fn many(
     let total = ids.len();
     let mut done = 0;
     let mut invalid = None;
+
     let call = WAIT.call();
     let stream = client.post_lines(&call.uri, body, |line| {
         let view = serde_json::from_slice(line).map(Ok);
@@ -314,12 +350,14 @@ pub(super) async fn many(
         }
         invalid.is_none()
     });
+
     let ended = tokio::select! {
         ended = stream => ended.map(|()| ManyEnded::All)?,
         () = interrupt.hit() => ManyEnded::Interrupted,
         () = sleep_until(timeout.map(|timeout| start + timeout)) => ManyEnded::TimedOut,
     };
     progress.clear();
+
     if let Some(why) = invalid {
         return Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, ""));
     }

@@ -1,7 +1,7 @@
 //! `attach`: shows a command or a `map` that runs already, as `exec` or `map` would have, and exits with its code.
 
-use super::exec::follow::{WatchedCommand, see_through};
-use super::exec::ours;
+use super::exec::as_internal_error;
+use super::exec::follow::{WatchedCommand, follow_to_end};
 use crate::args::AttachArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -15,13 +15,13 @@ use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::TaskId;
 
 pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
+    let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
     let task = session.client.call(TASK.of(&args.id).query(&NOT_LIVE)).await;
     if let Some(job) = job_meant(&mut session.client, &args.id, task.as_ref().ok()).await {
         return super::map::attach(place, &mut session, job.batch_id.parse().unwrap_or_default(), job).await;
     }
 
-    let task = task.map_err(|error| ours(error.into()))?;
+    let task = task.map_err(|error| as_internal_error(error.into()))?;
     if task.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
         let hint = format!("rc-node logs -f {}", task.task_id);
         return Err(CliError::new(ExitKind::Usage, "the task is not a command", "it has no exit code", hint));
@@ -31,7 +31,7 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
         return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
     let watched = WatchedCommand { id: &task.task_id, own: None, asks: true };
-    see_through(place, &mut session, &watched, InterruptListener::arm()?).await.map_err(ours)
+    follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await.map_err(as_internal_error)
 }
 
 /// The job of `map` that a text means, unless `task`, which it also means, is newer and no part of one.

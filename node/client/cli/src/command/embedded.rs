@@ -3,11 +3,11 @@
 
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use tokio::io::AsyncReadExt;
 
 pub(super) async fn embedded(place: &NodePaths) -> Result<u8, CliError> {
-    let session = NodeSession::daemon_or_embedded(place, true).await?;
+    let session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
     // Tells the program that the socket answers. If it is gone already, standard input has ended as well.
     let told = FormatPrinter::stdout(OutputFormat::Table).text("ready\n");
     if session.is_embedded() {

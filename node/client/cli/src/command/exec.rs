@@ -10,22 +10,23 @@ mod terminal;
 
 use super::submit::{send, warn_no_fit};
 use crate::args::ExecArgs;
-use crate::command_files::{CommandFiles, print_preview, unsent_notice, warn_ahead};
+use crate::command_files::{CommandFiles, InlineScope, print_preview, unsent_notice, warn_ahead};
 use crate::error::{CliError, ExitKind};
 use crate::files::{CommandSpec, FileSaver, STDIN};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody};
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::system;
 use crate::watch::{NoFitReason, fits_nowhere};
-use follow::{WatchedCommand, see_through};
+use follow::{WatchedCommand, follow_to_end};
 use granted::GrantedInputs;
 use rc_node_model::api::AcceptedView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
 use rc_scheduler::ErrorClass;
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -39,20 +40,17 @@ pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
     task
 }
 
-pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, CliError> {
+pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, CliError> {
     if args.terminal {
-        if !cfg!(unix) || !std::io::stdin().is_terminal() {
-            let why = if cfg!(unix) { "standard input is not a terminal" } else { "-t does not work on Windows" };
-            return Err(CliError::usage(why, "leave out -t; -i passes standard input to the command"));
-        }
-        let key = rc_node_terminal::new_key().map_err(|error| ours(CliError::file("make", "a key", &error)))?;
+        args.terminal_key = Some(terminal_key()?);
         // `-it` is a habit from other tools.
-        (args.terminal_key, args.input) = (Some(key), false);
+        args.input = false;
     }
-    let began = SystemTime::now();
     if args.input {
         args.files.stdin = Some(STDIN.into());
     }
+
+    let began = SystemTime::now();
     let mut granted = GrantedInputs::take(&mut args);
     let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
     naming.may_save_above = !args.detach && !args.all;
@@ -60,7 +58,7 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
 
     // Check the request before starting or uploading anything.
     request::check(task(&args, &files, &granted)?)?;
-    files.list(place)?;
+    files.list(paths)?;
     if args.files.dry_run {
         return print_preview(&(files.preview(&command(&args)) + &granted.describe()));
     }
@@ -68,50 +66,81 @@ pub(super) async fn exec(place: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         warn_ahead(&files.spec, &files.stager, &command(&args));
     }
 
-    let session = match args.detach {
-        // The task goes on without this process, so the node has to, too.
-        true => NodeSession::daemon(place).await,
-        false => NodeSession::daemon_or_embedded(place, true).await,
-    };
-    let mut session = session.map_err(ours)?;
-    session.client.set_trace(request::trace_of(args.task.traceparent));
-    session.client.set_follows(!args.detach);
+    let mut session = connect(paths, &args).await.map_err(as_internal_error)?;
     let done = async {
-        files.allow_inline(&mut session.client, is_attended(&args)).await?;
-        transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place))
-            .await?;
+        let scope = if is_attended(&args) { InlineScope::InputsAndResults } else { InlineScope::Inputs };
+        files.allow_inline(&mut session.client, scope).await?;
+        transfers::storing(&progress_bars(), files.stager.bytes(), files.upload(paths)).await?;
         granted.store(&mut session).await?;
+
         let mut task = task(&args, &files, &granted)?;
         let own = OwnCommand { args: &args, spec: &files.spec, began };
         if args.all {
             // It covers the command on all devices.
             task.idempotency_key = None;
-            return each::run(place, &mut session, task, own).await;
+            return each::run(paths, &mut session, task, own).await;
         }
-        // A command without any files is hardly meant to work on those here.
-        let may_miss_files = !(args.detach || files.spec.ins.is_empty() && files.spec.outs.is_empty());
-        let unsent =
-            if may_miss_files { files.spec.unsent(&files.stager, &command(&args)) } else { Default::default() };
-        let mut code = run(place, &mut session, task.clone(), own).await;
-        if code.as_ref().is_err_and(|error| rc_node_model::compat::refuses_keep_files(&error.why)) {
-            task.keep_files = None;
-            code = run(place, &mut session, task, own).await;
-        }
-        let code = code?;
-        // A command that fails says what it lacks, and a file that has changed was a result.
-        let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
-        for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {
-            ProgressReporter::stderr().notice(&unsent_notice(path));
+
+        let unsent = unsent_files(&args, &files);
+        let code = run(paths, &mut session, task, own).await?;
+        // A command that fails says what it lacks.
+        if code == 0 {
+            warn_of_unsent(&unsent, began);
         }
         Ok(code)
     };
-    let done = done.await.map_err(ours);
+
+    let done = done.await.map_err(as_internal_error);
     session.close();
     done
 }
 
+fn progress_bars() -> ProgressReporter {
+    ProgressReporter::stderr().with_bars(true)
+}
+
+/// The key with which this process connects to the command's terminal.
+fn terminal_key() -> Result<String, CliError> {
+    if !cfg!(unix) || !std::io::stdin().is_terminal() {
+        let why = if cfg!(unix) { "standard input is not a terminal" } else { "-t does not work on Windows" };
+        return Err(CliError::usage(why, "leave out -t; -i passes standard input to the command"));
+    }
+    rc_node_terminal::new_key().map_err(|error| as_internal_error(CliError::file("make", "a key", &error)))
+}
+
+async fn connect(paths: &NodePaths, args: &ExecArgs) -> Result<NodeSession, CliError> {
+    let mut session = if args.detach {
+        // The task goes on without this process, so the node has to, too.
+        NodeSession::daemon(paths).await?
+    } else {
+        NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await?
+    };
+
+    session.client.set_trace(request::trace_of(args.task.traceparent));
+    session.client.set_follows(!args.detach);
+    Ok(session)
+}
+
+/// The files here that the command names, and that do not go along.
+fn unsent_files(args: &ExecArgs, files: &CommandFiles) -> BTreeSet<PathBuf> {
+    // A command without any files is hardly meant to work on those here.
+    if args.detach || (files.spec.ins.is_empty() && files.spec.outs.is_empty()) {
+        return BTreeSet::new();
+    }
+    files.spec.unsent(&files.stager, &command(args))
+}
+
+fn warn_of_unsent(unsent: &BTreeSet<PathBuf>, began: SystemTime) {
+    for path in unsent {
+        // A file that has changed was a result.
+        if path.metadata().is_ok_and(|metadata| system::changed_at(&metadata) < began) {
+            ProgressReporter::stderr().notice(&unsent_notice(path));
+        }
+    }
+}
+
 /// Invalid arguments keep their own exit code; everything else is rc-node's failure, not the command's.
-pub(super) fn ours(error: CliError) -> CliError {
+pub(super) fn as_internal_error(error: CliError) -> CliError {
     match error.exit {
         ExitKind::Usage | ExitKind::Interrupted => error,
         _ => error.with_exit(ExitKind::ExecOurs),
@@ -134,51 +163,72 @@ fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Resul
     files.fill(&mut payload, args.task.idempotency_key.is_some());
     granted.fill(&mut payload);
     payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
+
     let mut task = awaited_command(&payload);
-    task.retry.max_retries = args.terminal.then_some(0);
-    task.keep_files = (is_attended(args) && !(files.spec.is_empty() && granted.is_empty())).then_some(false);
-    task.labels.extend(crate::watched::label().filter(|_| is_attended(args)));
+    if args.terminal {
+        task.retry.max_retries = Some(0);
+    }
+    if is_attended(args) {
+        task.labels.extend(crate::watched::label());
+        if !files.spec.is_empty() || !granted.is_empty() {
+            task.keep_files = Some(false);
+        }
+    }
     if args.all {
         // Each task is called by this and its device: `df-attic`.
-        let program = args.argv.first().and_then(|word| word.rsplit('/').next());
-        let names =
-            |program: &&str| !program.trim().is_empty() && program.len() <= 64 && !program.contains(char::is_control);
-        task.name = program.filter(names).map(str::to_owned);
+        task.name = program_name(&args.argv).map(str::to_owned);
         each::apply(&mut task, args);
     }
+
     request::apply_flags(&mut task, &args.task)?;
     Ok(task)
 }
 
+/// The program without its directory, if that can be a task's name.
+fn program_name(argv: &[String]) -> Option<&str> {
+    let name = argv.first()?.rsplit('/').next()?;
+    (!name.trim().is_empty() && name.len() <= 64 && !name.contains(char::is_control)).then_some(name)
+}
+
+/// Submits the task and, unless it is detached, follows it to its end.
 async fn run(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     task: TaskRequest,
     own: OwnCommand<'_>,
 ) -> Result<u8, CliError> {
     let args = own.args;
     let interrupt = InterruptListener::arm()?;
-    let body = RequestBody { bytes: request::encode(task), many: false };
-    let accepted = send(session, body, None, &ProgressReporter::stderr().with_bars(true)).await?;
-    let Some(accepted) = accepted.first() else {
+    let Some(accepted) = submit(session, task).await?.pop() else {
         return Ok(ExitKind::ExecOurs.code());
     };
     if args.detach {
-        return detached(accepted);
+        return detached(&accepted);
     }
-    let reads_terminal = args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
-    let watched = WatchedCommand {
-        id: &accepted.task_id,
-        own: Some(own),
-        // A node in this process ends with it.
-        asks: !reads_terminal && !session.is_embedded(),
-    };
-    let goes_on = !session.is_embedded() && !args.terminal;
-    let ended = see_through(place, session, &watched, interrupt).await;
+
     let id = &accepted.task_id;
-    ended.map_err(|error| {
-        if goes_on { error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}")) } else { error }
-    })
+    let reads_terminal = args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
+    // A node in this process ends with it.
+    let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded() };
+    let goes_on = !session.is_embedded() && !args.terminal;
+
+    match follow_to_end(paths, session, &watched, interrupt).await {
+        Err(error) if goes_on => Err(error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}"))),
+        ended => ended,
+    }
+}
+
+/// Sends the task, and once more without `keep_files` if the node is too old for that field.
+async fn submit(session: &mut NodeSession, task: TaskRequest) -> Result<Vec<AcceptedView>, CliError> {
+    let bars = progress_bars();
+    let body = |task| RequestBody { bytes: request::encode(task), many: false };
+
+    match send(session, body(task.clone()), None, &bars).await {
+        Err(error) if rc_node_model::compat::refuses_keep_files(&error.why) => {
+            send(session, body(TaskRequest { keep_files: None, ..task }), None, &bars).await
+        }
+        sent => sent,
+    }
 }
 
 /// Prints the id of a command that nobody watches.
@@ -206,7 +256,7 @@ pub(super) struct OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
-    fn saver(self, place: &'a NodePaths) -> FileSaver<'a> {
-        FileSaver::new(place, !self.args.backup.no_backup).of_own(self.spec, self.began)
+    fn saver(self, paths: &'a NodePaths) -> FileSaver<'a> {
+        FileSaver::new(paths, !self.args.backup.no_backup).of_own(self.spec, self.began)
     }
 }

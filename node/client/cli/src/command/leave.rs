@@ -4,7 +4,7 @@ use super::breakage;
 use crate::args::LeaveArgs;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_device::identity::{self, LeaveError};
 use rc_node_doctor::is_out;
@@ -29,7 +29,7 @@ pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliE
             "join one: rc-node join WORDS",
         ));
     }
-    let mut session = NodeSession::daemon_or_embedded(place, false).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::NotNeeded).await?;
     let mut progress = ProgressReporter::stderr();
     let ready = prepare(&mut session, &args, &mut progress).await;
     if ready.is_ok() && !session.is_embedded() {

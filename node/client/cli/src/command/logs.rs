@@ -3,12 +3,12 @@
 use super::result::{ALL_OF_IT, command_output};
 use crate::args::LogsArgs;
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, PrintedLog};
+use crate::logs::{self, LogFormat, PrintedLog};
 use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::RESULT;
+use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
 
@@ -17,8 +17,18 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
     let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
     let mut seen = PrintedLog::default();
     let mut progress = ProgressReporter::terminal_only();
-    logs::print(&mut session.client, &args.task.id, args.follow, raw, &mut seen, progress.share()).await?;
+    let format = if raw { LogFormat::Json } else { LogFormat::Streams };
+    logs::print(
+        &mut session.client,
+        &args.task.id,
+        LogsQuery { follow: args.follow },
+        format,
+        &mut seen,
+        progress.share(),
+    )
+    .await?;
     seen.written().await;
+
     if let Some(error) = seen.broken {
         return if error.exit == ExitKind::Ok { Ok(ExitKind::Ok.code()) } else { Err(error) };
     }
@@ -40,6 +50,7 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
         };
         return Err(CliError::new(ExitKind::Failed, "part of the output is missing", why, hint));
     }
+
     if !seen.output && !raw {
         let id = &args.task.id;
         let hint = match &seen.status {
@@ -48,6 +59,7 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
         };
         progress.notice(&format!("rc-node: {hint}"));
     }
+
     if !args.follow {
         return Ok(ExitKind::Ok.code());
     }

@@ -31,7 +31,7 @@ mod work;
 use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
 use crate::notices::NoticeKind;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 pub(super) use attach::{attach, where_to_attach};
 use journal::MapJournal;
 use names::NameSource;
@@ -49,7 +49,7 @@ pub(super) use watch::watch;
 use work::{FileCommand, MapContext, delete_setting};
 
 /// Errors of rc-node must not look like a number of failed commands.
-fn ours(error: CliError) -> CliError {
+fn as_internal_error(error: CliError) -> CliError {
     match error.exit {
         ExitKind::Usage | ExitKind::Ok => error,
         _ => error.with_exit(ExitKind::ExecOurs),
@@ -59,7 +59,7 @@ fn ours(error: CliError) -> CliError {
 pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
     let typed = record::typed_line(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     if let Some(remote) = remote::RemoteMap::of(&args, &typed)? {
-        return remote.run(place).await.map_err(ours);
+        return remote.run(place).await.map_err(as_internal_error);
     }
 
     let command = FileCommand::of_map(&args)?;
@@ -71,9 +71,9 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
     let session = match args.detach {
         // The job goes on without this process, so the node has to, too.
         true => NodeSession::daemon(place).await,
-        false => NodeSession::daemon_or_embedded(place, true).await,
+        false => NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await,
     };
-    let mut session = session.map_err(ours)?;
+    let mut session = session.map_err(as_internal_error)?;
     let done = async {
         if args.resume {
             attach::collect_earlier(place, &mut session, &command).await?;
@@ -87,7 +87,7 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
         let role = if args.detach { RunRole::Detaching(file) } else { RunRole::Attached(file) };
         work.syncing(MapRun::new(&work, &args, names, report, role, Some(record)).all(&mut session)).await
     };
-    let done = done.await.map_err(ours);
+    let done = done.await.map_err(as_internal_error);
     session.close();
     done
 }

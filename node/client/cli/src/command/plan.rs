@@ -15,7 +15,7 @@ pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliE
     let input = SubmitInput::read(place, &args).await?;
     let (tasks, files) = SubmitTasks::read(&args, &input)?;
     let draft = tasks.checked_draft(&files)?;
-    let mut session = NodeSession::daemon_or_embedded(place, draft.has_command()).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, draft.command_permission()).await?;
     let done = async {
         let after = wait::ids(&mut session, &args.after).await?;
         let body = draft.with_after(&after)?.body();

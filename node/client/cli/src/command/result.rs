@@ -28,9 +28,11 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
     if let Some(dir) = &args.checkpoint {
         return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
     }
+
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
     let mut output = FormatPrinter::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
+
     if let Some(dir) = &args.out {
         let saver = FileSaver::new(place, !args.backup.no_backup);
         fetched(saver.save(session.client.another(), &view, dir)).await?;
@@ -96,6 +98,7 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
     if view.task_type.as_deref().is_some_and(|task_type| task_type != CommandPayload::TASK_TYPE) {
         return None;
     }
+
     let returned: ResultOutput = match &view.result {
         Some(result) => serde_json::from_str(result.get()).ok()?,
         None => ResultOutput::default(),
@@ -104,14 +107,37 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
     if returned.return_code.is_none() && view.task_type.is_none() {
         return None;
     }
-    let bytes = |base64: &Option<String>, text: &Option<String>, returned: String| {
-        let exact = base64.as_ref().and_then(|base64| BASE64.decode(base64.as_bytes()).ok());
-        let text = || text.clone().filter(|text| !text.is_empty()).unwrap_or(returned).into_bytes();
-        exact.unwrap_or_else(text)
-    };
+
     // Older versions do not say which stream is longer.
     let is_cut = |name: &str| view.truncated && (view.cut.is_empty() || view.cut.iter().any(|cut| cut == name));
-    let why_unstored = match returned.stdout_length.max(returned.stderr_length) {
+    Some(CommandOutput {
+        why_unstored: why_unstored(view, &returned),
+        is_removed: view.are_files_removed(),
+        return_code: returned.return_code,
+        stdout: ResultStream {
+            bytes: stream_bytes(view.stdout_base64.as_deref(), view.stdout.as_deref(), returned.stdout),
+            is_cut: is_cut("stdout"),
+            blob: returned.stdout_blob,
+        },
+        stderr: ResultStream {
+            bytes: stream_bytes(view.stderr_base64.as_deref(), view.stderr.as_deref(), returned.stderr),
+            is_cut: is_cut("stderr"),
+            blob: returned.stderr_blob,
+        },
+        unfetched: None,
+    })
+}
+
+/// A stream in the best form that a result has: its exact bytes, its text, or the text that the command `returned`.
+fn stream_bytes(base64: Option<&str>, text: Option<&str>, returned: String) -> Vec<u8> {
+    if let Some(exact) = base64.and_then(|base64| BASE64.decode(base64.as_bytes()).ok()) {
+        return exact;
+    }
+    text.filter(|text| !text.is_empty()).map_or(returned, str::to_owned).into_bytes()
+}
+
+fn why_unstored(view: &ResultView, returned: &ResultOutput) -> String {
+    match returned.stdout_length.max(returned.stderr_length) {
         Some(bytes) if bytes > STREAM_BYTES_MAX => {
             format!("standard output or error had {bytes} bytes, and the limit is {} MiB", STREAM_BYTES_MAX >> 20)
         }
@@ -119,23 +145,7 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
         Some(_) => "the device had too little room for it, or stopped the command".to_owned(),
         None if view.result.is_none() => "the device could not store the result".to_owned(),
         None => "the command ran under an older version of rc-node".to_owned(),
-    };
-    Some(CommandOutput {
-        why_unstored,
-        is_removed: view.are_files_removed(),
-        return_code: returned.return_code,
-        stdout: ResultStream {
-            bytes: bytes(&view.stdout_base64, &view.stdout, returned.stdout),
-            is_cut: is_cut("stdout"),
-            blob: returned.stdout_blob,
-        },
-        stderr: ResultStream {
-            bytes: bytes(&view.stderr_base64, &view.stderr, returned.stderr),
-            is_cut: is_cut("stderr"),
-            blob: returned.stderr_blob,
-        },
-        unfetched: None,
-    })
+    }
 }
 
 impl CommandOutput {
@@ -232,44 +242,15 @@ pub(super) async fn print<W: Write>(
         OutputFormat::Json | OutputFormat::Jsonl => output.json(view)?,
         OutputFormat::Id | OutputFormat::Wide => output.one(&result_card(view))?,
         OutputFormat::Table if !ended => {}
-        OutputFormat::Table => match (command_output(view), &view.result) {
-            (Some(left), _) => {
-                let left = left.complete(client).await;
-                print_streams(output, &left)?;
-                missing = left.missing(&view.task_id);
-                if view.status() == Some(Status::Completed)
-                    && left.stdout.bytes.is_empty()
-                    && left.stderr.bytes.is_empty()
-                {
-                    ProgressReporter::stderr().notice("rc-node: the command completed and printed nothing");
-                }
-            }
-            (None, Some(result)) => {
-                output.text(&format!("{}\n", result.get()))?;
-                let printed = view.stdout.as_ref().is_some_and(|stdout| !stdout.is_empty());
-                if view.stdout_base64.is_some() || view.stderr_base64.is_some() {
-                    ProgressReporter::stderr().notice(&format!(
-                        "rc-node: the output is not UTF-8 text; its bytes: rc-node logs {}",
-                        view.task_id
-                    ));
-                } else if printed {
-                    let notice =
-                        format!("rc-node: this is the result; the task also printed: rc-node logs {}", view.task_id);
-                    ProgressReporter::stderr().notice(&notice);
-                }
-            }
-            (None, None) if view.truncated => {
-                let hint = "let the task return less, or leave large data in a file or a blob";
-                missing = Some(CliError::new(ExitKind::Failed, "the result was too long to be stored", "", hint));
-            }
-            (None, None) => {}
-        },
+        OutputFormat::Table => missing = print_plain(client, output, view).await?,
     }
+
     if let Some(error) = &missing {
         error.print();
     } else if view.are_files_removed() {
         ProgressReporter::stderr().notice(&format!("rc-node: {}", files_removed(&view.task_id).title));
     }
+
     if !ended {
         not_ended(view).print();
         return Ok(ExitKind::WaitTimedOut.code());
@@ -278,12 +259,46 @@ pub(super) async fn print<W: Write>(
         failure(view).print();
         return Ok(ExitKind::Failed.code());
     }
+
     if view.truncated && !matches!(output.format(), OutputFormat::Table | OutputFormat::Id) {
         let id = &view.task_id;
         ProgressReporter::stderr()
             .notice(&format!("rc-node: long output is cut here; for all of it: rc-node logs {id}"));
     }
     Ok(missing.map_or(ExitKind::Ok, |error| error.exit).code())
+}
+
+/// Prints a command's output, or another task's result. Returns the error for a part that is missing.
+async fn print_plain<W: Write>(
+    client: &ApiClient,
+    output: &mut FormatPrinter<W>,
+    view: &ResultView,
+) -> Result<Option<CliError>, CliError> {
+    let id = &view.task_id;
+    let notice = |text: &str| ProgressReporter::stderr().notice(text);
+
+    if let Some(left) = command_output(view) {
+        let left = left.complete(client).await;
+        print_streams(output, &left)?;
+        if view.status() == Some(Status::Completed) && left.bytes() == 0 {
+            notice("rc-node: the command completed and printed nothing");
+        }
+        return Ok(left.missing(id));
+    }
+
+    let Some(result) = &view.result else {
+        let hint = "let the task return less, or leave large data in a file or a blob";
+        let too_long = CliError::new(ExitKind::Failed, "the result was too long to be stored", "", hint);
+        return Ok(view.truncated.then_some(too_long));
+    };
+
+    output.text(&format!("{}\n", result.get()))?;
+    if view.stdout_base64.is_some() || view.stderr_base64.is_some() {
+        notice(&format!("rc-node: the output is not UTF-8 text; its bytes: rc-node logs {id}"));
+    } else if view.stdout.as_ref().is_some_and(|stdout| !stdout.is_empty()) {
+        notice(&format!("rc-node: this is the result; the task also printed: rc-node logs {id}"));
+    }
+    Ok(None)
 }
 
 fn not_ended(view: &ResultView) -> CliError {

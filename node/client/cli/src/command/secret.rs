@@ -7,7 +7,7 @@ use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{SecretRequest, SecretView};
 use rc_node_model::catalog::CatalogKind;
@@ -74,7 +74,7 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
     }
     let body = serde_json::to_vec(&request).unwrap_or_default();
     // A device on which `exec` runs without a node has secrets, too.
-    let mut session = NodeSession::daemon_or_embedded(place, true).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
     let done = async {
         let (call, output) = match &verb {
             SecretVerb::Ls(output) => {

@@ -5,7 +5,7 @@ use crate::args::{BatchVerb, CommandFlags, OutputArgs, ScheduleVerb};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::software::{expand_script, expanded, resolving};
 use clap::{Args, Subcommand};
 use rc_node_base::units::show_size;
@@ -125,7 +125,7 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
     | SoftwareVerb::Rm(EntryArgs { software: typed, output })) = &args.verb;
     let (with, mut out) = (expanded(typed, place)?, FormatPrinter::stdout(output.output));
     // A device on which `exec` has run without a node has software, too.
-    let mut session = NodeSession::daemon_or_embedded(place, true).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
     let done = async {
         let list = session.client.call(SOFTWARE.call()).await?;
         if with.is_empty() {

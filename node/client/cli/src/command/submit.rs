@@ -2,7 +2,7 @@
 
 use super::{result, wait};
 use crate::args::SubmitArgs;
-use crate::command_files::{print_preview, warn_ahead};
+use crate::command_files::{InlineScope, print_preview, warn_ahead};
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
@@ -20,14 +20,15 @@ use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use rc_node_model::task_types::built_in;
 use std::time::Duration;
 
-pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
+pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
     // A file may have keys of its own.
     if args.wait.is_some() && args.file.is_none() {
         crate::watched::mark(&mut args.task);
     }
-    let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(place, &args).await?)?;
+
+    let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
     let draft = tasks.checked_draft(&files)?;
-    files.list(place)?;
+    files.list(paths)?;
     if args.files.dry_run {
         return print_preview(&draft.preview(&files));
     }
@@ -38,21 +39,22 @@ pub(super) async fn submit(place: &NodePaths, mut args: SubmitArgs) -> Result<u8
     warn_of_idle_limits(&args);
     drop(draft);
 
-    let mut session = NodeSession::daemon_or_embedded(place, tasks.has_command()).await?;
+    let mut session = NodeSession::daemon_or_embedded(paths, tasks.command_permission()).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
         if !files.spec.is_empty() {
             // Many tasks share a blob.
             if !tasks.many {
-                files.allow_inline(&mut session.client, false).await?;
+                files.allow_inline(&mut session.client, InlineScope::Inputs).await?;
             }
-            transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(place)).await?;
+            transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(paths)).await?;
         }
 
         let after = wait::ids(&mut session, &args.after).await?;
         let body = tasks.with_files(&files)?.with_after(&after)?.body();
-        submit_with(place, &mut session, &args, body).await
+        send_and_report(paths, &mut session, &args, body).await
     };
+
     let done = done.await;
     session.close();
     done
@@ -71,8 +73,9 @@ fn warn_of_idle_limits(args: &SubmitArgs) {
     }
 }
 
-async fn submit_with(
-    place: &NodePaths,
+/// Sends the request and prints the ids, or waits and prints the results.
+async fn send_and_report(
+    paths: &NodePaths,
     session: &mut NodeSession,
     args: &SubmitArgs,
     body: RequestBody,
@@ -81,26 +84,28 @@ async fn submit_with(
     let stays = args.wait.is_some() || session.is_embedded();
     let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
+
     let accepted = send(session, body, args.ack, &progress).await?;
     notices(session, args, &accepted, &mut progress);
+
     let mut output = FormatPrinter::stdout(args.output.output);
     if args.wait.is_none() {
         print_accepted(&mut output, &accepted, many)?;
     } else if let [one] = &accepted[..] {
         progress.notice(&format!("task {}", one.task_id));
     }
+
     let Some(interrupt) = &mut interrupt else {
         return Ok(no_fit_code(&accepted));
     };
-    match args.wait {
-        Some(timeout) => {
-            let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
-            let (what, ids) = (if many { "each task" } else { "the task" }, ids.join(" "));
-            let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
-            ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {ids}")))
-        }
-        None => stay(place, session, &accepted, interrupt, &mut progress).await,
-    }
+    let Some(timeout) = args.wait else {
+        return stay(paths, session, &accepted, interrupt, &mut progress).await;
+    };
+
+    let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
+    let what = if many { "each task" } else { "the task" };
+    let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
+    ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {}", ids.join(" "))))
 }
 
 /// A reporter that shows progress bars, unless the output is JSON.
@@ -119,11 +124,14 @@ pub(super) async fn send(
     if mentions(&body.bytes, b"\"idempotency_key\":") {
         warn_of_old_timeout(session, &body.bytes).await;
     }
-    let (blobs, other) = (transfers::blobs_of(progress, &body.bytes, None), session.client.another());
+
+    let blobs = transfers::blobs_of(progress, &body.bytes, None);
+    let other = session.client.another();
     let observer = software::observer(&session.client, &body.bytes);
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
     let answer = async { Ok(session.client.request(call.method, &call.uri, call.body).await?) };
     let answer = software::resolving(observer, transfers::copying(progress, other, blobs, answer)).await?;
+
     software::tell(&software::notices_in(&answer));
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
 }
@@ -165,6 +173,7 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
         // The wait reports why the task does not start.
         return;
     }
+
     let is_removed = |view: &&AcceptedView| says_removed(view.cause.as_ref());
     for view in accepted.iter().filter(is_removed) {
         progress.notice(&format!("rc-node: {}; use a new key to run it again", files_removed(&view.task_id).title));
@@ -241,12 +250,14 @@ async fn wait_for<W: std::io::Write>(
         let ids: Vec<_> = accepted.iter().map(|view| view.task_id.clone()).collect();
         return wait::many(session, &ids, timeout, interrupt, output, progress).await;
     };
+
     let id = &one.task_id;
     let limits = WaitLimits {
         timeout,
         // With an explicit time limit, wait that long for a suitable device, too.
         no_fit_after: timeout.is_none().then_some(NO_FIT_AFTER),
     };
+
     match watch::one(&mut session.client, id, limits, interrupt, progress).await? {
         WaitOutcome::Settled(view) => result::print(&session.client, output, &view).await,
         WaitOutcome::TimedOut(state) => {
@@ -254,8 +265,10 @@ async fn wait_for<W: std::io::Write>(
         }
         WaitOutcome::NoFit(why) => {
             let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
-            let misspelt = misspelt(id, &why).filter(|_| !session.is_embedded());
-            let hint = [Some(explain), misspelt].into_iter().flatten().collect::<Vec<_>>().join("\n");
+            let hint = match misspelt(id, &why) {
+                Some(misspelt) if !session.is_embedded() => format!("{explain}\n{misspelt}"),
+                _ => explain,
+            };
             let what = format!("task {id} is accepted, but no device is suitable now");
             Err(CliError::new(ExitKind::NoFit, what, why.words, hint))
         }
@@ -275,19 +288,21 @@ const STORED_HERE: &str = "the task has not ended; it is stored on this device a
 
 /// Keeps the node of this process running until the tasks have ended, because no other node is here to run them.
 async fn stay(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     accepted: &[AcceptedView],
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<u8, CliError> {
     progress.notice("no node is running on this device; rc-node keeps running until the task has ended");
+
     for view in accepted {
         let limits = WaitLimits { timeout: None, no_fit_after: Some(NO_FIT_AFTER) };
         let ended = watch::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
         match ended {
             WaitOutcome::Settled(ended) if accepted.len() == 1 => {
-                let (start, id) = (place.start(), &view.task_id);
+                let start = paths.start();
+                let id = &view.task_id;
                 progress.notice(&format!(
                     "the task has ended ({}); to see its result, start a node with `{start}`, then: \
                      {start} result {id}\nwith --wait, `submit` prints the result itself",

@@ -7,6 +7,7 @@ use crate::command_files::CommandFiles;
 use crate::error::CliError;
 use crate::input::SubmitInput;
 use crate::key_values::pair;
+use crate::session::CommandPermission;
 use data_encoding::BASE64;
 use rc_node_base::parse_error::{json_cause, json_fault};
 use rc_node_base::text;
@@ -127,9 +128,9 @@ impl SubmitTasks {
         Ok(self)
     }
 
-    /// Whether any task is a `command`, which a device runs only if its owner allows it.
-    pub(crate) fn has_command(&self) -> bool {
-        self.tasks.iter().any(is_command)
+    /// What a node in this process needs to run these tasks.
+    pub(crate) fn command_permission(&self) -> CommandPermission {
+        if self.tasks.iter().any(is_command) { CommandPermission::Needed } else { CommandPermission::NotNeeded }
     }
 
     /// The task, unless there is a list.

@@ -4,6 +4,7 @@ use super::choice::{InterruptChoice, ask, is_asked};
 #[cfg(unix)]
 use super::terminal;
 use super::{OwnCommand, hints};
+use crate::args::ExecArgs;
 use crate::client::ApiClient;
 use crate::command::explain::advice;
 use crate::command::result::{command_output, failure, lacked_memory, print_streams};
@@ -11,14 +12,14 @@ use crate::command::workdir;
 use crate::error::{CliError, ExitKind};
 use crate::files::OutputFiles;
 use crate::interrupt::InterruptListener;
-use crate::logs::{self, PrintedLog};
+use crate::logs::{self, LogFormat, PrintedLog};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{NodePaths, NodeSession, next};
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState};
 use rc_node_model::api::ResultView;
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::CANCEL;
+use rc_node_model::routes::{CANCEL, LogsQuery};
 use rc_scheduler::{ErrorClass, Status};
 
 /// A command that is watched.
@@ -40,86 +41,28 @@ pub(super) enum ExecOutcome {
 }
 
 /// Prints a command's output from the beginning, waits for its end, and returns its exit code.
-pub(in crate::command) async fn see_through(
-    place: &NodePaths,
+pub(in crate::command) async fn follow_to_end(
+    paths: &NodePaths,
     session: &mut NodeSession,
     watched: &WatchedCommand<'_>,
     mut interrupt: InterruptListener,
 ) -> Result<u8, CliError> {
-    let (id, args) = (watched.id, watched.own.map(|own| own.args));
+    let id = watched.id;
+    let is_own = watched.own.is_some();
     let mut progress = ProgressReporter::terminal_only().with_bars(true);
     let mut client = session.client.another();
-    let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
-    let broken = seen.broken.clone();
-    let own = args.is_some();
-    match left {
+    let (outcome, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
+
+    match outcome {
+        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
+            conclude(paths, &session.client, watched, &view, &seen, &mut interrupt, &mut progress).await
+        }
         ExecOutcome::Unread => {
-            if own {
+            if is_own {
                 cancel(session, id).await;
             }
-            match broken {
-                // A full disk, for example: the command's output would be lost.
-                Some(error) if error.exit != ExitKind::Ok => Err(error),
-                // The reader of the output is gone; end as a program does on a closed pipe.
-                _ => Ok(ExitKind::BrokenPipe.code()),
-            }
-        }
-        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
-            let finished = finish(&session.client, &view, &seen).await;
-            // An error names the device itself.
-            let device = view.device.as_ref().filter(|_| finished.is_ok() && progress.is_terminal());
-            if let Some(device) = device {
-                let below = if seen.within_line { "\n" } else { "" };
-                progress.notice(&format!("{below}rc-node: ran on {device}"));
-            }
-            if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
-                let code = finished.as_ref().ok().copied();
-                let hint = hints::shell(&args.argv, code)
-                    .or_else(|| hints::repository(args))
-                    .or_else(|| hints::missing_file(args, code))
-                    .or_else(|| hints::of_device(&view));
-                let kept =
-                    workdir::listing(&view).filter(|_| code.is_some_and(|code| code != ExitKind::ExecTimeout.code()));
-                let kept = kept.filter(|_| progress.is_terminal()).map(|command| {
-                    format!("rc-node: to see the files that it has left: {}", crate::session::next(&command, ""))
-                });
-                for hint in hint.into_iter().chain(crate::software::hint(&view, args)).chain(kept) {
-                    progress.notice(&hint);
-                }
-            }
-            let code = finished?;
-            if let Some(own) = watched.own {
-                let saver = own.saver(place);
-                let top = own.spec.top();
-                // An error of ours must not look like the command's own exit code.
-                let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
-                let ours = |error: rc_node_client::FilesError| {
-                    let error = CliError::from(error);
-                    if view.are_files_removed() || OutputFiles::of(view.result.as_deref()).blobs().next().is_none() {
-                        return error.with_exit(ExitKind::ExecOurs);
-                    }
-                    let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
-                    CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
-                };
-                let bars =
-                    ProgressReporter::stderr().with_bars(true).after_output(seen.within_line && device.is_none());
-                let (files, client) = (OutputFiles::of(view.result.as_deref()), || session.client.another());
-                tokio::select! {
-                    saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, &top)) => saved.map_err(ours)?,
-                    () = interrupt.hit() => {
-                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out {}", top.display()));
-                        return Ok(interrupt.code());
-                    }
-                }
-                saver.end().map_err(ours)?;
-            } else if OutputFiles::of(view.result.as_deref()).blobs().next().is_some() {
-                let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
-                ProgressReporter::stderr().notice(&notice);
-            }
-            match broken {
-                Some(error) if error.exit != ExitKind::Ok => Err(error),
-                _ => Ok(code),
-            }
+            // The reader of the output is gone; end as a program does on a closed pipe.
+            check_written(&seen).map(|()| ExitKind::BrokenPipe.code())
         }
         ExecOutcome::Ended(
             WaitOutcome::NoFit(NoFitReason { words: why, .. }) | WaitOutcome::TimedOut(WatchedState { words: why, .. }),
@@ -128,7 +71,7 @@ pub(in crate::command) async fn see_through(
             cancel(session, id).await;
             Err(CliError::new(ExitKind::ExecOurs, "no device can run this command; it was cancelled", why, hint))
         }
-        ExecOutcome::Ended(WaitOutcome::Interrupted) if own || (watched.asks && is_asked(&interrupt)) => {
+        ExecOutcome::Ended(WaitOutcome::Interrupted) if is_own || (watched.asks && is_asked(&interrupt)) => {
             progress.notice("rc-node: cancelling the command");
             cancel(session, id).await;
             Ok(interrupt.code())
@@ -141,6 +84,95 @@ pub(in crate::command) async fn see_through(
             progress.notice(&still_running(id));
             Ok(ExitKind::Ok.code())
         }
+    }
+}
+
+/// Reports the end of a command and saves its files. Returns its exit code.
+async fn conclude(
+    paths: &NodePaths,
+    client: &ApiClient,
+    watched: &WatchedCommand<'_>,
+    view: &ResultView,
+    seen: &PrintedLog,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<u8, CliError> {
+    let id = watched.id;
+    let finished = finish(client, view, seen).await;
+
+    let mut within_line = seen.within_line;
+    // An error names the device itself.
+    if let Some(device) = &view.device
+        && finished.is_ok()
+        && progress.is_terminal()
+    {
+        let below = if within_line { "\n" } else { "" };
+        progress.notice(&format!("{below}rc-node: ran on {device}"));
+        within_line = false;
+    }
+    if let Some(own) = watched.own
+        && view.status() != Some(Status::Completed)
+    {
+        print_hints(own.args, view, finished.as_ref().ok().copied(), progress);
+    }
+    let code = finished?;
+
+    let files = OutputFiles::of(view.result.as_deref());
+    if let Some(own) = watched.own {
+        let saver = own.saver(paths);
+        let top = own.spec.top();
+        let bars = ProgressReporter::stderr().with_bars(true).after_output(within_line);
+        let saving = transfers::saving(&bars, client.another(), &files, saver.save(client.another(), view, &top));
+        tokio::select! {
+            saved = saving => saved.map_err(|error| unsaved(error.into(), id, view))?,
+            () = interrupt.hit() => {
+                progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out {}", top.display()));
+                return Ok(interrupt.code());
+            }
+        }
+        saver.end().map_err(|error| unsaved(error.into(), id, view))?;
+    } else if files.blobs().next().is_some() {
+        let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
+        ProgressReporter::stderr().notice(&notice);
+    }
+
+    check_written(seen).map(|()| code)
+}
+
+/// Names the likely causes of a command's failure. `code` is its exit code, if it has one.
+fn print_hints(args: &ExecArgs, view: &ResultView, code: Option<u8>, progress: &mut ProgressReporter) {
+    let hint = hints::shell(&args.argv, code)
+        .or_else(|| hints::repository(args))
+        .or_else(|| hints::missing_file(args, code))
+        .or_else(|| hints::of_device(view));
+    for hint in hint.into_iter().chain(crate::software::hint(view, args)) {
+        progress.notice(&hint);
+    }
+
+    if progress.is_terminal()
+        && code.is_some_and(|code| code != ExitKind::ExecTimeout.code())
+        && let Some(command) = workdir::listing(view)
+    {
+        progress.notice(&format!("rc-node: to see the files that it has left: {}", next(&command, "")));
+    }
+}
+
+/// The error for results that were not saved. It must not look like the command's own exit code.
+fn unsaved(error: CliError, id: &str, view: &ResultView) -> CliError {
+    if view.are_files_removed() || OutputFiles::of(view.result.as_deref()).blobs().next().is_none() {
+        return error.with_exit(ExitKind::ExecOurs);
+    }
+
+    let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
+    let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
+    CliError::new(ExitKind::ExecOurs, error.what, why, hint)
+}
+
+/// Fails if the command's output is lost, e.g. on a full disk. A reader that has gone is no error.
+fn check_written(seen: &PrintedLog) -> Result<(), CliError> {
+    match &seen.broken {
+        Some(error) if error.exit != ExitKind::Ok => Err(error.clone()),
+        _ => Ok(()),
     }
 }
 
@@ -161,6 +193,7 @@ pub(super) async fn until_end(
         if !matches!(ended, WaitOutcome::Interrupted) || !watched.asks || !is_asked(interrupt) {
             return Ok(ExecOutcome::Ended(ended));
         }
+
         match ask(interrupt, progress).await {
             InterruptChoice::Cancel => return Ok(ExecOutcome::Ended(ended)),
             InterruptChoice::Detach => return Ok(ExecOutcome::Detached),
@@ -182,8 +215,16 @@ async fn attend(
     if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
     }
+
     let left = {
-        let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
+        let logged = logs::print(
+            client,
+            watched.id,
+            LogsQuery { follow: true },
+            LogFormat::Streams,
+            &mut seen,
+            progress.share(),
+        );
         tokio::pin!(logged);
         let left = tokio::select! {
             left = until_end(&mut session.client, watched, interrupt, progress) => Some(left?),
@@ -199,9 +240,11 @@ async fn attend(
             left => left,
         }
     };
+
     if !matches!(left, Some(ExecOutcome::Ended(WaitOutcome::Interrupted) | ExecOutcome::Detached)) {
         seen.written().await;
     }
+
     let left = match left {
         None if seen.broken.is_some() => ExecOutcome::Unread,
         None => until_end(&mut session.client, watched, interrupt, progress).await?,
@@ -225,6 +268,7 @@ pub(in crate::command) async fn finish(
 ) -> Result<u8, CliError> {
     let left = command_output(view);
     let code = left.as_ref().and_then(|left| left.return_code);
+
     let is_broken_off = seen.status.is_none() && seen.broken.is_none();
     let missing = match left {
         Some(left) if is_broken_off && !seen.output => {
@@ -244,6 +288,7 @@ pub(in crate::command) async fn finish(
     if let Some(missing) = &missing {
         missing.print();
     }
+
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
     if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
         failure(view).print();
@@ -253,6 +298,7 @@ pub(in crate::command) async fn finish(
         failure(view).print();
         return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
     }
+
     let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
     match code {
         // Success would hide that output is missing.

@@ -7,7 +7,7 @@ use super::record::{JobRecord, json};
 use super::remote::{AgentInput, AgentMap, AgentWork, InputFlag, StoredPath};
 use super::run::{MapRun, RunRole};
 use super::work::FileCommand;
-use super::{ours, preview, sent};
+use super::{as_internal_error, preview, sent};
 use crate::args::MapArgs;
 use crate::client::{download, use_tunnel};
 use crate::error::{CliError, ExitKind};
@@ -47,7 +47,7 @@ pub(in crate::command) async fn agent(launcher: &'static dyn NodeLauncher) -> Re
             }
         }
     };
-    done.await.map_err(ours).or_else(|error| {
+    done.await.map_err(as_internal_error).or_else(|error| {
         crate::progress::ProgressReporter::stderr().notice(&format!("rc-node: {}", error.in_one_line()));
         Ok(error.exit.code())
     })

@@ -4,13 +4,13 @@ use super::names::{ListedWork, NameSource};
 use super::run::{MapRun, RunRole};
 use super::sent::{SentCommand, StoredJob};
 use super::work::FileCommand;
-use super::{detach, ours};
+use super::{as_internal_error, detach};
 use crate::args::MapArgs;
 use crate::client::ApiClient;
 use crate::command::exec::choice::{InterruptChoice, ask, is_asked};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::logs::{self, PrintedLog};
+use crate::logs::{self, LogFormat, PrintedLog};
 use crate::output::bar;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -18,7 +18,7 @@ use crate::system::file_name;
 use crate::watch::end_of;
 use rc_node_model::api::{BatchView, PeerView, RemoveRequest};
 use rc_node_model::map_job::{MapJobView, detached_batch_name, summary};
-use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, MAP_JOB, PEERS, REMOVE_FILES};
+use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
 use rc_scheduler::{BatchId, Status, shell_word};
 use std::collections::BTreeMap;
 use std::io;
@@ -71,7 +71,7 @@ pub(in crate::command) async fn attach(
             code
         })
     };
-    done.await.map_err(ours)
+    done.await.map_err(as_internal_error)
 }
 
 /// Whether the job has files that were neither done nor left to the cluster.
@@ -198,7 +198,17 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
     let output = async {
         if job.has_agent {
             // The result says what is missing.
-            drop(logs::print(&mut log_client, &job.task_id, true, false, &mut log, progress.share()).await);
+            drop(
+                logs::print(
+                    &mut log_client,
+                    &job.task_id,
+                    LogsQuery { follow: true },
+                    LogFormat::Streams,
+                    &mut log,
+                    progress.share(),
+                )
+                .await,
+            );
             log.written().await;
         }
     };

@@ -288,7 +288,7 @@ impl MapJob<'_> {
 
         if let Some(task) = work.earlier_tasks.take(self.client, &body).await {
             work.tasks.borrow_mut().insert(self.number, task.clone());
-            return self.see_through(&task, None).await;
+            return self.follow_to_end(&task, None).await;
         }
         let SubmittedTask { id: task, end } = loop {
             let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.clone()).await {
@@ -305,11 +305,11 @@ impl MapJob<'_> {
         };
         work.tasks.borrow_mut().insert(self.number, task.clone());
         work.earlier_tasks.add(&body, &task);
-        self.see_through(&task, Some(end)).await
+        self.follow_to_end(&task, Some(end)).await
     }
 
     /// Waits for the end of the task, which may be `streamed`, and writes its results.
-    async fn see_through(
+    async fn follow_to_end(
         &mut self,
         task: &str,
         mut streamed: Option<oneshot::Receiver<ResultView>>,

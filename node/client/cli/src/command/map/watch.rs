@@ -7,7 +7,7 @@ use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortH
 use super::names::{NameSource, own_files};
 use super::template::quoted;
 use super::work::{FileCommand, MapContext, delete_setting};
-use super::{ours, shown};
+use super::{as_internal_error, shown};
 use crate::args::WatchArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -59,8 +59,8 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
         return super::preview::print(place, &command, names).await;
     }
 
-    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
-    let inputs = command.upload(place).await.map_err(ours)?;
+    let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
+    let inputs = command.upload(place).await.map_err(as_internal_error)?;
 
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
@@ -72,7 +72,9 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
     let work = MapContext::new(place, command, inputs, journal);
-    work.preparing(work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from)))).await.map_err(ours)
+    work.preparing(work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from))))
+        .await
+        .map_err(as_internal_error)
 }
 
 /// Runs the command for each new file until a signal arrives.

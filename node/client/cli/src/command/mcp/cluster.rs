@@ -3,7 +3,7 @@
 use super::folders::AllowedFolders;
 use crate::client::{ApiClient, ClientError};
 use crate::error::CliError;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::{CommandPermission, NodePaths, NodeSession};
 use rc_node_model::routes::CANCEL;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +47,8 @@ impl ToolContext {
         if let Some(gone) = own.take() {
             gone.close();
         }
-        let session = NodeSession::for_assistant(&self.place, !self.read_only).await?;
+        let commands = if self.read_only { CommandPermission::NotNeeded } else { CommandPermission::Needed };
+        let session = NodeSession::for_assistant(&self.place, commands).await?;
         let client = session.client.another();
         *own = Some(session);
         Ok(client)

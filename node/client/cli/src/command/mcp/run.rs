@@ -7,7 +7,7 @@ use super::{ToolReply, read_tools};
 use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
-use crate::command_files::CommandFiles;
+use crate::command_files::{CommandFiles, InlineScope};
 use crate::error::{CliError, ExitKind};
 use crate::files::{CommandSpec, DataSpec, InputNaming, InputSource, InputStager, NamedInput, StdinSpec, patterns};
 use crate::stored::SendOptions;
@@ -120,7 +120,7 @@ pub(super) async fn command_task(cluster: &ToolContext, mut args: CommandArgs) -
     // Standard input has the protocol, so nobody can be asked.
     let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.place) };
     let mut files = files(cluster, &args)?;
-    files.allow_inline(&mut client, false).await?;
+    files.allow_inline(&mut client, InlineScope::Inputs).await?;
     cluster.ended().run_until_cancelled(files.stager.upload(&node)).await.ok_or_else(given_up)??;
     files.fill(&mut payload, false);
 

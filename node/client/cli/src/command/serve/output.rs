@@ -3,7 +3,7 @@
 use super::rollout::devices;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, PrintedLog};
+use crate::logs::{self, LogFormat, PrintedLog};
 use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
 use futures_util::StreamExt;
@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use rc_node_base::timestamp::rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ReplicaView, ServiceStatus, ServiceView};
-use rc_node_model::routes::SERVICE;
+use rc_node_model::routes::{LogsQuery, SERVICE};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Prints the output of one replica. Returns its task, or the reason to stop printing.
 async fn log_of(mut client: ApiClient, task: String, follow: bool) -> Result<String, CliError> {
     let mut seen = PrintedLog::default();
-    logs::print(&mut client, &task, follow, false, &mut seen, ProgressReporter::stderr()).await?;
+    logs::print(&mut client, &task, LogsQuery { follow }, LogFormat::Streams, &mut seen, ProgressReporter::stderr())
+        .await?;
     seen.written().await;
     seen.broken.map_or(Ok(task), Err)
 }

@@ -77,7 +77,7 @@ impl MapJob<'_> {
         }
 
         self.is_adopted = true;
-        let end = self.see_through(&task, None).await;
+        let end = self.follow_to_end(&task, None).await;
         self.is_adopted = false;
         end
     }
