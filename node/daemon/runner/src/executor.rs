@@ -210,50 +210,42 @@ impl TaskExecutor {
     /// Starts an attempt and returns at once. Exactly one `Finished` follows, even if the task type is unknown or there
     /// is no room. Returns `false` and does nothing if this task already runs here in this epoch.
     pub fn start(&self, assignment: AttemptAssignment) -> bool {
-        let inner = &self.inner;
+        let inner = Arc::clone(&self.inner);
         let handler = inner.registry.get(&assignment.task_type).cloned();
-        let run = Arc::new(RunningAttempt::new(inner, &assignment));
-        let mut running = inner.running();
+        let run = Arc::new(RunningAttempt::new(&inner, &assignment));
+        let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
             return false;
         }
-        let refusal = if running.len() >= inner.limits.running_max {
+
+        let handler = if running.len() >= inner.limits.running_max {
             let message = format!("the device already runs {} tasks", running.len());
-            Some(TaskError::new(ErrorClass::ResourceExhausted, message))
-        } else if handler.is_none() {
-            let message = format!("the device has no task type `{}`", assignment.task_type);
-            Some(TaskError::new(ErrorClass::UnsupportedOperation, message))
+            Err(TaskError::new(ErrorClass::ResourceExhausted, message))
         } else {
-            None
+            handler.ok_or_else(|| {
+                let message = format!("the device has no task type `{}`", assignment.task_type);
+                TaskError::new(ErrorClass::UnsupportedOperation, message)
+            })
         };
-        let inner = Arc::clone(inner);
-        let handler = match (handler, refusal) {
-            (Some(handler), None) => handler,
-            (_, refusal) => {
+        let handler = match handler {
+            Ok(handler) => handler,
+            Err(refusal) => {
                 drop(running);
-                let error = refusal.unwrap_or_else(TaskError::stopped);
-                boxed::spawn_on(
-                    &self.runtime,
-                    async move { inner.finish(&run, ExecutionOutcome::unable(error)).await },
-                );
+                let outcome = ExecutionOutcome::unable(refusal);
+                boxed::spawn_on(&self.runtime, async move { inner.finish(&run, outcome).await });
                 return true;
             }
         };
+
         let was_idle = !running.values().any(|run| run.is_watched);
         running.insert(run.key(), Arc::clone(&run));
         drop(running);
         if was_idle {
             inner.wake.notify_one();
         }
+
         let inline = handler.runs_inline();
-        // Adds the task and trace to everything that the attempt logs. The pure types log nothing, and may be over sooner
-        // than a span is formatted.
-        let span = if PURE_TASK_TYPES.contains(&assignment.task_type.as_str()) {
-            tracing::Span::none()
-        } else {
-            let trace_id = run.trace_id().unwrap_or_default();
-            tracing::info_span!("attempt", task = &*assignment.task, epoch = assignment.epoch, trace_id)
-        };
+        let span = attempt_span(&assignment, &run);
         let attempt = run::drive(inner, run, handler, assignment.payload).instrument(span);
         if inline {
             boxed::spawn_on(&self.runtime, attempt);
@@ -298,6 +290,16 @@ impl TaskExecutor {
     pub fn registry(&self) -> &HandlerRegistry {
         &self.inner.registry
     }
+}
+
+/// Adds the task and trace to everything that the attempt logs.
+fn attempt_span(assignment: &AttemptAssignment, run: &RunningAttempt) -> tracing::Span {
+    // The pure types log nothing, and may be over sooner than a span is formatted.
+    if PURE_TASK_TYPES.contains(&assignment.task_type.as_str()) {
+        return tracing::Span::none();
+    }
+    let trace_id = run.trace_id().unwrap_or_default();
+    tracing::info_span!("attempt", task = &*assignment.task, epoch = assignment.epoch, trace_id)
 }
 
 /// Environment variables for all processes of a task.

@@ -57,21 +57,14 @@ async fn read_if(
 ) -> Result<Vec<u8>, ApiProblem> {
     let one = usize::try_from(payload_bytes_max).unwrap_or(usize::MAX).saturating_add(REST_BYTES_MAX);
     let many = MANY_BYTES_MAX.max(one);
-    let too_large = |has_many: bool| {
-        let (why, hint) = match has_many {
-            true => (format!("{many} bytes, the limit for many tasks"), MANY_HINT),
-            false => (
-                format!("a task may be: its payload has at most {payload_bytes_max} bytes here (--payload-max-bytes)"),
-                LARGE_HINT,
-            ),
-        };
-        ApiProblem::new(ErrorCode::TooLarge, format!("the body is longer than {why}")).hint(hint)
-    };
+    let too_large = |has_many| if has_many { many_too_large(many) } else { one_too_large(payload_bytes_max) };
+
     let announced = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let waits = headers.contains_key(header::EXPECT);
     if waits && announced.is_some_and(|length| length > many) {
         return Err(too_large(has_many(&[])));
     }
+
     let mut bytes = Vec::with_capacity(announced.unwrap_or(0).min(START_BYTES_MAX));
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| ends_early(&error))?;
@@ -85,7 +78,20 @@ async fn read_if(
             return Err(too_large(has_many));
         }
     }
+
     compute(bytes.len(), || decoded(bytes))
+}
+
+fn one_too_large(payload_bytes_max: u64) -> ApiProblem {
+    let why = format!(
+        "the body is longer than a task may be: its payload has at most {payload_bytes_max} bytes here (--payload-max-bytes)"
+    );
+    ApiProblem::new(ErrorCode::TooLarge, why).hint(LARGE_HINT)
+}
+
+fn many_too_large(bytes_max: usize) -> ApiProblem {
+    let why = format!("the body is longer than {bytes_max} bytes, the limit for many tasks");
+    ApiProblem::new(ErrorCode::TooLarge, why).hint(MANY_HINT)
 }
 
 /// The same body, which fails when its client sends nothing for this long.

@@ -80,6 +80,7 @@ pub(super) async fn result<N: NodeApi>(
     let (Some(blob), Some(blobs)) = (body_of(report), node.blobs()) else {
         return Ok(axum::Json(view).into_response());
     };
+
     let reader = blobs.open_blob(blob.hash, Some(blob.bytes)).await.map_err(unreachable)?;
     let mut head = match serde_json::to_value(&view) {
         Ok(Value::Object(mut fields)) => {
@@ -91,6 +92,7 @@ pub(super) async fn result<N: NodeApi>(
     // Join two JSON objects: drop the first one's closing brace and the second one's opening brace.
     head.pop();
     head.push(b',');
+
     let length = head.len() as u64 + blob.bytes - 1;
     let rest = chunks(reader.part(1..blob.bytes));
     let body = stream::once(async move { Ok(Bytes::from(head)) }).chain(rest);

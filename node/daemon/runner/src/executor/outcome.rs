@@ -109,12 +109,17 @@ impl ExecutionOutcome {
         self.cut = streams.into_iter().filter_map(|(name, truncated)| truncated.then_some(name)).collect();
         self.stdout = stdout.text();
         self.stderr = stderr.text();
-        (self.stdout_bytes, self.stderr_bytes) = (stdout.not_text(), stderr.not_text());
-        self.written_result = ctx.written_result().filter(|_| self.result.is_some()).map(str::to_owned);
+        self.stdout_bytes = stdout.not_text();
+        self.stderr_bytes = stderr.not_text();
+
+        if self.result.is_some() {
+            self.written_result = ctx.written_result().map(str::to_owned);
+        }
         self.usage = ctx.usage();
         self.blobs = ctx.blobs_made();
+
         let is_own = self.error.is_some() && self.stopped.is_none() && !self.timed_out;
-        self.device_fault = ctx.device_fault().filter(|_| is_own);
+        self.device_fault = if is_own { ctx.device_fault() } else { None };
         self.over_own_limit = is_own && ctx.is_over_own_limit();
         self
     }

@@ -19,30 +19,48 @@ pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler)
         let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
         return Err(TaskError::invalid(message));
     }
+
     // serde_json rejects more than 128 levels, so the depth is limited too.
-    let not_json = |error: serde_json::Error| TaskError::invalid(format!("the payload is not JSON: {error}"));
     if !PassedOn::is_long(payload) {
         return serde_json::from_slice(payload).map_err(not_json);
     }
-    let read = |json: &[u8]| match built_in(handler.task_type()).map(|_| values(json)) {
-        Some(values) if values > VALUES_MAX => Err(TaskError::invalid(format!(
-            "the payload has {values} values; the limit for `{}` is {VALUES_MAX}",
-            handler.task_type()
-        ))),
-        _ => serde_json::from_slice(json).map_err(not_json),
-    };
-    let left_out = || Value::Array(Vec::new());
+
     compute(payload.len(), || serde_json::from_slice::<CheckedJson>(payload)).map_err(not_json)?;
-    compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
-        (PassedOn::Payload, _) => Ok(left_out()),
-        (PassedOn::Field(passed), Ok(OrderedFields(fields))) if fields.len() <= VALUES_MAX => {
-            let is_passed = |name: &str, json: &str| name == passed && json != "null";
-            let value =
-                |name: &str, json: &str| if is_passed(name, json) { Ok(left_out()) } else { read(json.as_bytes()) };
-            fields.into_iter().map(|(name, json)| Ok((name.to_string(), value(&name, json.get())?))).collect()
-        }
-        _ => read(payload),
-    })
+    compute(payload.len(), || parse_long(payload, handler))
+}
+
+fn parse_long(payload: &[u8], handler: &dyn TaskHandler) -> Result<Value, TaskError> {
+    let left_out = || Value::Array(Vec::new());
+    let (passed, fields) = match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
+        (PassedOn::Payload, _) => return Ok(left_out()),
+        (PassedOn::Field(passed), Ok(OrderedFields(fields))) if fields.len() <= VALUES_MAX => (passed, fields),
+        _ => return parse_bounded(payload, handler),
+    };
+
+    let mut object = serde_json::Map::new();
+    for (name, json) in fields {
+        let is_passed = name == passed && json.get() != "null";
+        let value = if is_passed { left_out() } else { parse_bounded(json.get().as_bytes(), handler)? };
+        object.insert(name.into_owned(), value);
+    }
+    Ok(Value::Object(object))
+}
+
+/// Parses JSON, unless it has too many values for a built-in type.
+fn parse_bounded(json: &[u8], handler: &dyn TaskHandler) -> Result<Value, TaskError> {
+    let task_type = handler.task_type();
+    if built_in(task_type).is_some()
+        && let values = values(json)
+        && values > VALUES_MAX
+    {
+        let message = format!("the payload has {values} values; the limit for `{task_type}` is {VALUES_MAX}");
+        return Err(TaskError::invalid(message));
+    }
+    serde_json::from_slice(json).map_err(not_json)
+}
+
+fn not_json(error: serde_json::Error) -> TaskError {
+    TaskError::invalid(format!("the payload is not JSON: {error}"))
 }
 
 /// JSON that would parse as a [`Value`]. Unlike `IgnoredAny`, it checks depth, numbers and characters.

@@ -73,30 +73,31 @@ impl RunningAttempt {
             limits.timeout = run_max;
             time_limit = "the longest run that the device's owner allows (--max-task-time)";
         }
+
         let started = Instant::now();
         let deadline = started.checked_add(limits.timeout);
         let cancel = CancellationToken::new();
-        let (task, epoch) = (assignment.task.clone(), assignment.epoch);
-        let listener = assignment.listener.clone();
-        let sink = AttemptSink { executor: Arc::downgrade(inner), task: task.clone(), epoch, listener };
+        let sink = AttemptSink {
+            executor: Arc::downgrade(inner),
+            task: assignment.task.clone(),
+            epoch: assignment.epoch,
+            listener: assignment.listener.clone(),
+        };
         let ctx = TaskContext::new(task_info(assignment), limits, cancel.clone(), Some(Arc::new(sink)));
-        let ctx = ctx.with_blobs(inner.blobs.clone());
-        let (end, closed, let_go) = (Mutex::new(None), AtomicBool::new(false), inner.limits.let_go);
-        let is_owners_limit = owners.is_some();
-        let is_watched = assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE);
+
         Self {
-            task,
-            epoch,
-            ctx,
+            task: assignment.task.clone(),
+            epoch: assignment.epoch,
+            ctx: ctx.with_blobs(inner.blobs.clone()),
             cancel,
             started,
             deadline,
             time_limit,
-            is_owners_limit,
-            let_go,
-            end,
-            closed,
-            is_watched,
+            is_owners_limit: owners.is_some(),
+            let_go: inner.limits.let_go,
+            end: Mutex::new(None),
+            closed: AtomicBool::new(false),
+            is_watched: assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
         }
     }
 
@@ -134,12 +135,14 @@ impl RunningAttempt {
         }
         let patience = if self.ctx.saves_on_stop() { SAVING_TIME_MAX } else { grace };
         let abandon_at = now.checked_add(patience.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
+
         let mut end = self.end();
         match end.as_mut() {
             Some(end) => end.abandon_at = end.abandon_at.min(abandon_at),
             None => *end = Some(AttemptDeadline { why, abandon_at }),
         }
         drop(end);
+
         self.ctx.set_stop_grace(grace);
         self.cancel.cancel();
     }
@@ -169,6 +172,7 @@ impl RunningAttempt {
     pub(super) fn outcome(&self, returned: Option<Result<Value, TaskError>>) -> ExecutionOutcome {
         let abandoned = returned.is_none();
         let outcome = ExecutionOutcome::of(returned.unwrap_or_else(|| Err(TaskError::stopped())));
+
         let limit = self.ctx.limits().timeout;
         // A handler that enforces the same limit may notice its end first.
         let is_late = outcome.timed_out && self.started.elapsed() >= limit;
@@ -178,6 +182,7 @@ impl RunningAttempt {
             Some(InterruptCause::Stopped(why)) => outcome.stopped(why),
         };
         let outcome = outcome.with_context(&self.ctx);
+
         // A handler may have ended earlier, because of a shorter time in the payload.
         let is_ours = self.is_owners_limit && self.started.elapsed() >= limit;
         let ended_here = (outcome.timed_out && is_ours).then_some(DeviceFault::Killed);
@@ -204,12 +209,14 @@ pub(super) async fn drive(
         }
         slot.send(started);
     }
+
     let parsed = super::payload::parse(&payload, inner.limits.payload_bytes_max, &*handler);
     run.ctx.set_payload(payload);
     let returned = match parsed {
         Ok(payload) => wait_for_handler(&run, handler.execute(run.ctx.clone(), payload)).await,
         Err(error) => Some(Err(error)),
     };
+
     let outcome = run.outcome(returned);
     inner.finish(&run, outcome).await;
 }
@@ -232,6 +239,7 @@ async fn wait_for_handler(
         () = run.cancel.cancelled() => {}
         () = deadline => run.time_up(),
     }
+
     loop {
         let abandon_at = (*run.end())?.abandon_at;
         tokio::select! {

@@ -27,15 +27,18 @@ pub(super) async fn tasks<N: NodeApi>(
     request: Request,
 ) -> Result<Response, ApiProblem> {
     let Query(query) = query?;
-    let (disks, wait) = (query.checked()?, query.wait.map(patience).transpose()?);
+    let disks = query.checked()?;
+    let wait = query.wait.map(patience).transpose()?;
     let (Parts { headers, .. }, body) = request.into_parts();
     let options = options(&headers, disks)?;
+
     let body = within(BODY_PAUSE_MAX, body::read(&headers, body, app.payload_bytes_max())).await??;
     let requests = compute(body.len(), move || parse_tasks(&body))?;
     let many = matches!(requests, TaskRequests::Many(_));
     if many {
         query.of_many()?;
     }
+
     if let Some(wait) = wait {
         let id = app.submit_for_id(requests, &options).await?;
         let takes_inline = large::takes_inline(&headers);
@@ -45,20 +48,21 @@ pub(super) async fn tasks<N: NodeApi>(
         let unreported = |problem| (StatusCode::ACCEPTED, Json(UnreportedTask::new(id, problem))).into_response();
         return Ok(result_within(&app, id, wait, takes_inline).await.unwrap_or_else(unreported));
     }
+
     let views = app.submit_tasks(requests, &options).await?;
-    Ok(if many {
-        (StatusCode::ACCEPTED, Json(views)).into_response()
-    } else {
-        let view = views.into_iter().next();
-        let header = [(TRACERESPONSE, view.as_ref().map_or_else(String::new, |view| view.traceresponse.clone()))];
-        (StatusCode::ACCEPTED, header, Json(view)).into_response()
-    })
+    if many {
+        return Ok((StatusCode::ACCEPTED, Json(views)).into_response());
+    }
+
+    let view = views.into_iter().next();
+    let header = [(TRACERESPONSE, view.as_ref().map_or_else(String::new, |view| view.traceresponse.clone()))];
+    Ok((StatusCode::ACCEPTED, header, Json(view)).into_response())
 }
 
 /// The options that the headers of a request set.
 pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, ApiProblem> {
-    let (key, trace, follows) = (key(headers)?, context(headers), large::prefers(headers, "follow"));
-    Ok(SubmitOptions { key, disks, trace, follows, is_scheduled: false })
+    let follows = large::prefers(headers, "follow");
+    Ok(SubmitOptions { key: key(headers)?, disks, trace: context(headers), follows, is_scheduled: false })
 }
 
 /// The trace of the request. An invalid header is ignored, as the standard demands.

@@ -64,18 +64,21 @@ pub(super) async fn show<N: NodeApi>(
     let Query(query) = query?;
     let id = app.resolve(&id).await?;
     let report = app.node().task(id).await?;
+
+    let is_live = query.live != Some(false);
     let runs = matches!(report.status, Status::Assigned | Status::Running);
-    let live = if runs && query.live != Some(false) { app.node().live_state(id).await? } else { None };
-    if query.live != Some(false)
+    let live = if runs && is_live { app.node().live_state(id).await? } else { None };
+    if is_live
         && !report.are_files_removed()
         && let (Some((files, _)), Some(blobs)) = (report.inline_inputs(), app.node().blobs())
     {
         // The answer has only their hashes, which the user may pass on. A full store must not hide the task.
         drop(files.store(blobs).await);
     }
+
     let names = app.names().await;
     let mut detail = TaskDetail::new(&report, &names).with_live(live);
-    if let Some(node) = app.node().driver_handle().filter(|_| query.live != Some(false)) {
+    if is_live && let Some(node) = app.node().driver_handle() {
         detail.checkpoint = node.checkpoints(std::slice::from_ref(&report), &names).await.pop().flatten();
     }
     Ok(([traceresponse(&report)], Json(detail)))
@@ -88,9 +91,11 @@ pub(super) async fn result<N: NodeApi>(
     query: Result<Query<ResultQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, ApiProblem> {
-    let (wait, takes_inline) = (patience(query?.0.wait.unwrap_or_default())?, large::takes_inline(&headers));
+    let wait = patience(query?.0.wait.unwrap_or_default())?;
+    let takes_inline = large::takes_inline(&headers);
     // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
     drop(headers);
+
     let id = app.resolve(&id).await?;
     result_within(&app, id, wait, takes_inline).await
 }
@@ -115,6 +120,7 @@ pub(super) async fn result_within<N: NodeApi>(
         Some(report) => report?,
         None => app.node().task(id).await?,
     };
+
     let view = large::view(app, &report, takes_inline).await;
     Ok(([traceresponse(&report)], large::result(app.node(), &report, view).await?).into_response())
 }

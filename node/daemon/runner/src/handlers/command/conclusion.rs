@@ -1,5 +1,6 @@
 //! Turns the end of a command into its result or its error, and says whether the device is at fault.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -33,19 +34,13 @@ pub(super) async fn conclude(
 ) -> Result<Value, TaskError> {
     let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
     let code = ended.exit.code();
-    if matches!(ended.why, CommandEndCause::Exited) {
-        if killed {
-            // The exit code says nothing: a shell goes on without the process that was killed.
-            ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(ctx.limits().memory_bytes_max));
-        } else if let limit = ctx.limits().file_bytes_max
-            && limit < u64::MAX
-            && code == 128 + Signal::XFSZ.as_raw()
-        {
-            ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
-        } else if code != 0 && file_system_space(&inputs.dirs.work).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {
-            ended.why = CommandEndCause::OverLimit(ExceededLimit::FullDisk(code));
-        }
+    if matches!(ended.why, CommandEndCause::Exited)
+        && let Some(limit) = limit_behind(ctx, code, killed, &inputs.dirs.work)
+    {
+        ended.why = CommandEndCause::OverLimit(limit);
     }
+    let has_exited = matches!(ended.why, CommandEndCause::Exited);
+
     let (stdout, stderr) = ctx.captured();
     let mut result = CommandResult::new(code, stdout.text(), stderr.text());
     if !matches!(ended.why, CommandEndCause::Stopped) {
@@ -53,12 +48,14 @@ pub(super) async fn conclude(
         ended.whole.store(&mut result.output).await;
     }
     ended.whole.add_lengths(ctx, &mut result.output);
+
     // The output of an agent is that of other commands, so it says nothing about this device.
-    if payload.agent.is_some() && matches!(ended.why, CommandEndCause::Exited) && (1..128).contains(&code) {
+    if has_exited && payload.agent.is_some() && (1..128).contains(&code) {
         let last_line = result.output.stderr.lines().next_back().unwrap_or_default();
         return Err(TaskError::task(last_line.trim_start_matches("rc-node: ")).with_result(result.to_value()));
     }
-    if matches!(ended.why, CommandEndCause::Exited)
+
+    if has_exited
         && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
         && let Err(error) =
             outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
@@ -69,52 +66,26 @@ pub(super) async fn conclude(
         }
         return Err(error.with_result(result.to_value()));
     }
-    if matches!(ended.why, CommandEndCause::Exited)
-        && let Some(error) = memory::shortage(ctx, code, &result.output.stderr, kills_before, ended.was_hit)
-    {
+
+    if has_exited && let Some(error) = memory::shortage(ctx, code, &result.output.stderr, kills_before, ended.was_hit) {
         ctx.set_device_fault(Some(DeviceFault::Killed));
         return Err(error.with_result(result.to_value()));
     }
-    if matches!(ended.why, CommandEndCause::Exited) && surroundings::lacks_instruction(code, &result.output.stderr) {
+    if has_exited && surroundings::lacks_instruction(code, &result.output.stderr) {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
     }
 
     let error = match ended.why {
-        CommandEndCause::Exited => match ended.exit.signal() {
-            Some(signal) => {
-                // A program that fails ends itself by other signals; these come from its system or its owner.
-                if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
-                    ctx.set_device_fault(Some(DeviceFault::Killed));
-                }
-                TaskError::task(format!("the command was killed by signal {signal}"))
-            }
-            None => {
-                match missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await {
-                    Some((error, missing)) => {
-                        result.output.missing = missing;
-                        error
-                    }
-                    None => return Ok(result.to_value()),
-                }
-            }
-        },
-        CommandEndCause::Stopped => TaskError::stopped(),
-        CommandEndCause::OverLimit(what) => {
-            // An owner's limit may be higher elsewhere, but not the task's own.
-            let own = &ctx.limits().sandbox;
-            let is_own = match what {
-                ExceededLimit::Memory(limit) => limit == own.memory_bytes,
-                ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
-                _ => false,
-            };
-            if is_own {
-                ctx.set_over_own_limit();
-            } else {
-                ctx.set_device_fault(Some(DeviceFault::Killed));
-            }
-            TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
+        CommandEndCause::Exited if let Some(signal) = ended.exit.signal() => signal_error(ctx, signal),
+        CommandEndCause::Exited => {
+            let failure = missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await;
+            let Some((error, missing)) = failure else { return Ok(result.to_value()) };
+            result.output.missing = missing;
+            error
         }
+        CommandEndCause::Stopped => TaskError::stopped(),
+        CommandEndCause::OverLimit(what) => limit_error(ctx, what),
         CommandEndCause::TimedOut(limit) => {
             let limit = show_duration(limit);
             let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
@@ -131,6 +102,48 @@ pub(super) async fn conclude(
         }
         _ => error.with_result(result.to_value()),
     })
+}
+
+/// The limit that has made a command exit with this code, if any.
+fn limit_behind(ctx: &TaskContext, code: i32, killed: bool, work_dir: &Path) -> Option<ExceededLimit> {
+    let limits = ctx.limits();
+    if killed {
+        // The exit code says nothing: a shell goes on without the process that was killed.
+        Some(ExceededLimit::Memory(limits.memory_bytes_max))
+    } else if limits.file_bytes_max < u64::MAX && code == 128 + Signal::XFSZ.as_raw() {
+        Some(ExceededLimit::FileSize(limits.file_bytes_max))
+    } else if code != 0 && file_system_space(work_dir).is_some_and(|(_, free)| free < FULL_DISK_BYTES) {
+        Some(ExceededLimit::FullDisk(code))
+    } else {
+        None
+    }
+}
+
+/// The error for a command that a signal has ended. Notes whether the device is at fault.
+fn signal_error(ctx: &TaskContext, signal: i32) -> TaskError {
+    // A program that fails ends itself by other signals; these come from its system or its owner.
+    if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
+        ctx.set_device_fault(Some(DeviceFault::Killed));
+    }
+    TaskError::task(format!("the command was killed by signal {signal}"))
+}
+
+/// The error for a command that has exceeded a limit. Notes whose limit it was.
+fn limit_error(ctx: &TaskContext, what: ExceededLimit) -> TaskError {
+    // An owner's limit may be higher elsewhere, but not the task's own.
+    let own = &ctx.limits().sandbox;
+    let is_own = match what {
+        ExceededLimit::Memory(limit) => limit == own.memory_bytes,
+        ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
+        _ => false,
+    };
+
+    if is_own {
+        ctx.set_over_own_limit();
+    } else {
+        ctx.set_device_fault(Some(DeviceFault::Killed));
+    }
+    TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
 }
 
 /// Adds a hint to the message, and to the result for clients that show only the output of a failed command.

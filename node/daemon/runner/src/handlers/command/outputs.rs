@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::files::WorkDirSnapshot;
 use super::hardware::variable;
-use super::search::search;
+use super::search::{OutputRoot, search};
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_base::windows_names::path_bytes;
@@ -64,40 +64,23 @@ pub(super) async fn store_outputs(
         whole_result.files.details = Some(search.details);
         return Ok(());
     }
+
     let is_all = search.details.left.is_empty() && search.skipped.is_empty() && search.limit.is_none();
     let is_last_use =
         is_all && search.details.visible_outside().next().is_none() && whole_result.output.return_code == Some(0);
-    let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
-    if is_inline && single.len() > UNPACKED_MAX {
-        // The submitter fetches all of them at once, and each blob would cost syncs and a round trip.
-        let mut bytes = 0;
-        let is_small = |path: &PathBuf| {
-            let is_new = |about: &FileStatus| !inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(about));
-            let about = root.open(&inputs, path).ok().map(|(_, about)| about).filter(is_new);
-            let small = about.map(|about| about.bytes).filter(|own| *own < PACKED_BYTES_MAX);
-            small.inspect(|own| bytes += own).is_some()
-        };
-        let (small, others): (Vec<_>, Vec<_>) = single.iter().cloned().partition(is_small);
-        if small.len() > UNPACKED_MAX && bytes > INLINE_BYTES_MAX {
-            single = others;
-            packed.splice(..0, small);
-        }
-    }
-    if single.len() > SINGLE_FILES_MAX || !packed.is_empty() {
-        // The archive is a blob, too.
-        let rest = single.split_off(single.len().min(SINGLE_FILES_MAX - 1));
-        packed.splice(..0, rest);
-    }
+    let (single, packed) = divide(search.files, is_inline, |path| small_new_bytes(&root, &inputs, path));
     let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
     // A directory that is kept or used again needs its files as they are, and another user could still change them.
     let may_link =
         cfg!(unix) && is_last_use && !inputs.is_reused && inputs.cache_dirs.is_empty() && inputs.user.is_none();
-    let (result, mut files) = (&mut whole_result.files, Vec::new());
+
+    let result = &mut whole_result.files;
+    let mut files = Vec::new();
     for path in single {
-        let (file, about) = root.open(&inputs, &path).map_err(|error| unread(&error))?;
-        whole(ctx, &path, &about).map_err(|error| unread(&error))?;
-        let given = inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)));
-        let bytes = about.bytes;
+        let (file, status) = root.open(&inputs, &path).map_err(|error| unread(&error))?;
+        check_complete(ctx, &path, &status).map_err(|error| unread(&error))?;
+        let given = inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&status)));
+        let bytes = status.bytes;
         let blob = if let Some(blob) = given {
             ctx.leave_blob(blob)?
         } else if let Some(left) = room.and_then(|room| room.checked_sub(bytes)) {
@@ -105,12 +88,14 @@ pub(super) async fn store_outputs(
             let mut content = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
             file.take(bytes).read_to_end(&mut content).map_err(|error| unread(&error))?;
             BlobRef { hash: result.inline.add(&content), bytes: content.len() as u64 }
-        } else if may_link && let Some(blob) = link_output(ctx, inputs.dirs.work.join(&path), about).await {
+        } else if may_link && let Some(blob) = link_output(ctx, inputs.dirs.work.join(&path), status).await {
             ctx.leave_blob(blob)?
         } else {
             ctx.put_blob(tokio::fs::File::from_std(file)).await?
         };
-        let (mode, modified_ns) = (inputs.file_mode(&path, &about), Some(about.modified_ns));
+
+        let mode = inputs.file_mode(&path, &status);
+        let modified_ns = Some(status.modified_ns);
         files.push(CommandFile {
             blob: blob.hash.to_string(),
             bytes: Some(blob.bytes),
@@ -121,46 +106,92 @@ pub(super) async fn store_outputs(
         // Not in the entry, because older versions refuse an entry of `in` with further fields.
         search.details.files.push(FileDetails { mode: Some(mode), modified_ns, ..FileDetails::default() });
     }
+
     result.details = Some(search.details);
     result.omitted = Some(!packed.is_empty() || search.limit.is_some());
     result.listed = Some(files);
     if !packed.is_empty() {
-        let count = packed.len();
-        let (source, sink) = tokio::io::duplex(PIPE_BYTES);
-        let pack = async move {
-            // Dropped when packing fails, so that storing ends, too.
-            let mut sink = sink;
-            for path in packed {
-                let (file, about) = root.open(&inputs, &path)?;
-                whole(ctx, &path, &about)?;
-                let entry = ArchiveEntry {
-                    path: path_bytes(&path),
-                    bytes: about.bytes,
-                    mode: inputs.file_mode(&path, &about),
-                    modified_ns: about.modified_ns,
-                };
-                entry.write(tokio::fs::File::from_std(file), &mut sink).await?;
-            }
-            archive::finish(&mut sink).await
-        };
-        let (packed, stored) = tokio::join!(pack, ctx.put_blob(source));
-        // If storing fails, so does packing, and this is the better explanation.
-        let blob = stored?;
-        packed.map_err(|error| unread(&error))?;
-        result.archive = Some(ResultArchive { blob: blob.hash.to_string(), bytes: blob.bytes, files: count });
+        result.archive = Some(store_archive(ctx, &root, &inputs, &packed).await?);
     }
     result.skipped = search.skipped;
     result.limit = search.limit;
     Ok(())
 }
 
+/// Divides files into those that are stored one by one and those for the archive. `small_bytes` is the length of a file
+/// that is worth packing.
+fn divide(
+    files: Vec<PathBuf>,
+    is_inline: bool,
+    small_bytes: impl Fn(&Path) -> Option<u64>,
+) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let (mut single, mut packed) = files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
+
+    if is_inline && single.len() > UNPACKED_MAX {
+        // The submitter fetches all of them at once, and each blob would cost syncs and a round trip.
+        let mut bytes = 0;
+        let is_small = |path: &PathBuf| small_bytes(path).inspect(|own| bytes += own).is_some();
+        let (small, others): (Vec<_>, Vec<_>) = single.iter().cloned().partition(is_small);
+        if small.len() > UNPACKED_MAX && bytes > INLINE_BYTES_MAX {
+            single = others;
+            packed.splice(..0, small);
+        }
+    }
+
+    if single.len() > SINGLE_FILES_MAX || !packed.is_empty() {
+        // The archive is a blob, too.
+        let rest = single.split_off(single.len().min(SINGLE_FILES_MAX - 1));
+        packed.splice(..0, rest);
+    }
+    (single, packed)
+}
+
+/// The length of a small file that is no unchanged input.
+fn small_new_bytes(root: &OutputRoot, inputs: &WorkDirSnapshot, path: &Path) -> Option<u64> {
+    let (_, status) = root.open(inputs, path).ok()?;
+    let is_unchanged = inputs.files.get(path).is_some_and(|copied| copied.is_unchanged(&status));
+    (!is_unchanged && status.bytes < PACKED_BYTES_MAX).then_some(status.bytes)
+}
+
+/// Stores files as one archive, without a copy of it on the disk.
+async fn store_archive(
+    ctx: &TaskContext,
+    root: &OutputRoot,
+    inputs: &WorkDirSnapshot,
+    paths: &[PathBuf],
+) -> Result<ResultArchive, TaskError> {
+    let (source, sink) = tokio::io::duplex(PIPE_BYTES);
+    let pack = async move {
+        // Dropped when packing fails, so that storing ends, too.
+        let mut sink = sink;
+        for path in paths {
+            let (file, status) = root.open(inputs, path)?;
+            check_complete(ctx, path, &status)?;
+            let entry = ArchiveEntry {
+                path: path_bytes(path),
+                bytes: status.bytes,
+                mode: inputs.file_mode(path, &status),
+                modified_ns: status.modified_ns,
+            };
+            entry.write(tokio::fs::File::from_std(file), &mut sink).await?;
+        }
+        archive::finish(&mut sink).await
+    };
+
+    let (packed, stored) = tokio::join!(pack, ctx.put_blob(source));
+    // If storing fails, so does packing, and this is the better explanation.
+    let blob = stored?;
+    packed.map_err(|error| unread(&error))?;
+    Ok(ResultArchive { blob: blob.hash.to_string(), bytes: blob.bytes, files: paths.len() })
+}
+
 /// Makes a large file a blob without copying it; `None` if that fails.
-async fn link_output(ctx: &TaskContext, path: PathBuf, about: FileStatus) -> Option<BlobRef> {
-    if about.names != 1 || about.bytes < LINKED_BYTES_MIN {
+async fn link_output(ctx: &TaskContext, path: PathBuf, status: FileStatus) -> Option<BlobRef> {
+    if status.names != 1 || status.bytes < LINKED_BYTES_MIN {
         return None;
     }
 
-    let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == about.inode);
+    let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == status.inode);
     let is_transient = variable(ctx, LOCAL_MAP_VARIABLE).is_some();
     ctx.blobs()?.service()?.put_link(path, is_meant, is_transient).await.ok()?
 }
@@ -171,9 +202,9 @@ fn unread(error: &io::Error) -> TaskError {
 
 /// Refuses a file that has just reached the limit: a command that ignores the failed write leaves it incomplete. Longer
 /// ones are no output: they were copied in.
-fn whole(ctx: &TaskContext, path: &Path, about: &FileStatus) -> io::Result<()> {
+fn check_complete(ctx: &TaskContext, path: &Path, status: &FileStatus) -> io::Result<()> {
     let bytes_max = ctx.limits().file_bytes_max;
-    if about.bytes != bytes_max {
+    if status.bytes != bytes_max {
         return Ok(());
     }
     ctx.set_over_own_limit();

@@ -42,18 +42,20 @@ pub(super) async fn supervise(
     let marks = marks(ctx);
     let mut peak = PeakUsage::default();
     let measure = process.usage_sampler();
-    let report = |peak: &PeakUsage| {
-        let (cpu_micros, memory_bytes_max) =
-            (Some(peak.cpu_micros), Some(peak.memory_bytes).filter(|bytes| *bytes > 0));
-        ctx.seen_usage(ResourceUsage { cpu_micros, memory_bytes_max });
-    };
+    let report = |peak: &PeakUsage| ctx.seen_usage(usage_so_far(peak));
     let processes = process.processes();
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
-    let (output, spent) = checkpoints.as_ref().map(|it| (it.output.clone(), it.elapsed())).unwrap_or_default();
+
     let is_replica = bounds.may_rest;
-    let output = if is_replica { OutputSpill::unstored() } else { output };
+    let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
+    let output = match &checkpoints {
+        _ if is_replica => OutputSpill::unstored(),
+        Some(checkpoints) => checkpoints.output.clone(),
+        None => OutputSpill::default(),
+    };
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
+
     let copies = async {
         match &mut checkpoints {
             Some(checkpoints) => Box::pin(checkpoints.watch(&processes)).await,
@@ -82,6 +84,7 @@ pub(super) async fn supervise(
             return Err(wait_failed(error));
         }
     };
+
     let whole = if is_replica {
         // A server's data counts most: it may save also if it is suspended, or if only its shell has ended.
         let grace = if matches!(why, CommandEndCause::OverLimit(_)) { Duration::ZERO } else { PROGRAM_GRACE };
@@ -98,7 +101,10 @@ pub(super) async fn supervise(
         // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
         // use it.
         let has_grace = !matches!(why, CommandEndCause::OverLimit(_));
-        if let Some(checkpoints) = checkpoints.filter(|_| has_grace && ctx.saves_on_stop()) {
+        if has_grace
+            && ctx.saves_on_stop()
+            && let Some(checkpoints) = checkpoints
+        {
             Box::pin(checkpoints.stop(&mut process, &processes)).await;
             process.kill_tree(marks).await;
         } else if has_grace && !ctx.suspension().is_wanted() {
@@ -108,6 +114,7 @@ pub(super) async fn supervise(
         }
         pumps.finish().await.1
     };
+
     let exit = process.wait().await.map_err(wait_failed)?;
     // The kernel reports the largest single process, sampling the largest total of all processes.
     let most = |exact: Option<u64>, seen: u64| Some(exact.unwrap_or(0).max(seen)).filter(|most| *most > 0);
@@ -117,6 +124,11 @@ pub(super) async fn supervise(
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
     Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit })
+}
+
+fn usage_so_far(peak: &PeakUsage) -> ResourceUsage {
+    let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
+    ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max }
 }
 
 /// Environment variables that identify the processes of this attempt.
