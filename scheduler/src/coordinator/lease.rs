@@ -44,6 +44,7 @@ impl Scheduler {
         let to_inc = if to == self.env.me() { Some(self.env.inc()) } else { self.peers.inc_of(to) }?;
         let entry = self.store.get(task)?;
         let state = entry.record().resolve();
+
         let (mut term, mut n, mut attempt, mut losses) = (self.peers.term(), 0, 1, 0);
         // A continuation stays in the term of the lease before it: if another device has taken the task over, in a later
         // term, its attempt has the newer fencing token and wins.
@@ -53,6 +54,7 @@ impl Scheduler {
                 n => (last.epoch.term(), n + 1),
             };
         }
+
         let copy_of = state.lease.filter(|_| is_copy).map(|first| first.epoch);
         let handed_over = self.coordinator.handed_over(&self.env, &self.peers, &self.devices, entry, to);
         if let LeasePurpose::Kept { attempt: kept, losses: lost } = kind {
@@ -70,7 +72,9 @@ impl Scheduler {
                 _ => (last.attempt, last.losses.saturating_add(1)),
             };
         }
-        let (by, by_inc) = (self.env.me(), self.env.inc());
+
+        let by = self.env.me();
+        let by_inc = self.env.inc();
         let epoch = Epoch::new(term, n, tag(&self.env));
         if kind == LeasePurpose::Next {
             let Coordinator { queue, runs, .. } = &mut self.coordinator;

@@ -79,13 +79,15 @@ impl Coordinator {
         from: DeviceId,
         grant: CreditGrant,
     ) {
-        let (now, until) = (env.now(), env.now() + env.config().credit_ttl);
+        let now = env.now();
+        let until = env.now() + env.config().credit_ttl;
         let account = self.account_mut(from);
         let (lower, again) = account.grant(grant.limit, now, until);
         let counted = account.leases;
         if let Some(again) = again {
             agenda.set_earlier(TimerKind::Place, again);
         }
+
         if grant.limit <= counted {
             self.full.insert(from);
         } else {
@@ -93,6 +95,7 @@ impl Coordinator {
         }
         self.changed_devices.insert(from);
         self.recheck_copies();
+
         if lower && counted <= grant.limit {
             // Unused credits are being recalled, and no lease that relies on them is in flight.
             self.full.remove(&from);
@@ -128,6 +131,7 @@ impl Scheduler {
         if !self.is_disk_healthy() {
             return;
         }
+
         // This device's room can grow without anything having ended: a lease that waited may have started.
         let room = if self.coordinator.queue.len() == 0 { 0 } else { self.window().local_room() };
         self.coordinator.look_again(&self.store, &self.devices, room);
@@ -136,9 +140,11 @@ impl Scheduler {
         } else {
             ResourceSupply::default()
         };
+
         loop {
             let scale = OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply };
             let Some(QueueHead { class, task, priority }) = self.coordinator.queue.next(&scale) else { break };
+
             // If no device has room, no task needs to be checked.
             let room = if self.holder.is_slot_kept_here(&self.env, priority) {
                 LeaseRoom::Yes
@@ -153,6 +159,7 @@ impl Scheduler {
                     break;
                 }
             }
+
             let next = self.chooser().choose(class, task, priority);
             match next {
                 PlacementDecision::Lease { task, device, score_ppm, fetch } => {
@@ -183,6 +190,7 @@ impl Scheduler {
                 }
             }
         }
+
         self.place_copies();
         self.place_tail_copies();
         if self.coordinator.queue.len() > 0 {
@@ -213,6 +221,7 @@ impl DeviceChooser<'_> {
             return PlacementDecision::Wait(StuckReason { answer_of: None, fits_here: false });
         };
         let spec = entry.spec();
+
         let mut offers = self.offers(task);
         if let Some(here) = offers.first_mut().filter(|_| self.holder.is_slot_kept_here(self.env, priority)) {
             here.room = LeaseRoom::Yes;
@@ -223,11 +232,13 @@ impl DeviceChooser<'_> {
             let least = offers.iter().filter(|offer| fits(spec, &offer.candidate)).map(|offer| offer.against).min();
             offers.iter_mut().for_each(|offer| offer.avoid = least.is_some_and(|least| offer.against > least));
         }
+
         let fetches = self.fetches(entry, &offers);
         self.await_devices_with_data(class, &fetches, &mut offers);
         self.skip_slow_devices(task, class, &fetches, &mut offers);
         let adjustments = self.adjustments(spec, &fetches);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
+
         let best_of = |may: fn(LeaseRoom) -> bool| {
             let fit = offers.iter().filter(|offer| may(offer.room) && !offer.avoid);
             pick_adjusted(task, fit.map(|offer| offer.candidate), adjustments)
@@ -235,6 +246,7 @@ impl DeviceChooser<'_> {
         let lease = |chosen| self.lease_to(class, task, chosen, adjustments);
         let here = offers.iter().find(|offer| offer.candidate.record.device == self.env.me());
         let fits_here = here.is_some_and(|offer| fits(spec, &offer.candidate) && !offer.avoid);
+
         let Some(best) = best_of(LeaseRoom::may_be) else {
             // A full device keeps its next free slot for the most urgent task that it knows of (rule 28d).
             let asked = |offer: &&DeviceOffer<'_>| {
@@ -255,6 +267,7 @@ impl DeviceChooser<'_> {
         if offers.iter().find(is_best).is_some_and(|offer| offer.room == LeaseRoom::Yes) {
             return lease(best);
         }
+
         // A lease that was handed back because it waited goes where it can start at once.
         let has_waited = entry.record().resolve().closed.is_some_and(|closed| match closed.close {
             LeaseEnd::Released(why) => matches!(why, ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. }),
@@ -267,6 +280,7 @@ impl DeviceChooser<'_> {
                 return lease(idle);
             }
         }
+
         // Many coordinators have the same view, and so the same best device. Once that one is full, the view of the
         // others is just as old: the best of those with credits is good enough. So it is in a large cluster once many
         // have answered: each device that was not asked yet may look better than it is (rule 19c).
@@ -279,6 +293,7 @@ impl DeviceChooser<'_> {
         {
             return lease(in_hand);
         }
+
         offers.retain(|offer| offer.room == LeaseRoom::Unknown && fits(spec, &offer.candidate));
         let device = |offer: &DeviceOffer<'_>| offer.candidate.record.device;
         if full > 0 && fetches.is_empty() {
@@ -290,6 +305,7 @@ impl DeviceChooser<'_> {
                 |offer: &DeviceOffer<'_>| Reverse(adjustments.net_total(device(offer), score(spec, &offer.candidate)));
             offers.sort_by_cached_key(|offer| (device(offer) != best.device, total(offer), device(offer)));
         }
+
         // The task does not take credits elsewhere while the best device may have room, so only that device's answer
         // matters; or, if credits are reserved for more urgent tasks, the answer that those wait for.
         let answer_of = held_for.get(&best.device).copied().or((full == 0).then_some(best.device));

@@ -41,6 +41,7 @@ impl Coordinator {
         if !self.recount(env, entry, task, now) {
             return;
         }
+
         if self.queue.len() == 0 && !self.transfers.is_empty() {
             // This device may have run out of work.
             agenda.set_earlier(TimerKind::Rebalance, env.now() + super::FETCH_MIN);
@@ -66,6 +67,7 @@ impl Coordinator {
         if now.contains(&None) {
             self.tail.parted(env.now(), &self.runs, task, entry);
         }
+
         let task_type = &entry.spec().task_type;
         for (device, hash) in before.into_iter().flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
@@ -75,6 +77,7 @@ impl Coordinator {
             self.tail.closed(&self.runs, entry, device);
             self.changed_devices.insert(device);
         }
+
         for (device, hash) in now.into_iter().flatten() {
             if !is_replica(entry.spec()) {
                 self.runs.begins(task_type, device, env.now());
@@ -131,6 +134,7 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         let duty = self.case(task, entry).duty();
         let awaits = entry.coordinated().awaits;
+
         if !matches!(duty, NextAction::Copy { .. }) {
             self.coordinator.copies.remove(task);
         }
@@ -143,6 +147,7 @@ impl Scheduler {
         if awaits && !matches!(duty, NextAction::Await | NextAction::RecordDependencies(_)) {
             self.coordinator.awaits.stop(&mut self.store, task);
         }
+
         match duty {
             NextAction::Nothing => self.agenda.clear(TimerKind::Task(task)),
             NextAction::Wait(until) => self.agenda.set(TimerKind::Task(task), until),
@@ -172,7 +177,8 @@ impl Scheduler {
                 self.store.get_mut(task).into_iter().for_each(|entry| entry.coordinated_mut().copy_due = until);
             }
             NextAction::Commit(committed) => {
-                let (now, due) = (self.env.now(), self.store.entries()[&task].coordinated().copy_due);
+                let now = self.env.now();
+                let due = self.store.entries()[&task].coordinated().copy_due;
                 if due > MonoTime(0) && now >= due.max(self.coordinator.copies_late_until) && committed.disks == 1 {
                     self.coordinator.copies_late_until = now + self.env.config().patience;
                 }
@@ -187,7 +193,10 @@ impl Scheduler {
         let seen = state.settled.map_or(0, |settled| settled.term.saturating_add(1));
         let fenced = state.fence.map_or(0, |lease| lease.epoch.term());
         let term = self.peers.term().max(fenced).max(seen).max(SettledFact::BY_HOLDER + 1);
-        let (by, by_inc, round) = (self.env.me(), self.env.inc(), state.round);
+        let by = self.env.me();
+        let by_inc = self.env.inc();
+        let round = state.round;
+
         let outbid = state.settled.map(|settled| settled.by).filter(|other| *other != by);
         if let Some(other) = outbid.filter(|other| self.peers.is_up(*other))
             && let Some(entry) = self.store.get_mut(task)
@@ -195,6 +204,7 @@ impl Scheduler {
             // With the same facts it would not have acted: it lacks some that it has acknowledged.
             entry.replicas_mut().doubt(other);
         }
+
         self.write(task, Fact::Settled(SettledFact { round, term, by, by_inc, verdict }));
     }
 }

@@ -92,6 +92,7 @@ impl PendingSubmits {
         if self.waiting.is_empty() {
             return;
         }
+
         // The others never store it, so nobody waits for them.
         let hosts = peers.members().replica_hosts();
         let can_store = |peer: &PeerSession| peer.is_live() && !peer.stores_nothing();
@@ -100,6 +101,7 @@ impl PendingSubmits {
         let touched = core::mem::take(&mut self.touched);
         let look_at: Vec<u64> =
             if all_anew { self.waiting.keys().copied().collect() } else { touched.into_iter().collect() };
+
         for number in look_at {
             let Some(mut submit) = self.waiting.remove(&number) else { continue };
             let late = env.now() >= submit.until;
@@ -112,11 +114,13 @@ impl PendingSubmits {
                 self.waiting.insert(number, submit);
                 continue;
             }
+
             self.done(&submit);
             let disks = disks_of_all(env, peers, store, &submit.tasks);
             let least = submit.tasks.iter().map(|task| store.disks_of(*task)).min().unwrap_or(1);
             agenda.reply(submit.id, CommandReply::Accepted { tasks: submit.tasks, disks, least });
         }
+
         if let Some(next) = self.waiting.values().map(|submit| submit.until).find(|until| *until > env.now()) {
             agenda.set_earlier(TimerKind::Ack, next);
         }
@@ -228,7 +232,8 @@ impl Scheduler {
 
     /// Whether this many tasks can be accepted.
     fn admit(&self, tasks: usize) -> Result<(), CommandRefusal> {
-        let (members, me) = (self.peers.members(), self.env.me());
+        let members = self.peers.members();
+        let me = self.env.me();
         if !members.may_submit(me) || members.is_shut_out(me) {
             return Err(CommandRefusal::MayNotSubmit);
         }
@@ -255,6 +260,7 @@ impl Scheduler {
 
     fn submit(&mut self, tasks: Vec<NewTask>) -> Result<Vec<TaskId>, CommandRefusal> {
         self.admit(tasks.len())?;
+
         let mut accepted: Vec<(TaskId, _, _, _)> = Vec::with_capacity(tasks.len());
         for (index, mut task) in tasks.into_iter().enumerate() {
             for place in core::mem::take(&mut task.after_new) {
@@ -264,6 +270,7 @@ impl Scheduler {
                 task.spec.after.push(*earlier);
             }
             let spec = check(&task).map_err(|error| CommandRefusal::Spec { index, error })?;
+
             let nonce = if task.spec.idempotency_key.is_some() { 0 } else { self.commands.accepted.nonce() };
             let id = match &task.spec.idempotency_key {
                 Some(key) => keyed_task_id(key, &spec, &task.payload),
@@ -272,6 +279,7 @@ impl Scheduler {
             check_key(&self.store, &task, id)?;
             accepted.push((id, nonce, spec, task));
         }
+
         let ids = accepted.iter().map(|(id, ..)| *id).collect();
         for (id, nonce, spec, task) in accepted {
             self.accept(id, nonce, spec, task);
@@ -283,13 +291,17 @@ impl Scheduler {
         if self.store.keeps(id) {
             return;
         }
+
         // A keyed task may have been accepted elsewhere, and may even have ended.
         let accepted_here = task.spec.idempotency_key.is_none();
         let batch = task.spec.batch.map(|place| place.batch);
         self.purger().revive(id);
         self.store.accept(id, Arc::new(task.spec), accepted_here, self.env.now());
+
         let number = self.commands.accepted.next(id, batch);
-        let (by, by_inc, wall_ms) = (self.env.me(), self.env.inc(), self.env.wall_ms());
+        let by = self.env.me();
+        let by_inc = self.env.inc();
+        let wall_ms = self.env.wall_ms();
         self.write(
             id,
             Fact::Submitted(SubmittedFact { by, by_inc, number, nonce, wall_ms, spec, payload: task.payload }),

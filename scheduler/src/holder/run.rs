@@ -127,6 +127,7 @@ impl Scheduler {
         let lease = state.lease_to(self.env.me()).copied();
         let pointless = state.settled.is_some() || state.cancel_asked;
         let durable = lease.is_some_and(|lease| entry.is_on_disk(&FactKey::Leased(lease.epoch)));
+
         if let Some(run) = self.holder.runs.get(task) {
             let current = lease.is_some_and(|lease| lease.epoch == run.epoch);
             if current && !pointless {
@@ -146,6 +147,7 @@ impl Scheduler {
             }
             return;
         }
+
         let Some(lease) = lease else { return };
         if lease.to_inc != self.env.inc() {
             // A lease of an earlier incarnation; its attempt is gone, and the peers have been asked for whatever it
@@ -160,6 +162,7 @@ impl Scheduler {
             }
             return;
         }
+
         if pointless {
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
         } else if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
@@ -223,12 +226,16 @@ impl Scheduler {
             percent: None,
             text: String::new(),
         };
-        let (others, slots) = (self.holder.runs.len() as u32, self.devices.own().capacity.max_concurrent_tasks);
+
+        let others = self.holder.runs.len() as u32;
+        let slots = self.devices.own().capacity.max_concurrent_tasks;
         let alone = self.holder.exclusive || entry.spec().requirements.exclusive;
         // A task may have to wait for a GPU, or behind one that does.
         let alone = alone || !self.devices.own().capacity.gpus.is_empty();
         let waits = run.by == self.env.me() && (others >= slots || alone && others > 0);
-        let (granter, priority) = (run.by, entry.spec().priority);
+        let granter = run.by;
+        let priority = entry.spec().priority;
+
         self.holder.runs.insert(task, run);
         self.fill_kept_slot(granter, priority);
         if waits {
@@ -241,6 +248,7 @@ impl Scheduler {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         self.holder.lacks_room = false;
         self.holder.fetches_ahead &= self.holder.runs.len() > 0;
+
         while self.holder.active < slots && !self.holder.exclusive && self.is_disk_healthy() && !self.is_blocked() {
             let scale = scale(&self.env, &self.devices, &self.coordinator);
             let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
@@ -252,6 +260,7 @@ impl Scheduler {
             let (Some(lease), Some(submitted)) = (state.lease_to(self.env.me()).copied(), state.submitted) else {
                 return;
             };
+
             if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc) {
                 self.release(task, ReleaseReason::Stale);
                 continue;
@@ -262,6 +271,7 @@ impl Scheduler {
                 self.release(task, ReleaseReason::Refused { record_sequence, grounds });
                 continue;
             }
+
             if entry.spec().requirements.exclusive && self.holder.active_tasks() > 0 {
                 return;
             }
@@ -272,6 +282,7 @@ impl Scheduler {
                 self.holder.lacks_room = true;
                 return watch_waiting(&self.env, &mut self.agenda);
             }
+
             let Some(inputs) = inputs(entry) else { return };
             let start = StartAttempt {
                 task,
@@ -282,6 +293,7 @@ impl Scheduler {
                 payload: submitted.payload.clone(),
                 timeout: entry.spec().timeout,
             };
+
             self.holder.queue.serve(task, self.coordinator.runs());
             self.holder.exclusive = entry.spec().requirements.exclusive;
             self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);
@@ -366,7 +378,9 @@ impl Scheduler {
             outcome.is_out_of_memory() && self.store.get(task).is_some_and(|entry| !is_replica(entry.spec()));
         let outcome =
             if lacked_memory { self.with_memory_need(outcome, self.holder.alone == Some(task)) } else { outcome };
-        let (me, ok) = (self.env.me(), outcome.is_ok());
+        let me = self.env.me();
+        let ok = outcome.is_ok();
+
         if self.holder.active == 0 {
             self.all_ended();
         }
@@ -382,6 +396,7 @@ impl Scheduler {
             }
         }
         self.keep_slot();
+
         // A success counts even if the attempt was told to stop meanwhile (rule 27).
         let close = match stopped {
             Some(why) if !ok => LeaseEnd::Released(released(why)),
