@@ -1,7 +1,7 @@
 //! Runs tasks by type: one [`TaskHandler`] per task type, kept in a [`HandlerRegistry`].
 
 pub use rc_node_base::usage::ResourceUsage;
-pub use rc_node_model::handler::{
+pub use rc_node_handler::{
     BlobAccess, CapturedOutput, OutputStream, TaskContext, TaskHandler, TaskInfo, TaskPermission, TaskSink,
 };
 pub use rc_node_model::payload_fields::{PassedOn, PayloadFields};
@@ -11,7 +11,7 @@ pub use rc_node_runner::handlers::{HandlerRegistry, RegistryError};
 pub use rc_scheduler::DeviceFault;
 
 // The names of earlier releases.
-pub use rc_node_model::handler::{CapturedOutput as Captured, OutputStream as Stream, TaskPermission as Permission};
+pub use rc_node_handler::{CapturedOutput as Captured, OutputStream as Stream, TaskPermission as Permission};
 pub use rc_node_model::payload_fields::PayloadFields as Fields;
 pub use rc_node_model::task_limits::SandboxOptions as SandboxAsk;
 pub use rc_node_runner::handlers::HandlerRegistry as Registry;

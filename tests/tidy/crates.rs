@@ -9,29 +9,30 @@ use std::process::Command;
 /// `node/docs/architecture.md` gives the reasons.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli client config device engine mcp model notify p2p runner sandbox scheduler serve
-                server software store sweep terminal tree workdirs
+    node:       base checkpoint cli client config device engine handler mcp model notify p2p runner sandbox scheduler
+                serve server software store sweep terminal tree workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
     cli:        autostart base client config device doctor manual map mcp model p2p sandbox scheduler store sweep
                 terminal tree workdirs
     client:     base map model scheduler tree
-    config:     base device model p2p scheduler store
+    config:     base device handler model p2p scheduler store
     device:     base p2p sandbox scheduler store
     doctor:     base device model scheduler
-    engine:     base checkpoint config device model notify p2p runner sandbox scheduler secrets serve software store
-                terminal tree workdirs
+    engine:     base checkpoint config device handler model notify p2p runner sandbox scheduler secrets serve
+                software store terminal tree workdirs
+    handler:    base model scheduler store
     manual:
     map:        base model tree
     mcp:
     model:      axum base device p2p sandbox scheduler store
     notify:     base model scheduler
-    runner:     base checkpoint device model monty sandbox scheduler secrets serve software store terminal tree
-                wasmi workdirs
+    runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
+                tree wasmi workdirs
     sandbox:    base
     secrets:    device p2p scheduler
-    serve:      base model sandbox scheduler
+    serve:      base handler model sandbox scheduler
     server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
     software:   base sandbox
     store:      base scheduler

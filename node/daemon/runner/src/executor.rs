@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use crate::handlers::HandlerRegistry;
-use rc_node_model::handler::{BlobAccess, TaskInfo, TaskSink};
+use rc_node_handler::{BlobAccess, TaskInfo, TaskSink};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::{SandboxOptions, TaskLimits};
 use run::RunningAttempt;

@@ -25,7 +25,7 @@ pub mod wasm;
 #[cfg(any(feature = "python", feature = "wasm"))]
 pub mod workers;
 
-use rc_node_model::handler::TaskHandler;
+use rc_node_handler::TaskHandler;
 use rc_node_sandbox::removal;
 pub(crate) use rc_scheduler::DeviceFault;
 pub use registry::{HandlerRegistry, RegistryError};
@@ -81,7 +81,7 @@ mod tests {
     use crate::handlers::echo::EchoHandler;
     use crate::handlers::sleep::SleepHandler;
     use crate::handlers::system_info::SystemInfo;
-    use rc_node_model::handler::TaskContext;
+    use rc_node_handler::TaskContext;
     use rc_node_model::task_error::TaskError;
     use serde_json::Value;
 

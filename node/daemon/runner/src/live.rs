@@ -28,7 +28,7 @@ use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::StreamKind;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskSink};
+use rc_node_handler::{OutputStream, TaskSink};
 use rc_scheduler::{DeviceId, Epoch, TaskId};
 use std::collections::{HashMap, HashSet};
 use std::io;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_base::units::show_duration;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::serve::ReplicaPhase;
 use rc_scheduler::service::{ReplicaStage, TRIAL_MS};
 use tokio::time::{Instant, sleep, timeout};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::serve::ServeOptions;
 use rc_scheduler::DeviceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};

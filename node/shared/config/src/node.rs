@@ -4,7 +4,7 @@ use super::hooks::TaskHooks;
 use super::telemetry::CollectorAddress;
 use rc_node_device::capabilities::memory_total_bytes;
 use rc_node_device::policy::LimitStrings;
-use rc_node_model::handler::TaskHandler;
+use rc_node_handler::TaskHandler;
 use rc_node_model::task_types::offered;
 use rc_node_store::blobs::StoreLimits;
 use rc_p2p::Multiaddr;

@@ -16,7 +16,6 @@ pub mod event;
 pub mod explanation;
 pub mod flow;
 pub mod forecast;
-pub mod handler;
 pub mod headers;
 pub mod health;
 pub mod inline_files;
@@ -28,6 +27,7 @@ pub mod member_role;
 pub mod number_literals;
 #[cfg(test)]
 mod openapi;
+pub mod output;
 pub mod payload_fields;
 pub mod placeholder;
 pub mod problem;

@@ -100,7 +100,7 @@ pub struct TypeDescriptor {
     /// Whether devices offer the type without `--allow`, because its tasks cannot access anything on the device.
     pub by_default: bool,
     /// Whether a second run could be noticed outside the task's result.
-    pub(crate) side_effects: bool,
+    pub side_effects: bool,
     /// Whether the handler enforces the limits of a task's sandbox on every device. If not, the device must be able to.
     pub(crate) own_limits: bool,
     /// Whether its work has no process of its own, so that limits of CPU and memory have no effect.

@@ -15,7 +15,7 @@ use data_encoding::BASE64;
 use rc_node_model::api::{ResultView, TaskDetail};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::command_result::ResultOutput;
-use rc_node_model::handler::STREAM_BYTES_MAX;
+use rc_node_model::output::STREAM_BYTES_MAX;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{RESULT, TASK};

@@ -2,7 +2,7 @@
 
 use data_encoding::BASE64;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::TaskPermission;
+use rc_node_handler::TaskPermission;
 use rc_node_model::task_error::ErrorClass as HandlerErrorClass;
 use rc_node_model::task_limits::SandboxOptions;
 use rc_node_model::trace::TaskTrace;

@@ -6,7 +6,7 @@ use super::stored_output::StoredOutput;
 use super::task_news::news;
 use rc_node_base::boxed;
 use rc_node_base::network::PeerStream;
-use rc_node_model::handler::OutputStream;
+use rc_node_handler::OutputStream;
 use rc_node_model::log_event::{AttemptProgress, LogEvent};
 use rc_node_model::reports::{AttemptReport, DriverError, TaskReport};
 use rc_node_model::states::OpenAttempt;

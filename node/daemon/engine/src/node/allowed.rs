@@ -4,8 +4,8 @@ use super::NodeError;
 use rc_node_base::suggest::nearest;
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::SENSOR_KINDS;
+use rc_node_handler::TaskPermission;
 use rc_node_model::conventions::GPU_PERMISSION;
-use rc_node_model::handler::TaskPermission;
 use rc_node_model::task_types::{built_in, offered};
 
 const PERMISSIONS: [TaskPermission; 4] = [

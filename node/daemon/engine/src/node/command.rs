@@ -5,7 +5,7 @@ use super::error::NodeError;
 use crate::software::LocalEnvironments;
 use async_trait::async_trait;
 use rc_node_config::NodeConfig;
-use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
+use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{

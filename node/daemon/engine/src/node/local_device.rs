@@ -17,7 +17,7 @@ use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
 use rc_node_device::identity::{IDENTITY_FILE, IdentityError, SECRETS_DIR};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
-use rc_node_model::handler::TaskPermission;
+use rc_node_handler::TaskPermission;
 use rc_node_model::serve::OWN_NETWORK;
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::warm_state::WarmState;

@@ -6,7 +6,7 @@ use super::error::NodeError;
 use crate::driver::{LatestSample, MemberAddresses, PublishedCapacity};
 use rc_node_config::NodeConfig;
 use rc_node_device::name::DeviceName;
-use rc_node_model::handler::{TaskHandler, TaskPermission};
+use rc_node_handler::{TaskHandler, TaskPermission};
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_node_runner::download::UrlOpener;
 use rc_node_runner::handlers::command::CommandHandler;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::handlers::DeviceFault;
 use rc_node_base::units::show_duration;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_scheduler::BlobRef;
 

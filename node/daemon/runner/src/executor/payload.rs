@@ -3,7 +3,7 @@
 
 use rc_node_base::blocking::compute;
 use rc_node_base::pairs::OrderedFields;
-use rc_node_model::handler::TaskHandler;
+use rc_node_handler::TaskHandler;
 use rc_node_model::payload_fields::PassedOn;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::built_in;

@@ -16,7 +16,7 @@ use super::outcome::{AttemptStopReason, ExecutionOutcome};
 use super::{AttemptAssignment, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::handlers::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskSink};
+use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskSink};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::TaskLimits;
 

@@ -7,7 +7,7 @@ use super::*;
 use crate::handlers::echo::EchoHandler;
 use crate::handlers::sleep::SleepHandler;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler};
+use rc_node_handler::{OutputStream, TaskContext, TaskHandler};
 
 /// A handler that runs a function, which gets the context and returns a future.
 struct ClosureHandler<F>(&'static str, bool, F);

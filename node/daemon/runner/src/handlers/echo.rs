@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use rc_node_base::blocking::compute;
 use rc_node_base::pairs::in_one_line;
-use rc_node_model::handler::{TaskContext, TaskHandler};
+use rc_node_handler::{TaskContext, TaskHandler};
 use rc_node_model::task_error::TaskError;
 
 /// The handler of `echo`.

@@ -25,7 +25,7 @@ use serde_json::Value;
 use dial::HttpDialler;
 use rc_node_base::pairs::written_field;
 use rc_node_base::units::show_duration;
-use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
+use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::http::HttpPayload;
 

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::workers::{RUN_MAX, WorkerFrame, WorkerPool, explained, memory_limit};
 use message::{EvalFailure, EvalReply, EvalRequest};
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler};
+use rc_node_handler::{OutputStream, TaskContext, TaskHandler};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::python::expression;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rc_node_model::handler::TaskHandler;
+use rc_node_handler::TaskHandler;
 use rc_node_model::task_types::is_type_name;
 
 /// A handler cannot be registered. The registry is unchanged.
@@ -60,7 +60,7 @@ impl HandlerRegistry {
 mod tests {
     use super::*;
     use crate::handlers::echo::EchoHandler;
-    use rc_node_model::handler::TaskContext;
+    use rc_node_handler::TaskContext;
     use rc_node_model::task_error::TaskError;
     use serde_json::Value;
 

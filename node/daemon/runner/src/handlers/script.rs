@@ -17,7 +17,7 @@ use rc_node_model::command_payload::CommandPayload;
 
 use super::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
+use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::TaskLimits;
 

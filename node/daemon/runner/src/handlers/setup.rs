@@ -1,6 +1,6 @@
 //! Creates the built-in handlers that depend on the owner's settings. Does not know where the settings come from.
 
-use rc_node_model::handler::TaskHandler;
+use rc_node_handler::TaskHandler;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io;
@@ -108,7 +108,7 @@ pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHand
         use super::wasm::{WORKER_KIND, WasmHandler};
         let wasm = WasmHandler::new(pool(WORKER_KIND, WasmHandler::pool_limits()));
         #[cfg(all(unix, feature = "files"))]
-        let wasm = if wants("file_operation") || wants(rc_node_model::handler::TaskPermission::ReadFiles.as_str()) {
+        let wasm = if wants("file_operation") || wants(rc_node_handler::TaskPermission::ReadFiles.as_str()) {
             let roots = roots(setup)?;
             wasm.with_files(Arc::new(move |path, bytes_max| roots.read(path, bytes_max)))
         } else {

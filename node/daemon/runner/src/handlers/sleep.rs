@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use rc_node_model::handler::{TaskContext, TaskHandler};
+use rc_node_handler::{TaskContext, TaskHandler};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::sleep::seconds;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use rc_node_model::handler::{TaskContext, TaskHandler};
+use rc_node_handler::{TaskContext, TaskHandler};
 use rc_node_model::payload_fields::PayloadFields;
 use rc_node_model::task_error::TaskError;
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use serde_json::json;
 
 use super::HandlerSetup;

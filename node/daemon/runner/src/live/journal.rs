@@ -1,7 +1,7 @@
 //! The journal of one attempt: the latest part of its output, in the order it was written, up to a limit. A position is
 //! the number of bytes written before it to both streams together, so that a reader can continue on another device.
 
-use rc_node_model::handler::OutputStream;
+use rc_node_handler::OutputStream;
 use std::collections::VecDeque;
 
 /// Longest piece; consecutive small writes to one stream are joined up to this size.

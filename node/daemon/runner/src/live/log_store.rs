@@ -4,7 +4,7 @@
 use super::journal::{OutputBuffer, OutputChunk};
 use super::readers::ReaderPositions;
 use foldhash::HashMap;
-use rc_node_model::handler::OutputStream;
+use rc_node_handler::OutputStream;
 use rc_node_model::log_event::AttemptProgress;
 use rc_scheduler::{DeviceId, Epoch, TaskId};
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use super::wire::{LiveFrame, LiveRequest};
 use super::*;
 use async_trait::async_trait;
-use rc_node_model::handler::OutputStream;
+use rc_node_handler::OutputStream;
 use rc_rig::eventually::{PATIENCE, eventually};
 use tokio::time::timeout;
 

@@ -2,8 +2,8 @@
 //! two chunks goes into the second line.
 
 use super::{DeviceNames, UsageView};
-use crate::handler::OutputStream;
 use crate::log_event::LogEvent;
+use crate::output::OutputStream;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 

@@ -10,7 +10,7 @@ use super::output_spill::OutputSpill;
 use super::supervise::{CommandEnd, CommandEndCause};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_checkpoint::{AttemptCheckpoints, CheckpointRepository, StateDirectory};
-use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{ProgramSpec, SandboxedProcess, TaskProcesses};
@@ -62,7 +62,7 @@ impl CommandHandler {
         };
         let dir = StateDirectory::new(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
         let mut attempt = service.begin(task, ctx.epoch(), dir, options.every);
-        if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.service())) {
+        if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.repository())) {
             // The copy fails if that was not enough.
             blobs.make_disk_room(note.bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
         }

@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use changes::ViewState;
 use placement::{DataMethod, DataPlacement};
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::data::{DataInput, DataKind};
 use rc_node_sandbox::{DATA_DIR, Sandbox, SandboxTier};
@@ -105,7 +105,7 @@ impl DataCache {
             return Ok(TaskData::default());
         }
         let unsupported = |why| TaskError::new(ErrorClass::UnsupportedOperation, why);
-        let store = ctx.blobs().and_then(|blobs| blobs.service());
+        let store = ctx.blobs().and_then(|blobs| blobs.repository());
         let store = store.ok_or_else(|| unsupported("this task runs without access to blobs"))?;
         let (pin, mut views) = (store.pin(data.iter().filter_map(|input| input.blob)), Vec::new());
         for input in data {

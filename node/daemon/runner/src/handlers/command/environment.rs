@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use rc_node_handler::TaskContext;
 use rc_node_model::conventions::SOFTWARE_VARIABLE;
-use rc_node_model::handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};

@@ -19,7 +19,7 @@ use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use rc_node_base::units::show_size;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_sandbox::TaskUser;
@@ -151,7 +151,7 @@ pub(super) async fn copy_inputs(
         }
         let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
         inputs.make_room(ctx, &blob)?;
-        let store = ctx.blobs().and_then(|blobs| blobs.service()).cloned();
+        let store = ctx.blobs().and_then(|blobs| blobs.repository()).cloned();
         let copy = move || inputs.bring_in(&blob, &file, store.as_ref()).map(|()| inputs);
         inputs = tokio::task::spawn_blocking(copy).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
     }

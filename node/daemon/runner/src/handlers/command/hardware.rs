@@ -2,8 +2,8 @@
 
 use super::CommandHandler;
 use rc_node_device::capabilities::{GpuFiles, HardwareFiles, SENSOR_KINDS, sensor_files};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::conventions::{GPU_PERMISSION, GPU_VARIABLE, SENSORS_VARIABLE};
-use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_sandbox::{AccessPolicy, ProgramSpec, SandboxTier};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
 //! has killed for that reason in a control group, but not which.
 
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_scheduler::AttemptOutcome;
 use std::fs;

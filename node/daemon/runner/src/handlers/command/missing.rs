@@ -2,8 +2,8 @@
 //! get it. Another device may have it.
 
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
+use rc_node_handler::TaskContext;
 use rc_node_model::command_result::MissingSoftware;
-use rc_node_model::handler::TaskContext;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::InputFile;

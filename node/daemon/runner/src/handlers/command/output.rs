@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::output_spill::{OutputSpill, StreamSpill};
 use super::system::{PipeEnd, unread_bytes};
-use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_sandbox::{PIPE_GRACE, SandboxedProcess};
 
 /// Small, because up to a thousand chunks may wait for a live reader.

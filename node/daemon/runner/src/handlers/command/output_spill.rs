@@ -11,8 +11,8 @@ use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
+use rc_node_handler::{OutputStream, STREAM_BYTES_MAX, TaskContext};
 use rc_node_model::command_result::ResultOutput;
-use rc_node_model::handler::{OutputStream, STREAM_BYTES_MAX, TaskContext};
 use rc_node_model::task_error::TaskError;
 
 /// Size of the buffer between the output and the blob.

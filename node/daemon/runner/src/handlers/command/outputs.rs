@@ -14,10 +14,10 @@ use super::search::{OutputRoot, search};
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_base::windows_names::path_bytes;
+use rc_node_handler::TaskContext;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{CommandResult, ResultArchive};
 use rc_node_model::conventions::LOCAL_MAP_VARIABLE;
-use rc_node_model::handler::TaskContext;
 use rc_node_model::inline_files::INLINE_BYTES_MAX;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::directory::FileStatus;
@@ -193,7 +193,7 @@ async fn link_output(ctx: &TaskContext, path: PathBuf, status: FileStatus) -> Op
 
     let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == status.inode);
     let is_transient = variable(ctx, LOCAL_MAP_VARIABLE).is_some();
-    ctx.blobs()?.service()?.put_link(path, is_meant, is_transient).await.ok()?
+    ctx.blobs()?.repository()?.put_link(path, is_meant, is_transient).await.ok()?
 }
 
 fn unread(error: &io::Error) -> TaskError {

@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use rc_node_base::units::show_duration;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::CommandResult;
-use rc_node_model::handler::{OutputStream, TaskContext};
 use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ServeOptions};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};

@@ -7,7 +7,7 @@ use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
 use rc_node_serve::PROGRAM_GRACE;

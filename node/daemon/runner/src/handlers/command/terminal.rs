@@ -1,7 +1,7 @@
 //! Runs a command on a terminal. Its output goes to the client alone: a terminal repeats what is typed, which must not be
 //! stored.
 
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::SandboxedProcess;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use rc_node_model::handler::TaskInfo;
+use rc_node_handler::TaskInfo;
 use rc_node_model::task_limits::TaskLimits;
 use rc_node_sandbox::SandboxConfig;
 use rc_rig::eventually::eventually;

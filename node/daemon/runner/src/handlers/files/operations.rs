@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::roots::{ResolvedPath, too_long};
 use crate::handlers::removal::remove_tree;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 
 /// Most entries in the list of a directory.
 const ENTRIES_MAX: usize = 10_000;

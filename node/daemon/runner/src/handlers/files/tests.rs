@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::*;
-use rc_node_model::handler::TaskInfo;
+use rc_node_handler::TaskInfo;
 use rc_node_model::task_error::ErrorClass;
 use rc_node_model::task_limits::TaskLimits;
 

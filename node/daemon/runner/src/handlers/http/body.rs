@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use rc_scheduler::BlobRef;
 use tokio_util::io::StreamReader;
 
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 
 /// Longest body that is part of the result, bytes.

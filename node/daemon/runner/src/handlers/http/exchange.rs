@@ -21,7 +21,7 @@ use url::{Position, Url};
 use super::body;
 use super::dial::HttpDialler;
 use crate::handlers::DeviceFault;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::http::{DataUrl, HttpPayload, check_url};
 

@@ -9,7 +9,7 @@ use super::super::system;
 use super::copies::LentCopy;
 use super::view::DataView;
 use rc_node_base::windows_names::path_bytes;
-use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::data::DataKind;
 
@@ -108,7 +108,7 @@ impl DataPlacement {
         }
 
         // A link to a file reads as the file does, and all commands share the memory of a model.
-        let store = ctx.blobs().and_then(|blobs| blobs.service());
+        let store = ctx.blobs().and_then(|blobs| blobs.repository());
         let (DataKind::Directory, Some(store)) = (self.view.kind, store) else { return needs_files.then_some(self) };
         let copy = match is_near {
             true => LentCopy::of(&self.view, store).await.map_err(|error| error.message),

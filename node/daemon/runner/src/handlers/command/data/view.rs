@@ -19,7 +19,7 @@ use super::placement::DataUsage;
 use super::{DataExposure, blocking, locked, not_ready};
 use crate::handlers::removal::remove_path;
 use rc_node_base::file_details::from_nanoseconds;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::data::DataKind;
 use rc_node_store::blobs::BlobRepository;

@@ -21,7 +21,7 @@ use super::meter::ProcessMeter;
 use super::not_prepared;
 use super::process::WarmProcess;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::handler::{OutputStream, TaskContext};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::TaskError;
 use rc_node_sandbox::ProcessExit;
 

@@ -14,7 +14,7 @@ use super::super::{LaunchedCommand, search};
 use super::ATTEMPT_VARIABLES;
 use super::meter::ProcessMeter;
 use super::pool::ListedKey;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_sandbox::{MemoryKills, SandboxedProcess, TaskCgroup};
 use rc_node_software::EnvironmentGuard;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_base::shell::is_shell_or_script;
-use rc_node_model::handler::TaskContext;
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{ProgramSpec, SandboxedProcess, TaskProcesses, WindowSize};

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use rc_node_model::handler::OutputStream;
+use rc_node_handler::OutputStream;
 
 /// Shortest time between two sends.
 const INTERVAL: Duration = Duration::from_millis(50);

@@ -4,30 +4,17 @@
 //! [`TaskSink`], which must not block.
 
 use rc_node_base::usage::ResourceUsage;
+use rc_node_model::output::OutputStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rc_scheduler::{BlobRef, DeviceFault};
-use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use super::blobs::BlobAccess;
 use super::suspension::SuspensionState;
-use crate::task_limits::TaskLimits;
-
-/// Longest output stream of a command that is stored as a whole, bytes. Results hold only the beginning.
-pub const STREAM_BYTES_MAX: u64 = 8 << 20;
-
-/// An output stream of a task.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum OutputStream {
-    /// Standard output.
-    Stdout,
-    /// Standard error.
-    Stderr,
-}
+use rc_node_model::task_limits::TaskLimits;
 
 /// Identifies the attempt that a handler runs.
 #[derive(Debug, Clone, Default)]
@@ -321,7 +308,6 @@ impl TaskContext {
     }
 
     /// Marks output of which a worker kept as much as this context does, and says so to those who read it live.
-    #[cfg(any(feature = "python", feature = "wasm"))]
     #[doc(hidden)]
     pub fn output_cut(&self, stream: OutputStream) {
         // One more byte than is kept.

@@ -1,17 +1,20 @@
 //! The interface of task types: a [`TaskHandler`] takes one payload and a [`TaskContext`], and returns one value or one
 //! [`TaskError`]. Knows no handler, and not how handlers are run.
 
+#![forbid(unsafe_code)]
+
 mod blobs;
 mod context;
 mod suspension;
 
 pub use blobs::BlobAccess;
-pub use context::{CapturedOutput, OutputStream, STREAM_BYTES_MAX, TaskContext, TaskInfo, TaskSink};
+pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
+pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
 
-use super::payload_fields::PassedOn;
-use super::task_error::TaskError;
-use super::task_types::built_in;
 use async_trait::async_trait;
+use rc_node_model::payload_fields::PassedOn;
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_types::built_in;
 use serde_json::Value;
 
 /// Permissions that the owner of a device must grant before tasks of some types may run there.
@@ -75,6 +78,6 @@ pub trait TaskHandler: Send + Sync {
     ///
     /// # Errors
     /// The class of the error decides whether the task is retried, see
-    /// [`ErrorClass::is_retryable`](super::task_error::ErrorClass::is_retryable).
+    /// [`ErrorClass::is_retryable`](rc_node_model::task_error::ErrorClass::is_retryable).
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError>;
 }

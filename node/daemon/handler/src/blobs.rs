@@ -1,8 +1,8 @@
 //! Lets handlers read blobs and store output that is too long for a result.
 
 use super::context::TaskContext;
-use crate::task_error::{ErrorClass, TaskError};
 use async_trait::async_trait;
+use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;
@@ -21,14 +21,14 @@ pub trait BlobAccess: Send + Sync {
     }
     /// The store itself, if these are the blobs of a node.
     #[doc(hidden)]
-    fn service(&self) -> Option<&BlobRepository> {
+    fn repository(&self) -> Option<&BlobRepository> {
         None
     }
 }
 
 #[async_trait]
 impl BlobAccess for BlobRepository {
-    fn service(&self) -> Option<&BlobRepository> {
+    fn repository(&self) -> Option<&BlobRepository> {
         Some(self)
     }
 
