@@ -1,4 +1,16 @@
-//! Simulates adding or removing devices, and replays past tasks.
+//! Simulates what would happen to tasks: runs the scheduler in virtual time with the cluster's current devices and
+//! tasks.
+//!
+//! The running time of a task comes from records of finished tasks. Without a record, its timeout is the upper bound,
+//! and the result says so. Messages and disk writes take one millisecond each, attempts succeed, and sensors keep their
+//! values; only working hours and pauses with a known end are simulated. The simulation changes nothing and asks no
+//! other device.
+
+mod cluster;
+mod setup;
+#[cfg(test)]
+mod tests;
+mod times;
 
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
@@ -6,10 +18,11 @@ use crate::operations::task_list::open_statuses;
 use rc_node_base::clock;
 use rc_node_model::api::{DeviceNames, ForecastView, SimulateRequest, SimulateView};
 use rc_node_model::catalog::only_stores;
-use rc_node_model::forecast::{ClusterForecast, ForecastChanges, ForecastError, TASKS_MAX, forecast};
+use rc_node_model::forecast::{ClusterForecast, ForecastChanges, ForecastError, TASKS_MAX};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::{PeerReport, TaskReport};
 use rc_scheduler::DeviceId;
+use setup::forecast;
 use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -80,7 +93,7 @@ struct SimulatedNames<'a, M> {
 
 impl<M: DeviceNames> DeviceNames for SimulatedNames<'_, M> {
     fn name(&self, device: DeviceId) -> String {
-        match rc_node_model::forecast::extra_of(device) {
+        match setup::extra_of(device) {
             Some(number) if number < self.asked.add.len() => {
                 let name = &self.asked.add[number].capacity.name;
                 // Several devices may be added with one name.

@@ -1,21 +1,7 @@
-//! Simulates what would happen to tasks: runs the scheduler in virtual time with the cluster's current devices and
-//! tasks.
-//!
-//! The running time of a task comes from records of finished tasks. Without a record, its timeout is the upper bound,
-//! and the result says so. Messages and disk writes take one millisecond each, attempts succeed, and sensors keep their
-//! values; only working hours and pauses with a known end are simulated. The simulation changes nothing and asks no
-//! other device.
-
-mod cluster;
-mod setup;
-#[cfg(test)]
-mod tests;
-mod times;
-
-pub use setup::{AddedDevice, ForecastChanges, extra_of, forecast};
+//! The question and the answer of a simulation. The engine runs it.
 
 use crate::reasons::CodedReason;
-use rc_scheduler::{DeviceId, TaskId};
+use rc_scheduler::{Capacity, DeviceId, TaskId, TimeSpan};
 use std::time::Duration;
 
 /// Most devices in a simulation, and most tasks. If there are more tasks, the newest are used.
@@ -23,7 +9,27 @@ pub const DEVICES_MAX: usize = 64;
 /// See [`DEVICES_MAX`].
 pub const TASKS_MAX: usize = 5_000;
 /// Longest time that a simulation may compute.
-const WORK_TIME_MAX: Duration = Duration::from_secs(30);
+pub const WORK_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The changes to simulate.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ForecastChanges {
+    /// Devices to leave out.
+    pub without: Vec<DeviceId>,
+    /// Devices to add.
+    pub add: Vec<AddedDevice>,
+    /// Replays finished tasks that were submitted within this time before now, instead of simulating the open ones.
+    pub replay: Option<TimeSpan>,
+}
+
+/// An additional device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddedDevice {
+    /// The capacity that it would report.
+    pub capacity: Capacity,
+    /// An existing device whose speed it has.
+    pub like: Option<DeviceId>,
+}
 
 /// A forecast is not possible.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

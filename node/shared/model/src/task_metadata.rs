@@ -85,7 +85,7 @@ impl<'a> TaskMetadata<'a> {
     }
 
     /// The bytes for `extra`; none if no field is set.
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         let bytes = serde_json::to_vec(self).expect("all keys are strings, and all paths were read from JSON");
         if bytes == b"{}" { Bytes::default() } else { bytes.into() }
     }

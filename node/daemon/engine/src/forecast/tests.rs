@@ -1,8 +1,10 @@
 //! Compares simulations with results that can be worked out by hand.
 
-use super::*;
-use crate::reports::{PeerReport, TaskReport};
+use super::setup::forecast;
+use rc_node_model::forecast::*;
+use rc_node_model::reports::{PeerReport, TaskReport};
 use rc_scheduler::{AttemptOutcome, Capacity, DeviceRecord, Status, TaskSpec, TimeSpan};
+use rc_scheduler::{DeviceId, TaskId};
 
 const NOW: u64 = 1_750_000_000_000;
 

@@ -1,8 +1,8 @@
 //! Runs real scheduler cores as a small cluster in virtual time. Messages and disk writes take one millisecond;
 //! attempts take their estimated time.
 
-use super::{EstimateBasis, ForecastError, WORK_TIME_MAX};
-use crate::reasons::{CodedReason, ReasonKind};
+use rc_node_model::forecast::{EstimateBasis, ForecastError, WORK_TIME_MAX};
+use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, Bytes, Capacity, ClockTimes, ClusterMember, CommandRefusal, CommandReply, DeviceId,
     DeviceWait, DiskEntry, DurableState, Effect, Epoch, ErrorClass, Fact, FactKey, Incarnation, MonoTime, NewTask,

@@ -3,38 +3,20 @@
 
 use super::cluster::{ForecastCluster, ForecastMachine, TaskArrival};
 use super::times::{RecordedRunTimes, name_of};
-use super::{ClusterForecast, DEVICES_MAX, EstimateBasis, ForecastError, TASKS_MAX, TaskForecast};
-use crate::reports::{PeerReport, TaskReport};
-use crate::states::DeviceState;
-use crate::task_metadata::TaskMetadata;
-use rc_scheduler::{Capacity, DeviceId, NewTask, Reason, TaskId, TimeSpan};
+use rc_node_model::forecast::{
+    ClusterForecast, DEVICES_MAX, EstimateBasis, ForecastChanges, ForecastError, TASKS_MAX, TaskForecast,
+};
+use rc_node_model::reports::{PeerReport, TaskReport};
+use rc_node_model::states::DeviceState;
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_scheduler::{DeviceId, NewTask, Reason, TaskId, TimeSpan};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The changes to simulate.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ForecastChanges {
-    /// Devices to leave out.
-    pub without: Vec<DeviceId>,
-    /// Devices to add.
-    pub add: Vec<AddedDevice>,
-    /// Replays finished tasks that were submitted within this time before now, instead of simulating the open ones.
-    pub replay: Option<TimeSpan>,
-}
-
-/// An additional device.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AddedDevice {
-    /// The capacity that it would report.
-    pub capacity: Capacity,
-    /// An existing device whose speed it has.
-    pub like: Option<DeviceId>,
-}
 
 /// Runs a simulation. Takes up to some seconds.
 ///
 /// # Errors
 /// See [`ForecastError`].
-pub fn forecast(
+pub(super) fn forecast(
     peers: &[PeerReport],
     reports: &[TaskReport],
     asked: &ForecastChanges,
@@ -84,7 +66,9 @@ pub fn forecast(
         spec.required_permissions.retain(|name| !name.starts_with(rc_scheduler::Capacity::SOFTWARE_PREFIX));
         // Recorded running times are looked up by this name.
         if let Some(name) = name_of(report) {
-            spec.extra = TaskMetadata { name: Some(name).into(), ..TaskMetadata::default() }.encode();
+            let mut metadata = TaskMetadata::default();
+            metadata.name.set(name);
+            spec.extra = metadata.encode();
         }
         let mut ran = TimeSpan(0);
         let runs_at = report.attempts.last().filter(|_| asked.replay.is_none()).and_then(|attempt| {
@@ -157,7 +141,7 @@ fn extra_id(number: usize) -> DeviceId {
 }
 
 /// The number of an additional device, if it is one.
-pub fn extra_of(device: DeviceId) -> Option<usize> {
+pub(super) fn extra_of(device: DeviceId) -> Option<usize> {
     let number = usize::from(device.0[15]);
     (extra_id(number) == device).then_some(number)
 }
