@@ -25,6 +25,7 @@ pub type ApiService<N> = ApiFrontend<N>;
 pub mod model {
     pub use rc_node_base::parse_error::without_place;
     pub use rc_node_base::timestamp::{parse_rfc3339, rfc3339};
+    pub use rc_node_device::policy::parse_limits;
     pub use rc_node_model::api::{
         AcceptedView, AttemptEnd, AttemptView, BUILT_IN_TYPES, BatchAccepted, BatchDone, BatchHead, BatchPlaceView,
         BatchRequest, BatchTaskView, BatchView, BlobView, BlobsView, CancelledView, ClusterView, CodedReason,
@@ -39,8 +40,8 @@ pub mod model {
         TaskLinks, TaskRequest, TaskRequests, TaskView, TermsView, UnfitView, UsageView, WAITING, WouldRunView,
         batch_tasks, batch_wall_ms, began_again, check_template, check_type, check_types, current_name, distinct,
         eta_seconds, extra_name, flow_tasks, holds_text, is_bad_end, is_meant_as_text, is_system_task, keep_spelling,
-        matching, mistyped, new_batch_id, noted_batch, parse_batch, parse_flow, parse_limits, parse_pause,
-        parse_priority, parse_tasks, status_filter, task_fields, unseen_device, used_names,
+        matching, mistyped, new_batch_id, noted_batch, parse_batch, parse_flow, parse_pause, parse_priority,
+        parse_tasks, status_filter, task_fields, unseen_device, used_names,
     };
 
     // The names of earlier releases.

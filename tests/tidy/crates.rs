@@ -18,7 +18,7 @@ const ALLOWED: &str = "
                 terminal tree workdirs
     client:     base map model scheduler tree
     config:     base device handler model p2p scheduler store
-    device:     base p2p sandbox scheduler store
+    device:     base model p2p sandbox scheduler store
     doctor:     base device model scheduler
     engine:     base checkpoint config device handler model notify p2p runner sandbox scheduler secrets serve
                 software store terminal tree workdirs
@@ -26,7 +26,7 @@ const ALLOWED: &str = "
     manual:
     map:        base model tree
     mcp:
-    model:      axum base device p2p sandbox scheduler store
+    model:      axum base p2p scheduler
     notify:     base model scheduler
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
                 tree wasmi workdirs

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use super::SandboxReport;
 use super::WORK;
 use super::groups::{CgroupController, CgroupFactory, TaskCgroup};
 use super::platform::{SpawnerClient, guards_signals};
-use super::report::{SandboxReport, advice};
+use super::report::advice;
 use super::sys::{is_transient, kernel_version};
 use super::tree;
 use super::user::{TaskUser, task_user};

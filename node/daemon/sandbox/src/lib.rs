@@ -126,7 +126,7 @@ pub use plain::PlainLauncher;
 pub use platform::restrict_worker;
 #[cfg(unix)]
 pub use process::{ProcessExit, SandboxedProcess};
-pub use report::SandboxReport;
+pub use rc_node_base::isolation::{SandboxReport, SandboxTier};
 #[cfg(unix)]
 pub use rustix::process::Signal;
 pub use shared::{GroupLimits, SandboxConfig, TreeUsage};
@@ -185,30 +185,6 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
 
 /// The kind of the process that starts programs, as passed to `worker_main`.
 pub const SPAWNER_KIND: &str = "spawner";
-
-/// How programs are isolated on this device. The number is the device record's `sandbox_level`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub enum SandboxTier {
-    /// Limits, a clean environment and a process group. A program can reach everything its user can.
-    #[default]
-    Limits = 0,
-    /// The kernel also filters system calls, file access and signals: no network, only granted files, no other
-    /// processes.
-    Filters = 1,
-    /// Also namespaces: what a program must not reach does not exist for it.
-    Namespaces = 2,
-}
-
-impl SandboxTier {
-    /// The name to show to people.
-    pub fn text(self) -> &'static str {
-        match self {
-            Self::Limits => "limits only",
-            Self::Filters => "filters",
-            Self::Namespaces => "namespaces",
-        }
-    }
-}
 
 /// The files and networks that a program may reach. Enforced from [`SandboxTier::Filters`] up.
 #[derive(Debug)]

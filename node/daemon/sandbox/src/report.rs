@@ -1,17 +1,4 @@
-//! Says how well a device isolates commands, why not better, and what its owner can do about it.
-
-use super::SandboxTier;
-
-/// How well this device isolates commands, for people.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SandboxReport {
-    /// How commands run; `None` if the device runs none.
-    pub tier: Option<SandboxTier>,
-    /// Mechanisms that do not work, and why, one line each.
-    pub shortfalls: Vec<String>,
-    /// Advice for the owner on reaching a higher tier, if there is any.
-    pub advice: Option<String>,
-}
+//! Says what the owner of a device can do so that it isolates commands better.
 
 /// Advice on raising the tier of the system whose files are below `root`. `None` if no known obstacle is found.
 #[cfg(any(target_os = "linux", target_os = "android"))]

@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
+use rc_node_engine::driver::store_inline_files;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
@@ -47,7 +48,7 @@ pub(super) async fn view<N: NodeApi>(app: &AppState<N>, report: &TaskReport, tak
         && let (Some(result), Some(blobs)) = (&view.result, app.node().blobs())
         && let Some((files, rest)) = InlineFiles::split(result.get().as_bytes(), OUTPUTS_FIELD)
         // If the store is full, the answer is the only way to the files.
-        && (is_removed || files.store(blobs).await.is_ok())
+        && (is_removed || store_inline_files(&files, blobs).await.is_ok())
     {
         view.result = Some(rest);
     }

@@ -4,12 +4,14 @@
 
 pub mod android;
 pub mod archive;
+pub mod blobs;
 pub mod blocking;
 pub mod boxed;
 pub mod clock;
 pub mod disk_space;
 pub mod durable;
 pub mod file_details;
+pub mod isolation;
 pub mod local;
 pub mod names;
 pub mod network;

@@ -7,6 +7,7 @@
 //! leaves a rule's last decision unchanged; only rules that require proof (that the device is charging, or what time it
 //! is) block on an unknown value.
 
+mod api;
 mod battery;
 mod ceiling;
 mod charge;
@@ -25,6 +26,7 @@ mod windows;
 #[cfg(test)]
 mod tests;
 
+pub use api::parse_limits;
 pub use controller::{EffectiveLimit, LimitSource, PolicyError, PolicyHandle, PolicyReport};
 pub use controller::{PendingPolicyCommand, PolicyController};
 pub use judge::{BlockReason, OwnerPolicy, PolicyVerdict};

@@ -67,7 +67,7 @@ pub use log_place::LogPlace;
 pub use names::{distinct, matching};
 pub use notify::{NotifyTargetRequest, NotifyTargetView};
 pub use outcome::{ErrorView, ResultView, UsageView};
-pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
+pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_pause};
 pub use schedule::{NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleTrouble, ScheduleView, ScheduledWork};
 pub use secret::{SecretRequest, SecretView};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};

@@ -7,7 +7,6 @@ use crate::api::InvalidRequest;
 use crate::command_payload::CommandPayload;
 use data_encoding::BASE64;
 use rc_node_base::text::mentions;
-use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -62,6 +61,11 @@ impl InlineFiles {
         decoded(hash, self.0.get(hash)?).map(|(_, content)| content)
     }
 
+    /// Each file with its hash, except those whose content has another hash.
+    pub fn contents(&self) -> impl Iterator<Item = (BlobHash, Vec<u8>)> {
+        self.0.iter().filter_map(|(hash, base64)| decoded(hash, base64))
+    }
+
     /// The hashes in the table.
     pub fn hashes(&self) -> impl Iterator<Item = BlobHash> {
         self.0.keys().filter_map(|hash| hash.parse().ok())
@@ -75,19 +79,6 @@ impl InlineFiles {
         let mut fields: BTreeMap<String, &RawValue> = serde_json::from_slice(object).ok()?;
         let table = serde_json::from_str(fields.remove(field)?.get()).ok()?;
         Some((table, to_raw_value(&fields).ok()?))
-    }
-
-    /// Stores the files as blobs on this device, for a reader that fetches them by their hashes.
-    ///
-    /// # Errors
-    /// The store has no room, or its disk fails.
-    pub async fn store(&self, blobs: &BlobRepository) -> Result<(), BlobError> {
-        for (hash, content) in self.0.iter().filter_map(|(hash, base64)| decoded(hash, base64)) {
-            if blobs.here(&hash).is_none() {
-                blobs.put(&content[..], Some(content.len() as u64), u64::MAX).await?;
-            }
-        }
-        Ok(())
     }
 }
 

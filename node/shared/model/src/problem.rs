@@ -6,8 +6,7 @@ mod response;
 use crate::api::InvalidRequest;
 use crate::reports::DriverError;
 use http::StatusCode;
-use rc_node_device::policy::PolicyError;
-use rc_node_store::blobs::BlobError;
+use rc_node_base::blobs::BlobError;
 use rc_scheduler::{CommandRefusal, SpecError, TaskId};
 use serde::{Deserialize, Serialize};
 
@@ -237,20 +236,6 @@ impl From<InvalidRequest> for ApiProblem {
             return Self::new(ErrorCode::TooLarge, invalid.to_string()).hint(LARGE_HINT);
         }
         Self::new(ErrorCode::InvalidRequest, invalid.to_string())
-    }
-}
-
-impl From<PolicyError> for ApiProblem {
-    fn from(error: PolicyError) -> Self {
-        let text = error.to_string();
-        match error {
-            PolicyError::Rules(_) => Self::new(ErrorCode::Policy, text).hint("`rc-node policy show` lists the limits"),
-            PolicyError::Fixed(_) => {
-                Self::new(ErrorCode::Policy, text).hint("start the node without that flag or variable")
-            }
-            PolicyError::Store(_) => Self::new(ErrorCode::Storage, text).hint("free some space; nothing was changed"),
-            PolicyError::Stopping => Self::new(ErrorCode::Stopping, text).hint("restart the node"),
-        }
     }
 }
 

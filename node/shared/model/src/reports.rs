@@ -1,7 +1,7 @@
 //! The state of tasks, devices and a node, or why it cannot be told. Plain data, which the driver fills in.
 
 use crate::reasons::CodedReason;
-use rc_node_store::blobs::BlobError;
+use rc_node_base::blobs::BlobError;
 use rc_scheduler::{
     AttemptOutcome, BatchId, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, Priority, Reason,
     Status, TaskId, TaskSpec, WaitingTasks,
@@ -37,7 +37,7 @@ pub struct TaskReport {
     /// The lease whose result was chosen as the task's result, if any.
     pub decided: Option<Epoch>,
     /// The outcome that counts, if the task has ended with one. A body that is too long for a fact is stored in a blob,
-    /// which [`rc_node_store::blobs::BodyBlobs`] names and [`rc_node_store::blobs::BlobRepository::load`] reads.
+    /// which [`rc_node_base::blobs::BodyBlobs`] names and `BlobRepository::load` reads.
     pub outcome: Option<AttemptOutcome>,
     /// Why the task failed, if it did.
     pub error: Option<(ErrorClass, String)>,

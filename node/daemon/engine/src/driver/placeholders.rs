@@ -2,6 +2,7 @@
 //! stored in a blob is read for that. A blob named in a result is passed on by its hash, and the record of the
 //! dependent task keeps it.
 
+use super::inline_files::store_inline_files;
 use crate::downloads::DownloadError;
 use rc_node_base::shell::values::UnsafeValue;
 use rc_node_base::text::mentions;
@@ -58,7 +59,7 @@ pub(super) async fn filled(
             None => body.to_vec(),
         };
         if let Some(files) = inline_outputs(&body) {
-            files.store(blobs).await?;
+            store_inline_files(&files, blobs).await?;
         }
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }

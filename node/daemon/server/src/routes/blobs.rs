@@ -16,8 +16,10 @@ use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, BLOBS_LISTED_MAX};
+use rc_node_store::blobs::BlobHolding;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::BlobHash;
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use tokio_util::io::StreamReader;
@@ -75,8 +77,7 @@ async fn inline_room<N: NodeApi>(State(app): State<AppState<N>>) -> Json<InlineR
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {
     let blobs = of(&app)?;
-    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats())
-        .with_reasons(&blobs.holdings(), |task| rc_node_checkpoint::checkpointed_task(task).is_some());
+    let view = with_reasons(BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats()), &blobs.holdings());
     Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 
@@ -163,6 +164,21 @@ fn part(text: &str, whole: u64) -> RequestedRange {
         (Some(None), Some(Some(last))) => RequestedRange::Range(whole.saturating_sub(last)..whole),
         _ => RequestedRange::Whole,
     }
+}
+
+/// Adds the reason why each blob is there.
+fn with_reasons(mut list: BlobsView, holdings: &[BlobHolding]) -> BlobsView {
+    let reason = |holding: &BlobHolding| match holding.tasks.first() {
+        Some(task) if rc_node_checkpoint::checkpointed_task(*task).is_some() => ("checkpoint", "checkpoint"),
+        _ => (holding.used_as.word(), holding.used_as.words()),
+    };
+    let uses: HashMap<_, _> = holdings.iter().map(|holding| (holding.blob.hash, reason(holding))).collect();
+    for view in &mut list.blobs {
+        let used_as = view.blob.parse().ok().and_then(|hash: BlobHash| uses.get(&hash));
+        let (word, words) = used_as.copied().unwrap_or(("member", "part of a directory"));
+        (view.reason, view.reason_text) = (Some(word.to_owned()), Some(words.to_owned()));
+    }
+    list
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
+use rc_node_engine::driver::store_inline_files;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{
     CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, SECONDS_MAX, TaskDetail, TaskView,
@@ -73,7 +74,7 @@ pub(super) async fn show<N: NodeApi>(
         && let (Some((files, _)), Some(blobs)) = (report.inline_inputs(), app.node().blobs())
     {
         // The answer has only their hashes, which the user may pass on. A full store must not hide the task.
-        drop(files.store(blobs).await);
+        drop(store_inline_files(&files, blobs).await);
     }
 
     let names = app.names().await;

@@ -1,6 +1,6 @@
 //! The progress of transfers in requests and answers.
 
-use rc_node_store::blobs::{ARRIVAL_BLOBS_MAX, BlobArrival};
+use rc_node_base::blobs::{ARRIVAL_BLOBS_MAX, BlobArrival};
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

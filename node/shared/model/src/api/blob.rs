@@ -1,9 +1,8 @@
 //! Blobs in answers.
 
-use rc_node_store::blobs::{BlobHolding, BlobRow, BlobStats};
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use rc_node_base::blobs::{BlobRow, BlobStats};
+use rc_scheduler::{BlobHash, BlobRef};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 
 /// A stored blob.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -71,22 +70,5 @@ impl BlobsView {
             refused: stats.refused,
             payload_max_bytes: None,
         }
-    }
-
-    /// Adds the reason why each blob is there.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reasons(mut self, holdings: &[BlobHolding], is_checkpoint: impl Fn(TaskId) -> bool) -> Self {
-        let reason = |holding: &BlobHolding| match holding.tasks.first() {
-            Some(task) if is_checkpoint(*task) => ("checkpoint", "checkpoint"),
-            _ => (holding.used_as.word(), holding.used_as.words()),
-        };
-        let uses: HashMap<_, _> = holdings.iter().map(|holding| (holding.blob.hash, reason(holding))).collect();
-        for view in &mut self.blobs {
-            let used_as = view.blob.parse().ok().and_then(|hash: BlobHash| uses.get(&hash));
-            let (word, words) = used_as.copied().unwrap_or(("member", "part of a directory"));
-            (view.reason, view.reason_text) = (Some(word.to_owned()), Some(words.to_owned()));
-        }
-        self
     }
 }

@@ -3,30 +3,14 @@
 
 use super::repository::BlobRepository;
 use futures_util::future::join_all;
+use rc_node_base::blobs::{ARRIVAL_BLOBS_MAX, BlobArrival};
 use rc_node_base::network::PeerStream;
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_scheduler::{BlobHash, DeviceId};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Most blobs of one question; further ones are ignored.
-pub const ARRIVAL_BLOBS_MAX: usize = 256;
-
 const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Arrival, Duration::from_secs(5));
-
-/// The part of some blobs, with the members of lists, that a device has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct BlobArrival {
-    /// The bytes that it has.
-    pub bytes_done: u64,
-    /// The length of all of them, as far as it is known.
-    pub bytes: u64,
-    /// Whether it has all of them.
-    pub is_complete: bool,
-}
 
 impl BlobRepository {
     /// The part of these blobs that this device has.

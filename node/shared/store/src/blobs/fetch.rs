@@ -4,13 +4,13 @@
 //! A source must have more groups than its fetcher when it admits it, and the fetcher gets groups from nobody else. So
 //! no device is ever ahead of its source, and a chain cannot close to a circle.
 
-use super::error::BlobError;
 use super::receive::{BlobReceiver, lost_partial};
 use super::repository::{BlobRepository, locked};
 use super::route::FetchRoute;
 use super::search::{BlobSearch, DeliveryFailure, FetchError};
 use super::store::{OpenBlob, PartialBlob};
 use super::tree::GROUP_BYTES;
+use rc_node_base::blobs::BlobError;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};

@@ -1,11 +1,11 @@
 //! The part of the blob repository that tells the store what is needed, and asks it what it holds and why.
 
-use super::error::BlobError;
 use super::holdings::{BlobHolding, BlobUse, FreedSpace};
 use super::refs::TaskBlobs;
 use super::repository::BlobRepository;
 use super::store::{BlobStore, PinGuard};
 use super::wire::{self, BlobWireRequest};
+use rc_node_base::blobs::BlobError;
 use rc_node_base::units::show_size;
 use rc_node_base::{blocking, boxed};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};

@@ -4,10 +4,10 @@
 //! A list is [`MARK`], the number of its members (u32), each member's hash and length (u64), and then bytes that only
 //! its writer understands. Numbers are big-endian.
 
-use super::error::BlobError;
 use super::repository::BlobRepository;
 use super::search::{DROPOUT_MAX, FetchError};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rc_node_base::blobs::BlobError;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io::{self, Read};
 use std::sync::atomic::Ordering;

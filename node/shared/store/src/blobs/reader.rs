@@ -1,9 +1,9 @@
 //! Reads a local blob or part of it, one checked group after the other.
 
-use super::error::BlobError;
 use super::store::OpenBlob;
 use super::tree::GROUP_BYTES;
 use bytes::Bytes;
+use rc_node_base::blobs::BlobError;
 use rc_scheduler::BlobRef;
 use std::io;
 use std::ops::Range;

@@ -3,7 +3,6 @@
 //! The next group is requested when fewer bytes are still to come than have arrived in the last quarter of a second. So
 //! the link stays full, and the heartbeats between two devices queue behind little more than a group.
 
-use super::error::BlobError;
 use super::fetch::{ServableBlob, SharedFetch};
 use super::repository::{BlobRepository, locked};
 use super::route::{FetchRoute, SourceChoice};
@@ -13,6 +12,7 @@ use super::store::PartialBlob;
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, BlobWireRequest, ChainKey, GetAnswer, GetTerms, GroupHead};
+use rc_node_base::blobs::BlobError;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io;

@@ -1,48 +1,9 @@
 //! The claims of tasks on blobs. They are a function of each task's record, held in memory and rebuilt at every start.
 
 use super::holdings::BlobUse;
+use rc_node_base::blobs::BodyBlobs;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, FactRecord, LeaseEnd, TaskId, TaskSpec};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
-
-/// The start of an outcome's body that names blobs; no other body starts like this.
-const BODY_MARK: &[u8] = b"{\"blob";
-
-/// The fields of an outcome's body that name blobs. The rest of the body is ignored here.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BodyBlobs {
-    /// The whole body, if it was too long for the fact.
-    #[serde(rename = "blob_body", default, skip_serializing_if = "Option::is_none")]
-    pub body: Option<BlobRef>,
-    /// Number of disks that held that blob when the outcome was reported.
-    #[serde(rename = "blob_disks", default, skip_serializing_if = "Option::is_none")]
-    pub disks: Option<u32>,
-    /// The blobs that the attempt produced.
-    #[serde(rename = "blobs", default, skip_serializing_if = "Vec::is_empty")]
-    pub made: Vec<BlobRef>,
-    /// The same for a task that does not keep its files. These are not copied, and wait for their reader.
-    #[serde(rename = "blobs_awaited", default, skip_serializing_if = "Vec::is_empty")]
-    pub awaited: Vec<BlobRef>,
-}
-
-impl BodyBlobs {
-    /// Reads them from an outcome's body, which may have other fields.
-    #[must_use]
-    pub fn of(body: &[u8]) -> Self {
-        if Self::may_be_in(body) { serde_json::from_slice(body).unwrap_or_default() } else { Self::default() }
-    }
-
-    /// Whether a body may name blobs; much faster than reading it.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn may_be_in(body: &[u8]) -> bool {
-        body.starts_with(BODY_MARK)
-    }
-
-    fn named(&self) -> impl Iterator<Item = BlobRef> + '_ {
-        self.body.iter().chain(&self.made).copied()
-    }
-}
 
 /// How far a task is, as far as its files are concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +88,8 @@ impl TaskBlobs {
                 ClaimKind::AwaitedResult if !is_acceptor && inputs.contains(&blob.hash) => ClaimKind::SpareResult,
                 kind => kind,
             };
-            blobs.extend(body.named().map(|blob| (blob, kept)).chain(body.awaited.iter().map(|it| (*it, kind(it)))));
+            let named = body.body.iter().chain(&body.made).copied();
+            blobs.extend(named.map(|blob| (blob, kept)).chain(body.awaited.iter().map(|it| (*it, kind(it)))));
         }
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));

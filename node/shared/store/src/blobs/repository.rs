@@ -3,7 +3,6 @@
 
 use super::background::BackgroundFetches;
 use super::copy_watch::CopyWatch;
-use super::error::BlobError;
 use super::fetch::SharedFetch;
 use super::fetchers::FetcherTable;
 use super::links::LinkRates;
@@ -12,10 +11,11 @@ use super::refs::TaskBlobs;
 use super::removal::PendingRemovals;
 use super::route::FetchRoute;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
-use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage, TransientUse};
+use super::store::{BlobStore, StoreLimits, TransientUse};
 use super::traffic::BlobTraffic;
 use super::wire::ChainKey;
 use super::{copies, serve};
+use rc_node_base::blobs::{BlobError, BlobRow, BlobStats, StoreUsage};
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
@@ -59,21 +59,6 @@ pub(super) struct BlobCounters {
     pub(super) fetched: AtomicU64,
     pub(super) bytes_in: AtomicU64,
     pub(super) refused: AtomicU64,
-}
-
-/// Statistics of the blob repository.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct BlobStats {
-    /// Disk usage of the store.
-    pub usage: StoreUsage,
-    /// Blobs that local records need, and that neither this device nor enough others keep.
-    pub missing: usize,
-    /// Blobs fetched from peers.
-    pub fetched: u64,
-    /// Bytes of groups that passed the check.
-    pub bytes_in: u64,
-    /// Times that a peer sent wrong data.
-    pub refused: u64,
 }
 
 pub(super) struct BlobRepositoryInner {

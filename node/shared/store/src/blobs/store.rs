@@ -23,13 +23,13 @@ pub(super) use partial::PartialBlob;
 pub(super) use unsynced::TransientUse;
 pub(super) use writer::BlobWriter;
 
-use super::error::BlobError;
 use super::holdings::BlobUse;
 use super::list::read_list;
 use super::refs::{ClaimKind, TaskBlobs};
 use super::repository::locked;
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
+use rc_node_base::blobs::BlobError;
 use rc_node_base::disk_space::file_system_space;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use room::SpaceReservation;
@@ -102,26 +102,6 @@ impl Drop for PinGuard {
             }
         }
     }
-}
-
-/// A row of the blob list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlobRow {
-    /// Hash and length.
-    pub blob: BlobRef,
-    /// Number of tasks on this device that name it.
-    pub tasks: usize,
-}
-
-/// Disk usage of a store.
-#[derive(Default, Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StoreUsage {
-    /// Number of blobs on this disk.
-    pub blobs: usize,
-    /// Bytes of blobs and of reservations for those being fetched.
-    pub used: u64,
-    /// The limit.
-    pub bytes_max: u64,
 }
 
 /// The blobs of one data directory.

@@ -1,9 +1,10 @@
 //! Says what a store holds, and what it lacks.
 
+use super::BlobStore;
 use super::index::{BlobEntry, ListSummary};
-use super::{BlobRow, BlobStore, StoreUsage};
 use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX};
 use crate::blobs::refs::{BlobClaims, ClaimKind};
+use rc_node_base::blobs::{BlobRow, StoreUsage};
 use rc_node_base::clock;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeMap, HashSet};
