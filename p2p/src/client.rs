@@ -1,10 +1,11 @@
 //! The caller's handle: queues frames and commands. Calls are cheap and never wait; every queue behind them is
 //! bounded.
 
+use crate::locks::unpoisoned;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, RwLock},
 };
 
 use bytes::Bytes;
@@ -68,14 +69,14 @@ impl NetworkShared {
     }
 
     pub(crate) fn rejected(&self, by: Multiaddr) {
-        let mut all = self.rejected_by.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = unpoisoned(self.rejected_by.write());
         if all.len() < REJECTED_MAX {
             all.insert(by);
         }
     }
 
     pub(crate) fn met_outsider(&self, peer: PeerId) {
-        let mut all = self.outsiders.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = unpoisoned(self.outsiders.write());
         if all.len() >= self.peers_max {
             all.pop_first();
         }
@@ -84,7 +85,7 @@ impl NetworkShared {
 
     /// Notes a member's version. Returns whether it is news.
     pub(crate) fn identified(&self, peer: PeerId, version: String) -> bool {
-        let mut all = self.versions.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = unpoisoned(self.versions.write());
         if all.len() >= self.peers_max && !all.contains_key(&peer) {
             all.pop_first();
         }
@@ -92,13 +93,13 @@ impl NetworkShared {
     }
 
     pub(crate) fn link(&self, peer: PeerId, queue: SendQueue, address: Multiaddr) {
-        self.rejected_by.write().unwrap_or_else(PoisonError::into_inner).clear();
-        self.outsiders.write().unwrap_or_else(PoisonError::into_inner).remove(&peer);
-        self.links.write().unwrap_or_else(PoisonError::into_inner).insert(peer, (queue, address));
+        unpoisoned(self.rejected_by.write()).clear();
+        unpoisoned(self.outsiders.write()).remove(&peer);
+        unpoisoned(self.links.write()).insert(peer, (queue, address));
     }
 
     pub(crate) fn unlink(&self, peer: &PeerId) {
-        self.links.write().unwrap_or_else(PoisonError::into_inner).remove(peer);
+        unpoisoned(self.links.write()).remove(peer);
     }
 }
 
@@ -158,7 +159,7 @@ impl NetworkClient {
         if frame.len() > self.shared.frame_bytes_max {
             return Err(SendError::TooLarge);
         }
-        let links = self.shared.links.read().unwrap_or_else(PoisonError::into_inner);
+        let links = unpoisoned(self.shared.links.read());
         push(&links.get(&to).ok_or(SendError::NotConnected)?.0, frame)
     }
 
@@ -282,20 +283,20 @@ impl NetworkClient {
     /// The peers that are linked now.
     #[must_use]
     pub fn linked(&self) -> Vec<PeerId> {
-        self.shared.links.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
+        unpoisoned(self.shared.links.read()).keys().copied().collect()
     }
 
     /// The version that a member named last, such as `0.2.0`. A
     /// [`NetworkEvent::Addresses`](crate::NetworkEvent::Addresses) follows when it becomes known or changes.
     #[must_use]
     pub fn version(&self, peer: &PeerId) -> Option<String> {
-        self.shared.versions.read().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
+        unpoisoned(self.shared.versions.read()).get(peer).cloned()
     }
 
     /// The remote address of a linked peer; `None` without a link, or if another member relays it.
     #[must_use]
     pub fn address(&self, peer: &PeerId) -> Option<Multiaddr> {
-        let links = self.shared.links.read().unwrap_or_else(PoisonError::into_inner);
+        let links = unpoisoned(self.shared.links.read());
         links.get(peer).map(|(_, address)| address.clone()).filter(|address| !relay::is_relayed(address))
     }
 
@@ -317,7 +318,7 @@ impl NetworkClient {
     #[doc(hidden)]
     #[must_use]
     pub fn hold(&self, peer: &PeerId) -> Option<Arc<()>> {
-        self.shared.links.read().unwrap_or_else(PoisonError::into_inner).get(peer).map(|(queue, _)| queue.holds.clone())
+        unpoisoned(self.shared.links.read()).get(peer).map(|(queue, _)| queue.holds.clone())
     }
 
     /// Whether the path to a linked peer is known to drop large packets.
@@ -349,28 +350,28 @@ impl NetworkClient {
     /// The current counters.
     #[must_use]
     pub fn stats(&self) -> NetworkStats {
-        let links = self.shared.links.read().unwrap_or_else(PoisonError::into_inner);
+        let links = unpoisoned(self.shared.links.read());
         self.shared.counters.snapshot(links.iter().map(|(peer, (queue, _))| (*peer, queue.stats())).collect())
     }
 
     /// Whether multicast DNS works, and which peers it names now.
     #[must_use]
     pub fn multicast(&self) -> MulticastStatus {
-        self.shared.multicast.read().unwrap_or_else(PoisonError::into_inner).clone()
+        unpoisoned(self.shared.multicast.read()).clone()
     }
 
     /// Addresses of nodes that rejected this one since it was last linked to a member: they belong to another cluster, or
     /// do not count this node as a member.
     #[must_use]
     pub fn rejected_by(&self) -> BTreeSet<Multiaddr> {
-        self.shared.rejected_by.read().unwrap_or_else(PoisonError::into_inner).clone()
+        unpoisoned(self.shared.rejected_by.read()).clone()
     }
 
     /// The peers that are known not to be in one cluster with this node: a connection was made, and the proof failed.
     #[doc(hidden)]
     #[must_use]
     pub fn outsiders(&self) -> BTreeSet<PeerId> {
-        self.shared.outsiders.read().unwrap_or_else(PoisonError::into_inner).clone()
+        unpoisoned(self.shared.outsiders.read()).clone()
     }
 
     /// Sends what is queued (for up to half a second), says goodbye and ends the network.

@@ -4,9 +4,10 @@
 //! Matches requests for streams with the streams that open, and passes on what peers open. Does not know what the
 //! streams carry.
 
+use crate::locks::locked;
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -41,7 +42,7 @@ pub(crate) struct IncomingSlot(Mutex<Option<IncomingStreams>>);
 
 impl IncomingSlot {
     pub(crate) fn take(&self) -> Option<IncomingStreams> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+        locked(&self.0).take()
     }
 }
 

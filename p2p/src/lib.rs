@@ -26,6 +26,8 @@ mod interfaces;
 mod join;
 mod link;
 mod listeners;
+#[doc(hidden)]
+pub mod locks;
 mod membership;
 #[doc(hidden)]
 pub mod parsers;

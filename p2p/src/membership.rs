@@ -3,10 +3,11 @@
 //! The secret itself never travels: protocol names and proofs use separate derived keys. Knows nothing about
 //! connections; [`admission`] adds the proof to the transport.
 
+use crate::locks::{locked, unpoisoned};
 use std::{
     collections::BTreeSet,
     fmt,
-    sync::{Mutex, MutexGuard, PoisonError, RwLock},
+    sync::{Mutex, MutexGuard, RwLock},
 };
 
 use libp2p::PeerId;
@@ -87,7 +88,7 @@ impl LocalMembership {
     }
 
     fn invitation(&self) -> MutexGuard<'_, Option<words::ActiveInvitation>> {
-        self.invitation.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.invitation)
     }
 
     /// Opens an invitation with these words, which ends the one before.
@@ -102,7 +103,7 @@ impl LocalMembership {
     }
 
     pub(crate) fn is_revoked(&self, peer: &PeerId) -> bool {
-        self.revoked.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
+        unpoisoned(self.revoked.read()).contains(peer)
     }
 
     /// Whether a peer was expelled, or does not belong to the certified cluster.
@@ -112,7 +113,7 @@ impl LocalMembership {
 
     /// Returns false when the table is full.
     pub(crate) fn revoke(&self, peer: PeerId) -> bool {
-        let mut revoked = self.revoked.write().unwrap_or_else(PoisonError::into_inner);
+        let mut revoked = unpoisoned(self.revoked.write());
         let room = revoked.len() < self.revoked_max;
         if room {
             revoked.insert(peer);
@@ -121,7 +122,7 @@ impl LocalMembership {
     }
 
     pub(crate) fn allow(&self, peer: &PeerId) {
-        self.revoked.write().unwrap_or_else(PoisonError::into_inner).remove(peer);
+        unpoisoned(self.revoked.write()).remove(peer);
     }
 }
 

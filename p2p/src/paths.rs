@@ -3,11 +3,12 @@
 //!
 //! Does not know which peer is at an address.
 
+use crate::locks::locked;
 use std::{
     collections::VecDeque,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -71,10 +72,6 @@ pub(crate) struct LocalPaths {
     pub(crate) narrow: large_packets::NarrowPaths,
     names: names::HostResolver,
     recent: Mutex<VecDeque<(Multiaddr, SocketEnds)>>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn new_socket(address: SocketAddr) -> io::Result<TcpSocket> {

@@ -31,7 +31,7 @@ const ALLOWED: &str = "
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
                 tree wasmi workdirs
     sandbox:    base
-    secrets:    device p2p scheduler
+    secrets:    base device p2p scheduler
     serve:      base handler model sandbox scheduler
     server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
     software:   base sandbox

@@ -1,7 +1,8 @@
 //! Handles events of the discovery protocols: members seen on the network, members known to others, and their
 //! addresses.
 
-use std::{sync::PoisonError, time::Instant};
+use crate::locks::unpoisoned;
+use std::time::Instant;
 
 use libp2p::{
     Multiaddr, PeerId,
@@ -106,7 +107,7 @@ impl EventLoop {
     }
 
     fn on_mdns(&mut self, event: mdns::Event, now: Instant) {
-        self.shared.multicast.write().unwrap_or_else(PoisonError::into_inner).handle(&event);
+        unpoisoned(self.shared.multicast.write()).handle(&event);
         // An expired announcement proves nothing: connections and dial attempts show whether the peer is there.
         let mdns::Event::Discovered(seen) = event else {
             return;
@@ -122,7 +123,7 @@ impl EventLoop {
     /// part in any case, because the guest has to find this very node.
     pub(super) fn switch_mdns(&mut self) {
         let Some(stand_ins) = &mut self.stand_ins else { return };
-        let mut multicast = self.shared.multicast.write().unwrap_or_else(PoisonError::into_inner);
+        let mut multicast = unpoisoned(self.shared.multicast.write());
         let me = self.membership.me();
         let may_rest = stand_ins.update(me, multicast.heard.keys().copied(), |peer| self.running.contains_key(peer));
         let is_on = !may_rest || self.membership.is_inviting();

@@ -1,7 +1,8 @@
 //! The statements of a certified cluster, from which follows who may connect. Shared by the handshakes and the network
 //! task; `rc_membership` has the rules.
 
-use std::sync::{PoisonError, RwLock};
+use crate::locks::unpoisoned;
+use std::sync::RwLock;
 
 use libp2p::PeerId;
 use rc_membership::{DeviceStanding, MembershipStatement, SignedStatement, StatementSet, VerificationKey};
@@ -56,7 +57,7 @@ impl LocalMembership {
     }
 
     fn read<T>(&self, look: impl FnOnce(&StatementSet) -> T) -> Option<T> {
-        self.certified.statements.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(look)
+        unpoisoned(self.certified.statements.read()).as_ref().map(look)
     }
 
     pub(super) fn is_certified(&self) -> bool {
@@ -73,17 +74,17 @@ impl LocalMembership {
 
     /// Remembers that this device agrees to a cluster with this root key.
     pub(crate) fn promise(&self, root: VerificationKey) {
-        *self.certified.promised.write().unwrap_or_else(PoisonError::into_inner) = Some(root);
+        *unpoisoned(self.certified.promised.write()) = Some(root);
         self.certified.changes.send_modify(|count| *count += 1);
     }
 
     pub(crate) fn promised(&self) -> Option<VerificationKey> {
-        *self.certified.promised.read().unwrap_or_else(PoisonError::into_inner)
+        *unpoisoned(self.certified.promised.read())
     }
 
     /// Certifies the cluster, unless it is.
     pub(crate) fn certify(&self, statements: StatementSet) -> bool {
-        let mut mine = self.certified.statements.write().unwrap_or_else(PoisonError::into_inner);
+        let mut mine = unpoisoned(self.certified.statements.write());
         let is_new = mine.is_none();
         if is_new {
             *mine = Some(statements);
@@ -95,7 +96,7 @@ impl LocalMembership {
 
     /// Adds statements of this device's user.
     pub(crate) fn learn(&self, statements: Vec<SignedStatement>) {
-        let mut mine = self.certified.statements.write().unwrap_or_else(PoisonError::into_inner);
+        let mut mine = unpoisoned(self.certified.statements.write());
         let changed = mine.as_mut().is_some_and(|mine| !mine.merge(statements).is_empty());
         drop(mine);
         if changed {

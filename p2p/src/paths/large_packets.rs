@@ -5,6 +5,7 @@
 //! older version closes the connection, which proves as well that the first packet has arrived. A path is narrow if
 //! probes hang while one with small segments is answered. Later connections to that host use such segments.
 
+use crate::locks::locked;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -20,7 +21,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{LocalPaths, locked, open};
+use super::{LocalPaths, open};
 
 const MARKER: &[u8; 8] = b"\x07rcpath\n";
 /// More than a jumbo frame.

@@ -1,6 +1,7 @@
 //! Looks up host names with the system's resolver. A name in `.local` is also asked for by multicast DNS, which many
 //! systems cannot do by themselves. Keeps no answers, so a name may move.
 
+use crate::locks::locked;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -20,7 +21,6 @@ use hickory_proto::{
 };
 use tokio::{net::UdpSocket, time::timeout};
 
-use super::locked;
 use super::resolver::look_up_host;
 use crate::discovery::addresses::is_link_local;
 use crate::interfaces::LocalAddress;

@@ -1,10 +1,11 @@
 //! Serves relay streams: joins two of them as the member in the middle, and hands arriving connections to the
 //! transport.
 
+use crate::locks::locked;
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, future::try_join};
@@ -30,11 +31,6 @@ type CircuitCounts = Arc<Mutex<BTreeMap<PeerId, usize>>>;
 struct CircuitPermit {
     ends: [PeerId; 2],
     all: CircuitCounts,
-}
-
-fn locked(all: &CircuitCounts) -> MutexGuard<'_, BTreeMap<PeerId, usize>> {
-    // No code that can panic runs under this lock, so a poisoned one still guards valid data.
-    all.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl CircuitPermit {

@@ -2,9 +2,10 @@
 //! so a pager that pauses must not keep this program from reading.
 
 use super::error::CliError;
+use rc_node_base::locks::{locked, unpoisoned};
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -41,14 +42,14 @@ pub(super) struct OutputWriter {
 impl OutputWriterInner {
     fn lock(&self) -> MutexGuard<'_, OutputQueue> {
         // Nothing panics while it is locked.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// Writes what comes, until this process ends or nothing can be written any more.
     fn serve(&self) {
         loop {
             let empty = |state: &mut OutputQueue| state.waiting.is_empty();
-            let mut state = self.changed.wait_while(self.lock(), empty).unwrap_or_else(PoisonError::into_inner);
+            let mut state = unpoisoned(self.changed.wait_while(self.lock(), empty));
             let Some((is_error, bytes)) = state.waiting.pop_front() else { continue };
             drop(state);
             let written = write(is_error, &bytes);
@@ -104,7 +105,7 @@ impl OutputWriter {
         }
         let OutputWriterInner { changed, .. } = &*self.shared;
         let full = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > WAITING_BYTES_MAX;
-        let mut state = changed.wait_while(self.shared.lock(), full).unwrap_or_else(PoisonError::into_inner);
+        let mut state = unpoisoned(changed.wait_while(self.shared.lock(), full));
         let is_behind = state.bytes > 0;
         if state.broken.is_none() {
             state.bytes += bytes.len();
@@ -114,7 +115,7 @@ impl OutputWriter {
         if !is_behind {
             let busy = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > 0;
             let waited = changed.wait_timeout_while(state, PATIENCE, busy);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state = unpoisoned(waited).0;
         }
         state.broken.clone()
     }

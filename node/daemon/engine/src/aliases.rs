@@ -4,6 +4,7 @@
 //! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`].
 
 use futures_util::future::join_all;
+use rc_node_base::locks::locked;
 use rc_node_base::names::{composed, is_same};
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::io::AsyncRead;
 
@@ -139,7 +140,7 @@ impl AliasFinder {
     }
 
     pub(crate) fn index(&self) -> MutexGuard<'_, AliasIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.index)
     }
 
     /// The best matches of each device that is connected, and whether all have answered. Older versions do not.

@@ -16,6 +16,7 @@ pub(crate) use wire::{DownloadError, DownloadProgress, UrlContent, WantedUrl};
 
 use futures_util::future::join_all;
 use index::DownloadIndex;
+use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::PolicyHandle;
@@ -27,7 +28,7 @@ use rc_scheduler::DeviceId;
 use std::collections::HashMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -76,10 +77,6 @@ impl std::fmt::Debug for UrlDownloader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("UrlDownloader")
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl UrlDownloader {

@@ -30,13 +30,14 @@ pub use wire::fuzz_decode;
 use jobs::SoftwareJobs;
 use locks::LockCache;
 use packs::PackShelf;
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerNetwork;
 use rc_node_config::NodeConfig;
 use rc_node_software::{PackageSources, SoftwarePlatform};
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, DeviceId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -92,10 +93,6 @@ pub(crate) struct SoftwareSignals {
 pub(crate) struct SoftwareOffer {
     pub(crate) permissions: Vec<String>,
     pub(crate) notes: BTreeMap<String, String>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl std::fmt::Debug for SoftwareProvisioner {

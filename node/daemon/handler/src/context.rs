@@ -3,10 +3,11 @@
 //! Output is kept up to a cap; the rest is dropped and marked as truncated. All of it is also passed live to the
 //! [`TaskSink`], which must not block.
 
+use rc_node_base::locks::locked;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_model::output::OutputStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use rc_scheduler::{BlobRef, DeviceFault};
@@ -216,7 +217,7 @@ impl TaskContext {
 
     /// The list of the blobs that the attempt has stored, for adding to it.
     pub(crate) fn made(&self) -> MutexGuard<'_, Vec<BlobRef>> {
-        self.shared.made.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.shared.made)
     }
 
     /// The blobs that the attempt has stored so far.
@@ -350,12 +351,12 @@ impl TaskContext {
     /// Says that the error which the handler is about to return is this device's fault: the task goes to another device
     /// and keeps its attempts. `None` takes it back.
     pub fn set_device_fault(&self, fault: Option<DeviceFault>) {
-        *self.shared.device_fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        *locked(&self.shared.device_fault) = fault;
     }
 
     /// Whether the error is this device's fault.
     pub fn device_fault(&self) -> Option<DeviceFault> {
-        *self.shared.device_fault.lock().unwrap_or_else(PoisonError::into_inner)
+        *locked(&self.shared.device_fault)
     }
 
     /// Says that the error which the handler is about to return follows from a limit that the task asked for: it would
@@ -396,7 +397,7 @@ impl TaskContext {
 
     /// A panic elsewhere cannot leave the bytes half-written, so a poisoned lock is still usable.
     fn lock_output(&self) -> MutexGuard<'_, (CapturedOutput, CapturedOutput)> {
-        self.shared.output.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.shared.output)
     }
 }
 

@@ -15,8 +15,9 @@ pub use outcome::{AttemptStopReason, ExecutionOutcome};
 
 use foldhash::HashMap;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_model::conventions::PURE_TASK_TYPES;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -144,7 +145,7 @@ struct ExecutorInner {
 impl ExecutorInner {
     /// No code that can panic runs under the lock, so a poisoned one is still valid.
     fn running(&self) -> MutexGuard<'_, RunningAttempts> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.running)
     }
 
     /// Removes an attempt from the table. A refused attempt is not in it, but a later one with the same key may be.

@@ -19,6 +19,7 @@ mod wire;
 mod tests;
 
 pub use journal::OutputChunk;
+use rc_node_base::locks::locked;
 use rc_node_model::log_event::AttemptProgress;
 pub use wire::{LiveFrame, LiveRequest, fuzz_decode};
 
@@ -33,7 +34,7 @@ use rc_scheduler::{DeviceId, Epoch, TaskId};
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle as Runtime;
@@ -87,11 +88,6 @@ impl std::fmt::Debug for LiveFeeds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("LiveFeeds").field(&self.0.me).finish()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code that can panic runs under these locks, so a poisoned lock still guards valid data.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl LiveFeeds {

@@ -3,6 +3,7 @@
 
 use super::tree::{self, members};
 use super::{SandboxTier, survivors};
+use rc_node_base::locks::locked;
 use rc_node_base::processes::ProcessStat;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// A process stops only after its system call, which may wait for a slow disk.
@@ -127,7 +128,7 @@ impl TaskProcesses {
     }
 
     fn reasons(&self) -> MutexGuard<'_, StopReasons> {
-        self.reasons.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.reasons)
     }
 
     /// Whether this system shows processes.

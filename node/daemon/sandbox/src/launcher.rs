@@ -2,9 +2,10 @@
 
 mod trial;
 
+use rc_node_base::locks::locked;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use super::SandboxReport;
@@ -256,7 +257,7 @@ impl Sandbox {
         if self.tier == SandboxTier::Namespaces && kernel_version() >= [5, 14] {
             return hold.processes_max;
         }
-        let known = *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = *locked(&self.counted);
         let others = match known {
             Some((at, count)) if at.elapsed() < COUNT_AGE_MAX => count,
             _ => {
@@ -264,7 +265,7 @@ impl Sandbox {
                 let count = tokio::task::spawn_blocking(move || tree::threads_of(Path::new("/proc"), uid));
                 // An error means that the runtime is shutting down.
                 let count = count.await.unwrap_or(0);
-                *self.counted.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), count));
+                *locked(&self.counted) = Some((Instant::now(), count));
                 count
             }
         };
@@ -310,7 +311,7 @@ impl Sandbox {
 
     /// The content is only replaced as a whole, so a poisoned lock is still usable.
     fn spawners(&self) -> MutexGuard<'_, SpawnerPair> {
-        self.spawners.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.spawners)
     }
 }
 

@@ -7,12 +7,13 @@ pub(super) use files::answer;
 pub(super) use sessions::{BrowserSession, CODE_TTL, NewSession, SESSION_TTL};
 
 use axum::http::{HeaderMap, header};
+use rc_node_base::locks::locked;
 use rc_node_config::PageReach;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use sessions::BrowserSessions;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 /// The header with a browser's key for invitations: in the answer to signing in, and in its requests for them.
 pub(super) const INVITE_KEY: &str = "rc-invite-key";
@@ -73,7 +74,7 @@ impl OpenPage {
     }
 
     pub(super) fn sessions(&self) -> MutexGuard<'_, BrowserSessions> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.sessions)
     }
 
     /// The port's address for browsers on this device.

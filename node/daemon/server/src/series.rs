@@ -1,13 +1,14 @@
 //! Records this device's metrics every 15 seconds: the last hour in full, and a day in means of five minutes. Takes
 //! less than 200 KB, however long the node runs.
 
+use rc_node_base::locks::locked;
 use rc_node_base::timestamp::rfc3339;
 use rc_node_engine::metrics::MetricsReport;
 use rc_node_model::api::{DeviceSeriesView, MeasureView, SeriesView};
 use rc_node_model::reports::{NodeStatus, PeerReport};
 use rc_scheduler::{DeviceId, Status};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 /// Time from one value to the next.
@@ -142,7 +143,7 @@ pub(super) struct MetricSeries(Mutex<SeriesBuffers>);
 
 impl MetricSeries {
     fn rings(&self) -> MutexGuard<'_, SeriesBuffers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Adds the values of a step, in which these devices were known.

@@ -9,13 +9,14 @@ use crate::jobs::TaskJob;
 use crate::ledger::{LedgerEntries, NotifyLedger, TargetEntry};
 use crate::trouble::{Trouble, TroubleReport};
 use rc_node_base::clock;
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerNetwork;
 use rc_node_base::outgoing::PostResponse;
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The beginning of the name of an `--alert-webhook`. No user can choose such a name.
@@ -158,7 +159,7 @@ impl Notifier {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, NotifierState> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.state)
     }
 
     /// Changes the state, and has the result stored and spread if the ledger is different afterwards.

@@ -9,10 +9,11 @@ use crate::keys::{Base64Bytes, DeviceIdentity};
 use crate::sealed::{SealError, SealedValue, random_key};
 use crate::version::{ApprovalKey, SecretContent, SecretHead, SecretVersion};
 use data_encoding::HEXLOWER;
+use rc_node_base::locks::locked;
 use rc_node_device::identity::{make_dir, read_private, write_private};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Far more than a version has.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -103,7 +104,7 @@ impl SecretVault {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, Arc<HeldSecret>>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.held)
     }
 
     fn held(&self, name: &str) -> Option<Arc<HeldSecret>> {
@@ -172,7 +173,7 @@ impl SecretVault {
 
     /// Accepts a version that [counts](Self::newest), and writes it to the disk. `false` if it is damaged or no news.
     pub fn adopt(&self, version: &SecretVersion) -> bool {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = locked(&self.writing);
         let Some(held) = self.opened(version).filter(|_| self.wants(&version.head)) else { return false };
         let name = &version.head.name;
         // Some file systems ignore case.

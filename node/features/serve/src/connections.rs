@@ -1,13 +1,12 @@
 //! Tells connections that are in use from idle ones, by which side sent last. Does not read what they carry.
 
+use rc_node_base::locks::locked;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
-
-use crate::locked;
 
 /// A connection gives its place to a new one after it has been idle for this long.
 const IDLE_TIME_MIN: Duration = Duration::from_secs(3);

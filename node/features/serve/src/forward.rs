@@ -1,6 +1,7 @@
 //! Accepts connections for a service, and chooses a replica for each. The stream to another device begins with the
 //! service's name, and that device answers with one byte when its program has accepted the connection.
 
+use rc_node_base::locks::locked;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::connections::{ConnectionPlace, ConnectionSet, ConnectionSide, WatchedConnection};
 use crate::hub::{CountedConnection, ReplicaHub};
 use crate::link_window::LinkWindow;
-use crate::{locked, tunnel};
+use crate::tunnel;
 
 /// Longest wait of a connection for a replica.
 const WAIT_MAX: Duration = Duration::from_secs(60);

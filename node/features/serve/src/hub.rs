@@ -1,5 +1,6 @@
 //! The replicas on this device: their states for the device's record, and the connections to their programs.
 
+use rc_node_base::locks::locked;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -11,7 +12,6 @@ use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::connections::{ConnectionPlace, ConnectionSet, WatchedConnection};
 use crate::crashes::CrashHistory;
-use crate::locked;
 use crate::port::ProgramPort;
 use crate::replica::LocalReplica;
 

@@ -19,10 +19,3 @@ pub use hub::ReplicaHub;
 pub use port::ProgramPort;
 pub use replica::{CONNECTIONS_GRACE, LocalReplica, PROGRAM_GRACE, ReplicaStop};
 pub use tunnel::fuzz_frames;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// No code that can panic runs under the locks of this crate, so a poisoned one still guards valid data.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

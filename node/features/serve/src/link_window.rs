@@ -1,13 +1,12 @@
 //! Limits the bytes that all forwarded connections together have on the way to one device. Heartbeats share the link
 //! with them, and must not wait behind seconds of data in the buffers of a slow network.
 
+use rc_node_base::locks::locked;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-
-use crate::locked;
 
 /// As many bytes may be on the way as have arrived in this time.
 const PERIOD: Duration = Duration::from_millis(250);

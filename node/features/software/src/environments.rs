@@ -18,11 +18,12 @@ mod sharing;
 mod steps;
 mod unpacked_size;
 
+use rc_node_base::locks::locked;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Instant, SystemTime};
 
 use rc_node_sandbox::Sandbox;
@@ -293,7 +294,7 @@ impl EnvironmentStore {
 
     /// No change of the table can stop halfway, so a poisoned lock is still usable.
     fn table(&self) -> MutexGuard<'_, EnvironmentTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.table)
     }
 }
 

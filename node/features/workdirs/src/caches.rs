@@ -7,6 +7,7 @@ use crate::kept::{clear, free_bytes};
 use crate::walk;
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::locks::locked;
 use rustix::fs::{CWD, renameat};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::OwnedMutexGuard;
 
 /// Caches take at most one part in this many of the disk's usable space.
@@ -95,7 +96,7 @@ impl CacheDirs {
 
     /// No code that can panic runs under the lock.
     fn slots(&self) -> MutexGuard<'_, BTreeMap<String, CacheSlot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.slots)
     }
 
     /// Has each cache listed from now on.

@@ -3,13 +3,14 @@
 
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::locks::locked;
 use rc_scheduler::TaskId;
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 /// The name of the directory with the kept ones, beside the work directories.
@@ -112,7 +113,7 @@ impl KeptDirs {
 
     /// No code that can panic runs under the lock.
     fn entries(&self) -> MutexGuard<'_, VecDeque<KeptEntry>> {
-        self.0.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.entries)
     }
 
     /// The directories of `--cache`.
@@ -216,7 +217,7 @@ impl KeptDirs {
 
     /// Removes the directories of these tasks.
     pub fn remove(&self, tasks: &[TaskId]) {
-        let _alone = self.0.removing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = locked(&self.0.removing);
         self.0.removed_bytes.fetch_add(self.remove_if(|task| tasks.contains(task)), Ordering::Relaxed);
     }
 

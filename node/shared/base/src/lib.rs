@@ -33,3 +33,5 @@ pub mod tunnel;
 pub mod units;
 pub mod usage;
 pub mod windows_names;
+
+pub use rc_p2p::locks;

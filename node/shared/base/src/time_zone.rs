@@ -1,9 +1,10 @@
 //! The time zones that this device knows, and the one that it is set to.
 
 use crate::android::is_android;
+use crate::locks::locked;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use std::process::{Command, Stdio};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 /// Android 10 and later update this file. jiff finds only the one in `/system`, which is as old as the system.
@@ -29,7 +30,7 @@ pub fn own() -> TimeZone {
     if !cfg!(target_os = "linux") || !is_android() || std::env::var_os("TZ").is_some() {
         return TimeZone::system();
     }
-    let mut setting = SETTING.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut setting = locked(&SETTING);
     if setting.as_ref().is_none_or(|(read, _)| read.elapsed() > SETTING_AGE_MAX) {
         let zone = android_setting().or_else(|| setting.take()?.1);
         *setting = Some((Instant::now(), zone));

@@ -1,12 +1,13 @@
 //! Remembers the blobs that a file or directory became when it was last stored, so that unchanged files are not read
 //! again. Each path has a file of records with a checksum. Losing one only costs time, so errors are ignored.
 
+use rc_node_base::locks::{locked, unpoisoned};
 use rc_scheduler::{BlobHash, BlobRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// The hash of all that a blob depends on: paths, and the stamps of their files.
@@ -55,12 +56,12 @@ impl HashCache {
 
     /// Notes a blob for the next time. Without a key it only counts for [`Self::has_length`].
     pub(crate) fn note(&self, key: Option<CacheKey>, blob: BlobRef) {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).insert(key.unwrap_or(blob.hash.0), blob);
+        locked(&self.current).insert(key.unwrap_or(blob.hash.0), blob);
     }
 
     /// Replaces the records by those that were noted.
     pub(crate) fn save(self) {
-        let current = self.current.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let current = unpoisoned(self.current.into_inner());
         if current != self.earlier {
             drop(write(&self.file, &current));
         }

@@ -10,6 +10,7 @@ use hyper::client::conn::http1;
 use hyper::{Method, Request, Response, header};
 use hyper_util::rt::TokioIo;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_model::api::BlobView;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{GET_BLOB, PUT_BLOB, TRANSIENT_HEADER};
@@ -17,7 +18,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio_util::io::{ReaderStream, StreamReader};
@@ -184,7 +185,7 @@ pub(crate) async fn upload_as(
     }
     let request = request.body(StreamBody::new(frames).boxed_unsync()).map_err(broken)?;
     let sent = async { read(send(socket, request).await?.into_body()).await };
-    let body = sent.await.map_err(|error| match unread.lock().unwrap_or_else(PoisonError::into_inner).take() {
+    let body = sent.await.map_err(|error| match locked(&unread).take() {
         Some(unread) => TransferError::Local(unread),
         None => error.into(),
     })?;
@@ -211,7 +212,7 @@ impl AsyncRead for UploadSource {
         self.left = self.left.map(|left| left.saturating_sub(bytes));
         Poll::Ready(read.map_err(|error| {
             let kind = error.kind();
-            *self.unread.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+            *locked(&self.unread) = Some(error);
             kind.into()
         }))
     }

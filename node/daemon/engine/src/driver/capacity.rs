@@ -1,11 +1,12 @@
 //! The record that this device publishes: its measurements and its owner's settings, sent only when they have changed
 //! noticeably.
 
+use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
 use rc_scheduler::{Capacity, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// The owner's settings for the device.
 #[derive(Clone, Debug)]
@@ -41,12 +42,12 @@ pub(crate) struct PublishedCapacity(Arc<RwLock<Capacity>>);
 
 impl PublishedCapacity {
     pub(crate) fn set(&self, capacity: &Capacity) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).clone_from(capacity);
+        unpoisoned(self.0.write()).clone_from(capacity);
     }
 
     /// The fields that depend on the owner's settings, and not on measurements alone.
     pub(crate) fn settings(&self) -> [(&'static str, Value); 8] {
-        let capacity = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let capacity = unpoisoned(self.0.read());
         [
             ("role", json!(capacity.role.map(Role::word))),
             ("tags", json!(capacity.tags)),

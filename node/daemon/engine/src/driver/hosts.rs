@@ -1,9 +1,10 @@
 //! Addresses of the cluster's devices, which `http_request` must not access.
 
+use rc_node_base::locks::unpoisoned;
 use rc_p2p::Multiaddr;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::{PoisonError, RwLock};
+use std::sync::RwLock;
 
 /// Most addresses stored; later ones are ignored. A home network has a few dozen.
 const HOSTS_MAX: usize = 4096;
@@ -16,7 +17,7 @@ impl MemberAddresses {
     /// Stores the address of a member.
     pub(super) fn note(&self, address: &Multiaddr) {
         let Some(address) = ip(address) else { return };
-        let mut hosts = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = unpoisoned(self.0.write());
         if hosts.len() < HOSTS_MAX {
             hosts.insert(address);
         }
@@ -24,7 +25,7 @@ impl MemberAddresses {
 
     /// Returns whether a member was seen at this address.
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).contains(&address)
+        unpoisoned(self.0.read()).contains(&address)
     }
 }
 

@@ -5,13 +5,14 @@ use super::capacity::{LatestSample, OwnerSettings, is_news, smooth};
 use super::internet::InternetProbe;
 use super::listed_blobs::ListedBlobs;
 use rc_node_base::clock;
+use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler, SpeedMeter};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -213,7 +214,7 @@ fn store_sample(
 ) {
     known.clone_from(sampler.capabilities());
     known.internet = internet.state(known.internet, clock::now().mono);
-    known.clone_into(&mut latest.write().unwrap_or_else(PoisonError::into_inner));
+    known.clone_into(&mut *unpoisoned(latest.write()));
 }
 
 async fn next_sample(

@@ -2,11 +2,12 @@
 //! events.
 
 use super::reader::EventReader;
+use rc_node_base::locks::locked;
 use rc_node_model::event::{EventId, EventRow};
 use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// Maximum number of stored events.
@@ -47,7 +48,7 @@ impl EventLog {
     }
 
     fn ring(&self) -> MutexGuard<'_, EventRing> {
-        self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.ring)
     }
 
     /// Adds an event. `row` is only called if somebody may want the event, and may return `None` for one that is not

@@ -5,6 +5,7 @@
 //! device connects only to the host that asks, so that no device can make another one connect to a third.
 
 use futures_util::future::join_all;
+use rc_node_base::locks::locked;
 use rc_node_base::network::{self, PeerStream, device_id};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::strip_os_error_code;
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
@@ -148,7 +149,7 @@ impl Checkup {
     }
 
     fn history(&self) -> MutexGuard<'_, LinkHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.history)
     }
 
     /// A link is up; see [`TWINS_TIME`].

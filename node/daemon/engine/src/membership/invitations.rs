@@ -4,6 +4,7 @@
 //! joined, after too many wrong guesses, with the next invitation, and when the node stops.
 
 use super::{MembershipError, MembershipRegistrar};
+use rc_node_base::locks::locked;
 use rc_node_base::{boxed, clock};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::InvitationReport;
@@ -13,7 +14,7 @@ use rc_p2p::{
 };
 use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -99,7 +100,7 @@ impl InvitationIssuer {
     }
 
     fn open(&self) -> MutexGuard<'_, Option<OpenInvitation>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.open)
     }
 
     /// Answers the devices that know the words, until the invitation has ended.

@@ -4,6 +4,7 @@
 use super::allowed;
 use super::error::NodeError;
 use crate::driver::{LatestSample, MemberAddresses, PublishedCapacity};
+use rc_node_base::locks::unpoisoned;
 use rc_node_config::NodeConfig;
 use rc_node_device::name::DeviceName;
 use rc_node_handler::{TaskHandler, TaskPermission};
@@ -14,7 +15,7 @@ use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 /// The offered task types.
 pub(crate) struct OfferedTypes {
@@ -35,7 +36,7 @@ pub(crate) fn registry(
 ) -> Result<OfferedTypes, NodeError> {
     let (latest, published) = (Arc::clone(latest), published.clone());
     let source = move || {
-        let now = latest.read().unwrap_or_else(PoisonError::into_inner);
+        let now = unpoisoned(latest.read());
         // Uses the configured name of the device, not the host name.
         let mut value = serde_json::to_value(&*now).unwrap_or_default();
         value["name"] = name.to_string().into();

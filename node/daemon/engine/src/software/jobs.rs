@@ -1,8 +1,8 @@
 //! Long work on software. All who ask for the same work share one job, which goes on when they stop waiting.
 
-use super::locked;
 use super::wire::{CallOutcome, SoftwareFailure};
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_model::api::SoftwareActivityView;
 use rc_node_software::SoftwareProgress;
 use std::collections::BTreeMap;

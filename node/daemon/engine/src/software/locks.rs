@@ -4,11 +4,12 @@
 //! is a further entry for the same id. Locks that were replaced or removed stay for a while, for their tasks.
 
 use super::attachments::LockAttachments;
+use super::peers;
 use super::wire::{LockRef, SoftwareFailure};
-use super::{locked, peers};
 use crate::driver::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
+use rc_node_base::locks::locked;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, LockKind, LockRecord, NewEntry};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::software_request::SoftwareRequest;

@@ -1,8 +1,8 @@
 //! The packs on this device: directory blobs, which it protects from eviction so that other devices can install without
 //! the package sources. The list is only a cache; a lost pack is downloaded again.
 
-use super::locked;
 use super::wire::{LockRef, SoftwareFailure};
+use rc_node_base::locks::locked;
 use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_node_tree::{BlobSink, LocalTree, TreeFailure, TreeSelection, UploadSource, WalkOptions};
 use rc_scheduler::{BlobHash, BlobRef};

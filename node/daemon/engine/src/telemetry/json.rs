@@ -2,11 +2,12 @@
 //! under `fields`. The sequence number is assigned when a line is written, so that it rises from line to line across
 //! all threads.
 
+use rc_node_base::locks::locked;
 use rc_node_base::timestamp::rfc3339;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
@@ -46,7 +47,7 @@ pub(super) struct NumberedLineWriter<'a, W>(&'a NumberedLines<W>);
 
 impl<W: Write> Write for NumberedLineWriter<'_, W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut lines = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = locked(&self.0.0);
         let (sequence, to) = &mut *lines;
         match line.windows(PLACEHOLDER.len()).position(|part| part == PLACEHOLDER) {
             Some(at) => {
@@ -60,7 +61,7 @@ impl<W: Write> Write for NumberedLineWriter<'_, W> {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).1.flush()
+        locked(&self.0.0).1.flush()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Runs one attempt: starts its handler, enforces its time limit and stops it on request.
 
+use rc_node_base::locks::locked;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -148,7 +149,7 @@ impl RunningAttempt {
     }
 
     fn end(&self) -> MutexGuard<'_, Option<AttemptDeadline>> {
-        self.end.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.end)
     }
 
     /// Whether the handler has exceeded even its extra time, which happens only if it blocks its thread. Also stops a

@@ -4,8 +4,9 @@
 //! `{"progress": 40, "text": "…"}` on stderr reports progress; every other line there is the task's stderr. The handler
 //! of `command` starts the program, with the same limits and sandbox.
 
+use rc_node_base::locks::{locked, unpoisoned};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use serde::Deserialize;
@@ -197,7 +198,7 @@ impl TaskSink for StderrSplitter {
             return;
         }
         // A last line without a newline is passed on when `StderrSplitter` is dropped.
-        let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut line = locked(&self.line);
         for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() > LINE_BYTES_MAX {
@@ -210,7 +211,7 @@ impl TaskSink for StderrSplitter {
 
 impl Drop for StderrSplitter {
     fn drop(&mut self) {
-        let line = std::mem::take(self.line.get_mut().unwrap_or_else(PoisonError::into_inner));
+        let line = std::mem::take(unpoisoned(self.line.get_mut()));
         if !line.is_empty() {
             self.end(&line);
         }

@@ -4,8 +4,9 @@
 
 use super::log_store::AttemptKey;
 use super::wire::{LiveFrame, LiveRequest};
-use super::{LiveFeeds, LiveFeedsInner, locked};
+use super::{LiveFeeds, LiveFeedsInner};
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::collections::HashSet;

@@ -2,7 +2,8 @@
 
 use super::log_store::{AttemptKey, LiveLogSlice};
 use super::wire::{LiveFrame, LiveRequest};
-use super::{FOLLOWER_WAIT_MAX, LiveFeeds, locked};
+use super::{FOLLOWER_WAIT_MAX, LiveFeeds};
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::io;

@@ -1,10 +1,11 @@
 //! Keeps the cells whose programs have ended, for the next programs with the same grants. A cell decides by itself
 //! whether it is fit for another one, and ends when its socket is closed.
 
+use rc_node_base::locks::locked;
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
@@ -87,7 +88,7 @@ impl CellPool {
 
     /// No code that can panic runs under the lock, so a poisoned one is still usable.
     fn idle(&self) -> MutexGuard<'_, IdleCells> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -3,12 +3,13 @@
 
 use super::{check, memory_of, owned};
 use crate::TreeUsage;
+use rc_node_base::locks::locked;
 use rc_node_base::usage::ResourceUsage;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::windows::io::{AsRawHandle, OwnedHandle};
 use std::ptr::{null, null_mut};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use windows_sys::Win32::Foundation::HANDLE;
 use windows_sys::Win32::System::JobObjects::{
     AssignProcessToJobObject, CreateJobObjectW, IsProcessInJob, JOB_OBJECT_CPU_RATE_CONTROL_ENABLE,
@@ -150,7 +151,7 @@ impl JobObject {
     pub(super) fn suspend(&self, suspend: bool) -> bool {
         /// A process may start another one before it stops; the next round finds that one.
         const ROUNDS_MAX: usize = 20;
-        let mut suspended = self.suspended.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut suspended = locked(&self.suspended);
         if !suspend {
             // SAFETY: the handles are open. The call fails only for a process that has ended.
             suspended.values().for_each(|process| _ = unsafe { NtResumeProcess(process.as_raw_handle()) });

@@ -2,7 +2,8 @@
 //! the time of its last shutdown, and without Internet it stays there. Then the time continues from the latest one on
 //! the disk, until the members of the cluster tell the right one.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::locks::locked;
+use std::sync::{Mutex, MutexGuard};
 
 /// An earlier time means that the clock has not been set since the device was switched on: 2024-01-01, in milliseconds
 /// since 1970.
@@ -52,7 +53,7 @@ impl ClockCorrection {
 
     fn state(&self) -> MutexGuard<'_, CorrectionState> {
         // Nothing panics while it is locked.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Whether the system's clock is wrong now. One that was set since the others told the time is right.

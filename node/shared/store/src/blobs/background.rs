@@ -2,10 +2,11 @@
 //! that this device has to (rule 31b).
 
 use super::copy_watch::CopyWatch;
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::search::FetchError;
 use super::survey::CopyStanding;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::{Mutex, OnceLock};

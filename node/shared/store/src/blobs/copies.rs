@@ -6,10 +6,11 @@
 
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeSet;

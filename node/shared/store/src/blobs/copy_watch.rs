@@ -4,9 +4,10 @@
 //! Devices agree without a leader. One that finds too few copies says that it is ready, and asks again a moment later.
 //! All devices that are ready then have seen each other, and the first in rendezvous order fetches.
 
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::survey::{CopyQuestion, CopyStanding};
 use futures_util::future::join_all;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;

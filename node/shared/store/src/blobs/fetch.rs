@@ -5,12 +5,13 @@
 //! no device is ever ahead of its source, and a chain cannot close to a circle.
 
 use super::receive::{BlobReceiver, lost_partial};
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::route::FetchRoute;
 use super::search::{BlobSearch, DeliveryFailure, FetchError};
 use super::store::{OpenBlob, PartialBlob};
 use super::tree::GROUP_BYTES;
 use rc_node_base::blobs::BlobError;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};

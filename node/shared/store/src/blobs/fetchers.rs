@@ -1,8 +1,8 @@
 //! Remembers to whom this device sends a blob or list, or has lately sent it. It serves one such fetcher and refers the
 //! next ones to it, so that they form a chain and every device sends about one copy.
 
-use super::repository::locked;
 use super::wire::{ChainKey, FETCHER_NUMBER_MAX, REFERRALS_MAX, SourceOffer};
+use rc_node_base::locks::locked;
 use rc_scheduler::DeviceId;
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -3,7 +3,7 @@
 //! A link is measured only while a group arrives, so a peer that waits for its own source still counts as fast. Its rate
 //! is the best of the last measurements: a busy CPU spoils some of them, a slow link all.
 
-use super::repository::locked;
+use rc_node_base::locks::locked;
 use rc_scheduler::DeviceId;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Mutex;

@@ -4,7 +4,7 @@
 //! the link stays full, and the heartbeats between two devices queue behind little more than a group.
 
 use super::fetch::{ServableBlob, SharedFetch};
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::route::{FetchRoute, SourceChoice};
 use super::search::DeliveryFailure;
 use super::serve::{SOURCELESS_TIME_MAX, in_time};
@@ -13,6 +13,7 @@ use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, BlobWireRequest, ChainKey, GetAnswer, GetTerms, GroupHead};
 use rc_node_base::blobs::BlobError;
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io;

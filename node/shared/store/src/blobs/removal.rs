@@ -1,7 +1,8 @@
 //! Deletes the blobs of tasks whose files a user has removed (rule 31k), and counts the bytes.
 
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, TaskId};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -17,13 +17,14 @@ use super::wire::ChainKey;
 use super::{copies, serve};
 use rc_node_base::blobs::{BlobError, BlobRow, BlobStats, StoreUsage};
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -96,11 +97,6 @@ impl std::fmt::Debug for BlobRepository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("BlobRepository").field(&self.0.store).finish()
     }
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code that can panic runs under these locks, so a poisoned lock still guards valid data.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl BlobRepository {

@@ -6,9 +6,10 @@
 
 use super::fetch::SourcePulse;
 use super::receive::request;
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::wire::{ChainKey, GetAnswer, GetManner, GetTerms, SourceOffer};
 use futures_util::future::join_all;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, DeviceId};
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};

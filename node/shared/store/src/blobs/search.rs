@@ -4,10 +4,11 @@
 //! A source that has served others makes an offer and names them. They are asked next, and the offer is taken only if
 //! no peer serves without one.
 
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::route::SourceChoice;
 use super::wire::{GetManner, SourceOffer};
 use rc_node_base::blobs::BlobError;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, DeviceId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 
 use super::fetch::ServableBlob;
 use super::fetchers::AdmittedStream;
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::search::{DROPOUT_MAX, FetchError};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
@@ -11,6 +11,7 @@ use super::wire::{
     self, BlobWireRequest, BlobWireStatus, ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms, GroupHead,
     SourceOffer,
 };
+use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io;

@@ -26,11 +26,11 @@ pub(super) use writer::BlobWriter;
 use super::holdings::BlobUse;
 use super::list::read_list;
 use super::refs::{ClaimKind, TaskBlobs};
-use super::repository::locked;
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::blobs::BlobError;
 use rc_node_base::disk_space::file_system_space;
+use rc_node_base::locks::{locked, unpoisoned};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use room::SpaceReservation;
 use std::collections::HashMap;
@@ -38,7 +38,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use std::time::Duration;
 use unsynced::UnsyncedBlob;
 
@@ -236,7 +236,7 @@ impl BlobStore {
         origin: BlobOrigin,
     ) -> io::Result<()> {
         let (blob, members) = (tree.blob(), read_members(from)?);
-        let _files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let _files = unpoisoned(self.files.read());
         put_in_place(self, tree, from, !matches!(origin, BlobOrigin::Unsynced(_)))?;
         let mut index = self.index();
         let is_new = !index.blobs.contains_key(&blob.hash);

@@ -1,7 +1,8 @@
 //! Measures the transfers of this device: the bytes sent, the rate at which it receives, and what is under way.
 
-use super::repository::{BlobRepository, locked};
+use super::repository::BlobRepository;
 use super::upload_limit::UploadLimiter;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -5,10 +5,11 @@ use crate::client::{ApiClient, ClientError};
 use crate::error::{CliError, ExitKind};
 use crate::watch::is_end;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_model::api::{AcceptedView, ResultView};
 use rc_node_model::routes::{SUBMIT, SubmitQuery, WAIT, WaitRequest};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 
 /// A request takes no further task once it has this many bytes.
@@ -50,7 +51,7 @@ struct SubmitterState {
 
 impl SubmitterState {
     fn unclaimed(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.unclaimed.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.unclaimed)
     }
 }
 

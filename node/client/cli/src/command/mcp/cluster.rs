@@ -4,10 +4,11 @@ use super::folders::AllowedFolders;
 use crate::client::{ApiClient, ClientError};
 use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
+use rc_node_base::locks::locked;
 use rc_node_model::routes::CANCEL;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -61,12 +62,12 @@ impl ToolContext {
 
     /// Remembers a task that this server has submitted, and whether the call that submitted it still waits.
     pub(super) fn track(&self, id: &str, is_awaited: bool) {
-        self.submitted.lock().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), is_awaited);
+        locked(&self.submitted).insert(id.to_owned(), is_awaited);
     }
 
     /// Forgets a task that has ended.
     pub(super) fn forget(&self, id: &str) {
-        self.submitted.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+        locked(&self.submitted).remove(id);
     }
 
     /// Ends the session before its input has ended, and cancels all tasks that this server has submitted.
@@ -86,7 +87,7 @@ impl ToolContext {
 
     /// After an orderly end, a task goes on if the assistant has got its id: some clients start a server for each call.
     async fn cancel_tasks(&self) {
-        let submitted = std::mem::take(&mut *self.submitted.lock().unwrap_or_else(PoisonError::into_inner));
+        let submitted = std::mem::take(&mut *locked(&self.submitted));
         let is_aborted = self.is_aborted.load(Ordering::Relaxed);
         let mut client = ApiClient::new(&self.place.socket);
         let cancelling = async {

@@ -9,11 +9,12 @@ pub(super) mod copies;
 pub(super) mod placement;
 mod view;
 
+use rc_node_base::locks::locked;
 use std::collections::{HashMap, VecDeque};
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use rc_scheduler::BlobHash;
 use serde_json::Value;
@@ -68,10 +69,6 @@ pub(super) struct TaskData {
     /// Each with its path below the work directory.
     views: Vec<(PathBuf, Arc<DataView>)>,
     _pin: Option<PinGuard>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn not_ready(error: impl std::fmt::Display) -> TaskError {

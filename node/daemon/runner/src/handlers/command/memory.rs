@@ -1,12 +1,13 @@
 //! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
 //! has killed for that reason in a control group, but not which.
 
+use rc_node_base::locks::locked;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_scheduler::AttemptOutcome;
 use std::fs;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// The exit code of a process that got `SIGKILL`.
@@ -36,7 +37,7 @@ impl SystemKills {
     /// The number within the last moments: reading it for each command would slow down short ones.
     pub(super) fn now() -> Self {
         static LAST: Mutex<Option<(Instant, SystemKills)>> = Mutex::new(None);
-        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = locked(&LAST);
         last.take_if(|(read, _)| read.elapsed() > Duration::from_millis(100));
         last.get_or_insert_with(|| (Instant::now(), Self::read())).1
     }

@@ -1,8 +1,9 @@
 //! Caches the results of pure runs, which depend only on the module and its input. Held in memory with a size limit;
 //! the oldest results are dropped first.
 
+use rc_node_base::locks::locked;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Limits of the cache: total bytes, and number of results.
 const BYTES_MAX: usize = 4 << 20;
@@ -40,7 +41,7 @@ pub(super) struct ResultCache(Mutex<ResultCacheInner>);
 impl ResultCache {
     fn kept(&self) -> MutexGuard<'_, ResultCacheInner> {
         // No code that can panic runs under the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub(super) fn get(&self, key: &ResultCacheKey) -> Option<CachedResult> {

@@ -4,10 +4,11 @@
 //! none. Dropping a worker kills its process, which is how a request is stopped.
 
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::io::{AsyncWriteExt, BufReader};
@@ -177,7 +178,7 @@ impl WorkerPool {
 impl WorkerPoolInner {
     /// No code that can panic runs under the lock.
     fn idle(&self) -> MutexGuard<'_, IdleWorkers> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.idle)
     }
 
     async fn start(&self, memory_bytes: u64) -> Result<WorkerProcess, TaskError> {

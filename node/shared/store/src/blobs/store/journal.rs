@@ -4,7 +4,7 @@
 
 use super::BlobStore;
 use super::index::{BlobIndex, StoreTime};
-use crate::blobs::repository::locked;
+use rc_node_base::locks::locked;
 use rc_scheduler::BlobHash;
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File, OpenOptions};

@@ -5,11 +5,12 @@ use super::index::{BlobIndex, RECENT, StoreTime, StoredFile};
 use super::{BLOB_BYTES_MIN, BlobError, BlobStore, LIST_ENDING, weight};
 use crate::blobs::holdings::FreedSpace;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::locks::unpoisoned;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use std::collections::VecDeque;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::{fs, io};
 
 /// With less free space than this, blobs give way to the disk's other users.
@@ -54,7 +55,7 @@ impl SpaceReservation {
             index.used += more;
         } else {
             drop(index);
-            let _files = store.files.write().unwrap_or_else(PoisonError::into_inner);
+            let _files = unpoisoned(store.files.write());
             let free = store.free_bytes()?;
             let mut index = store.index();
             let (for_limit, for_disk) = (over_limit(&index), on_disk.saturating_sub(free));
@@ -87,7 +88,7 @@ impl BlobStore {
     /// Reserves room for a blob that is fetched, and takes over its unfinished file. Blocks.
     pub(super) fn reserve_partial(self: &Arc<Self>, blob: BlobRef) -> Result<SpaceReservation, BlobError> {
         let mut reserved = self.reservation();
-        let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let files = unpoisoned(self.files.read());
         let written = self.index().partials.remove(&blob.hash).map_or(0, |(bytes, _)| bytes);
         drop(files);
         (reserved.bytes, reserved.partial) = (written, Some(blob.hash));
@@ -175,7 +176,7 @@ impl BlobStore {
     }
 
     fn remove_files(&self, choose: impl FnOnce(&mut BlobIndex) -> EvictedFiles) -> FreedSpace {
-        let _files = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        let _files = unpoisoned(self.files.write());
         let evicted = choose(&mut self.index());
         self.delete(evicted)
     }

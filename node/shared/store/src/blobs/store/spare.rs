@@ -2,8 +2,8 @@
 //! The next input is taken to be the oldest [unsynced](super::unsynced) blob that nobody has read.
 
 use super::BlobStore;
-use crate::blobs::repository::locked;
 use rc_node_base::disk_space::LARGE_COMMAND_SPARE_BYTES;
+use rc_node_base::locks::locked;
 use rc_scheduler::BlobHash;
 use std::fs;
 use std::path::PathBuf;

@@ -2,9 +2,9 @@
 //! the next start check such a blob, and any second user syncs it.
 
 use super::{BlobError, BlobStore, LIST_ENDING, sync_dir};
-use crate::blobs::repository::locked;
 use crate::blobs::tree::GROUP_BYTES;
 use rc_node_base::durable;
+use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, BlobRef};
 use std::fs::{self, File};
 use std::io;

@@ -1,9 +1,9 @@
 //! Stores on simulated links with a rate and a delay, for tests with paused time.
 
 use super::{device, put};
-use crate::blobs::repository::locked;
 use crate::blobs::{BlobRepository, StoreLimits, encode_list};
 use async_trait::async_trait;
+use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId};
 use std::io;

@@ -2,6 +2,7 @@
 //! moves into a work directory, and on to the next one if the command has left it as it was. So only the first commands
 //! pay for one.
 
+use rc_node_base::locks::locked;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use super::super::system;
 use super::changes::FileDigest;
 use super::placement::{DataMethod, replicate};
 use super::view::{DataView, OwnedDirectory, RUNNABLE, make_dir};
-use super::{blocking, locked, not_ready};
+use super::{blocking, not_ready};
 use rc_node_model::task_error::TaskError;
 use rc_node_store::blobs::BlobRepository;
 

@@ -1,6 +1,7 @@
 //! Makes a blob a read-only file or directory with a name: with hard links of the store's files where that is safe and
 //! possible, and otherwise with copies.
 
+use rc_node_base::locks::locked;
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::fs;
@@ -16,7 +17,7 @@ use super::super::trees::not_unpacked;
 use super::changes::{ChangeDetector, ViewState};
 use super::copies::ViewCopies;
 use super::placement::DataUsage;
-use super::{DataExposure, blocking, locked, not_ready};
+use super::{DataExposure, blocking, not_ready};
 use crate::handlers::removal::remove_path;
 use rc_node_base::file_details::from_nanoseconds;
 use rc_node_handler::TaskContext;

@@ -1,8 +1,9 @@
 //! Keeps idle warm processes until a task takes one, and ends those that may not stay. Does not start processes.
 
+use rc_node_base::locks::locked;
 use std::collections::{BTreeMap, VecDeque};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rustix::io::ioctl_fionread;
@@ -60,7 +61,7 @@ impl WarmPool {
 
     /// No code that can panic runs under the lock.
     fn idle(&self) -> MutexGuard<'_, VecDeque<IdleProcess>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.idle)
     }
 
     /// Lists a key in the device's record until the returned value is dropped.
