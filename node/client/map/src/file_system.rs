@@ -1,24 +1,12 @@
 //! The user's files, and the calls for them that differ between Unix and Windows.
 
-#[cfg(unix)]
-mod unix_files;
-#[cfg(windows)]
-mod windows_files;
-
-#[cfg(unix)]
-pub use unix_files::*;
-#[cfg(windows)]
-pub use windows_files::*;
-
+pub use rc_node_base::file_system::*;
 pub use rc_node_base::windows_names::path_bytes;
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-
-/// The numbers of a file system and of a file in it.
-pub type FileId = (u64, u64);
 
 /// Opens a file, and returns its metadata as the server of a share has it now. NFS and SMB ask the server when a file is
 /// opened; FUSE only does when told to.

@@ -7,13 +7,13 @@ use crate::kept::{clear, free_bytes};
 use crate::walk;
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
 use rustix::fs::{CWD, renameat};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::OwnedMutexGuard;
@@ -186,7 +186,7 @@ impl CacheTurn {
         }
 
         clear(&self.dir);
-        fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.dir).map(|()| false)
+        directory_builder(0o700).recursive(true).create(&self.dir).map(|()| false)
     }
 
     /// Takes the directory back, after the command's end.

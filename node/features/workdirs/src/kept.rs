@@ -3,6 +3,8 @@
 
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+#[cfg(unix)]
+use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
 use rc_scheduler::TaskId;
 use std::collections::VecDeque;
@@ -150,7 +152,6 @@ impl KeptDirs {
     /// kept.
     #[cfg(unix)]
     pub fn keep(&self, task: TaskId, dir: &Path, reason: KeptReason) -> bool {
-        use std::os::unix::fs::DirBuilderExt;
         self.remove_if(|other| *other == task);
         let kept = || {
             let KeptLimits { bytes_max, count_max, time_max } = self.0.limits;
@@ -162,7 +163,7 @@ impl KeptDirs {
             let budget = |own: u64| self.budget(others.saturating_add(own), free_bytes(dir));
             let Some((bytes, dropped)) = crate::walk::shrink(dir, budget)? else { return Ok(false) };
             let entry = KeptEntry { task, wall_ms: system_ms(), bytes, dropped, reason };
-            fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.0.root)?;
+            directory_builder(0o700).recursive(true).create(&self.0.root)?;
             fs::rename(dir, self.path(&entry))?;
             self.entries().push_back(entry);
             self.make_room(0);

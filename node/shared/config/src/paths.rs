@@ -1,5 +1,7 @@
 //! Paths on this device: the data directory, the configuration file and the socket.
 
+#[cfg(unix)]
+use rc_node_base::file_system::set_mode;
 use rc_node_device::identity::make_dir;
 use std::ffi::OsString;
 use std::io;
@@ -65,7 +67,7 @@ fn hash(path: &Path) -> String {
 /// The private directory belongs to another user.
 #[cfg(unix)]
 pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
-    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+    use std::os::unix::fs::MetadataExt;
     /// Longest path of a unix socket that all supported systems accept, including its closing zero.
     const SOCKET_PATH_BYTES_MAX: usize = 100;
     const ROOT_DIR: &str = "/var/run/rc-node-sockets";
@@ -97,7 +99,7 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
     }
     if meta.mode() & 0o077 != 0 {
-        std::fs::set_permissions(&base, std::fs::Permissions::from_mode(0o700))?;
+        set_mode(&base, 0o700)?;
     }
     Ok(base.join(name))
 }

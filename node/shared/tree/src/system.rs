@@ -1,5 +1,6 @@
 //! Names, modes, owners and links of files, where Unix and Windows differ.
 
+pub(crate) use rc_node_base::file_system::{create_private, set_mode};
 #[cfg(unix)]
 pub(crate) use unix::*;
 #[cfg(windows)]
@@ -14,10 +15,10 @@ mod unix {
     use rc_node_base::file_details::MODE_BITS;
     use rustix::fs::{AtFlags, CWD, OFlags, Timespec, Timestamps, utimensat};
     use std::ffi::OsStr;
-    use std::fs::{self, File, Metadata};
+    use std::fs::{File, Metadata};
     use std::io;
     use std::os::unix::ffi::OsStrExt;
-    use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+    use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
     use std::path::{Path, PathBuf};
 
     const SECOND_NS: i64 = 1_000_000_000;
@@ -56,16 +57,8 @@ mod unix {
         File::options().read(true).custom_flags(flags.bits().cast_signed()).open(path)
     }
 
-    pub(crate) fn create_private(path: &Path) -> io::Result<File> {
-        File::options().write(true).create_new(true).mode(0o600).open(path)
-    }
-
     pub(crate) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
         std::os::unix::fs::symlink(path_of(target), path)
-    }
-
-    pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
-        fs::set_permissions(path, PermissionsExt::from_mode(mode))
     }
 
     /// Does not follow a link.
@@ -126,10 +119,6 @@ mod windows {
         File::open(path)
     }
 
-    pub(crate) fn create_private(path: &Path) -> io::Result<File> {
-        File::create_new(path)
-    }
-
     pub(crate) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
         let target = own_path_of(target);
         // A link to a directory is of another kind, and the target may be created later.
@@ -137,10 +126,6 @@ mod windows {
             return Err(io::Error::other("it is a symbolic link to no file before it, which Windows cannot make"));
         }
         std::os::windows::fs::symlink_file(target, path)
-    }
-
-    pub(crate) const fn set_mode(_: &Path, _: u32) -> io::Result<()> {
-        Ok(())
     }
 
     pub(crate) const fn set_owner(_: &Path, _: FileOwner) -> io::Result<()> {

@@ -1,8 +1,8 @@
 //! Runs pip on a source package, with the isolation of an install script.
 
+use rc_node_base::file_system::set_mode;
 use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
@@ -61,7 +61,7 @@ fn stage_tree(from: &Path, to: &Path, has_other_user: bool) -> io::Result<()> {
             std::os::unix::fs::symlink(path.read_link()?, to.join(name))
         } else if about.is_dir() {
             fs::create_dir(to.join(name))?;
-            fs::set_permissions(to.join(name), fs::Permissions::from_mode(0o755))
+            set_mode(&to.join(name), 0o755)
         } else {
             stage(from, to, name, has_other_user)
         }

@@ -1,8 +1,9 @@
 //! Makes the files of an environment read-only and durable, and summarises them so that later damage shows.
 
+use rc_node_base::file_system::set_mode;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
 use rc_node_sandbox::{Sandbox, SandboxTier};
@@ -116,7 +117,7 @@ pub(super) fn seal(dir: &Path, sandbox: &Sandbox) -> io::Result<()> {
             0 => 0o444,
             _ => 0o555,
         };
-        fs::set_permissions(path, fs::Permissions::from_mode(mode))
+        set_mode(path, mode)
     })
 }
 

@@ -1,5 +1,6 @@
 //! Turns a pack into a complete environment, or leaves nothing behind.
 
+use rc_node_base::file_system::set_mode;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -208,7 +209,7 @@ pub(super) fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: boo
     let about = about.ok_or_else(|| io::Error::other(format!("its pack lacks {}", name.display())))?;
     fs::create_dir_all(to.parent().unwrap_or(staged))?;
     for dir in to.ancestors().skip(1).take_while(|dir| *dir != staged) {
-        fs::set_permissions(dir, fs::Permissions::from_mode(0o755))?;
+        set_mode(dir, 0o755)?;
     }
     let mode = if name == Path::new(PACK_MICROMAMBA) || name.starts_with("bin") { 0o555 } else { 0o444 };
     let needed = mode & if has_other_user { 0o007 } else { 0o700 };
@@ -216,5 +217,5 @@ pub(super) fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: boo
         return Ok(());
     }
     fs::copy(&from, &to)?;
-    fs::set_permissions(&to, fs::Permissions::from_mode(mode))
+    set_mode(&to, mode)
 }

@@ -1,8 +1,9 @@
 //! Chooses the directory of the environments: in the data directory, unless commands cannot use software there.
 
+use rc_node_base::file_system::{directory_builder, set_mode};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rc_node_sandbox::removal::remove_path;
@@ -91,10 +92,10 @@ fn is_own(path: &Path) -> bool {
 /// Creates and opens a directory, and checks its owner: in a shared directory, anybody could have created it first.
 pub(super) fn make_own(path: &Path, has_other_user: bool) -> io::Result<File> {
     let mode = if has_other_user { 0o711 } else { 0o700 };
-    match fs::DirBuilder::new().mode(mode).create(path) {
+    match directory_builder(mode).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ if !is_own(path) => return Err(io::Error::other(format!("{} belongs to another user", path.display()))),
-        _ => fs::set_permissions(path, fs::Permissions::from_mode(mode))?,
+        _ => set_mode(path, mode)?,
     }
     let open = File::open(path)?;
     // Some file systems have no locks.

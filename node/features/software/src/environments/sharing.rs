@@ -1,9 +1,10 @@
 //! Replaces the files of a new environment by hard links to equal ones of others. It is sealed by then, so no install
 //! script reaches a shared file.
 
+use rc_node_base::file_system::set_mode;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::files::walk;
@@ -57,7 +58,7 @@ fn has_content(path: &Path, mut content: impl Read) -> io::Result<bool> {
 fn replace(path: &Path, twin: &Path) -> io::Result<()> {
     let parent = path.parent().unwrap_or(path);
     let (mode, link) = (parent.metadata()?.permissions(), parent.join(".rc-node-link"));
-    fs::set_permissions(parent, fs::Permissions::from_mode(0o755))?;
+    set_mode(parent, 0o755)?;
     // Android has no hard links.
     if fs::hard_link(twin, &link).is_ok() {
         fs::rename(link, path)?;

@@ -1,5 +1,6 @@
 //! Runs micromamba, pip and the scripts of packages, each in the sandbox and without network.
 
+use rc_node_base::file_system::set_mode;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::io;
@@ -134,7 +135,7 @@ impl<'a> InstallSteps<'a> {
         let file = self.dirs.pack.path().join("explicit.txt");
         blocking(move || {
             std::fs::write(&file, list)?;
-            std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o444))
+            set_mode(&file, 0o444)
         })
         .await?;
         let mut argv = vec![self.pack.join(PACK_MICROMAMBA).into_os_string()];

@@ -9,6 +9,7 @@
 //! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
 //! | `LANE/lists` | the lists of packages that micromamba and uv have downloaded |
 
+use rc_node_base::file_system::directory_builder;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -39,10 +40,8 @@ impl CacheLane {
 
     pub async fn enter(cache_dir: &Path, name: &str) -> Result<Self, SoftwareError> {
         let dir = cache_dir.join(name);
-        let mut private = fs::DirBuilder::new();
+        let mut private = directory_builder(0o700);
         // The files for the tools may hold the credentials of a mirror.
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut private, 0o700);
         fs::create_dir_all(cache_dir).map_err(SoftwareError::at(cache_dir))?;
         private.recursive(true).create(&dir).map_err(SoftwareError::at(&dir))?;
         let path = dir.with_extension("lock");

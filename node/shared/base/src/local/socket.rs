@@ -1,8 +1,9 @@
 //! The unix socket. Its file's mode keeps other users out, and so does a check of the peer's credentials.
 
+use crate::file_system::set_mode;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use tokio::net::{UnixListener, UnixStream};
 
@@ -21,7 +22,7 @@ impl LocalListener {
     pub async fn bind(path: &Path) -> io::Result<Self> {
         clear(path).await?;
         let listener = UnixListener::bind(path)?;
-        fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+        set_mode(path, 0o600)?;
         Ok(Self(listener))
     }
 

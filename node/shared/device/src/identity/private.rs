@@ -1,15 +1,14 @@
 //! Reads and writes private files: only the owner may read them, and a write replaces the whole file or nothing.
 
-use std::fs::{self, File};
+use rc_node_base::file_system::directory_builder;
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 /// Creates a directory that only its owner may open, if it does not exist.
 pub fn make_dir(path: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
+    let mut builder = directory_builder(0o700);
     builder.recursive(true);
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     // Outside of the user's profile, a directory inherits access for all users.
     #[cfg(windows)]
     if !path.is_dir() {

@@ -2,6 +2,7 @@
 
 use super::project::{self, ProjectChoice};
 use super::{BYTES_MAX, InvalidSoftware, PIP, PIP_FILES, environment, metadata, requirements};
+use rc_node_base::file_system::directory_builder;
 use rc_node_base::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
 use std::fs::File;
@@ -155,9 +156,7 @@ impl ListedSoftware {
         }
 
         let (dir, hash) = (data_dir.join(PIP_FILES_DIR), blake3::hash(&json).to_string());
-        let mut private = std::fs::DirBuilder::new();
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut private, 0o700);
+        let mut private = directory_builder(0o700);
         private.recursive(true).create(&dir)?;
         for old in names_in(&dir).iter().map(|name| dir.join(name)) {
             if old

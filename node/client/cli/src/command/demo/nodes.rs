@@ -3,6 +3,7 @@
 use crate::client::ApiClient;
 use crate::command::join;
 use crate::error::{CliError, ExitKind};
+use rc_node_base::file_system::directory_builder;
 use rc_node_config::paths;
 use rc_node_model::routes::{INVITE, SHUTDOWN};
 use std::fs::{self, File};
@@ -35,9 +36,7 @@ fn failed(what: &str, why: impl ToString) -> CliError {
 
 /// Creates a directory that only this user can access.
 fn create(dir: &Path) -> std::io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    let mut builder = directory_builder(0o700);
     builder.recursive(false).create(dir)
 }
 

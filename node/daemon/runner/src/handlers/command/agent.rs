@@ -1,9 +1,10 @@
 //! Prepares a command with the field `map`: the node's own program, which reads and writes granted files for other
 //! devices. It runs in the sandbox of every command, so it reaches no file that a command could not.
 
+use rc_node_base::file_system::{directory_builder, set_mode};
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use rc_node_base::tunnel::TunnelHub;
@@ -36,7 +37,7 @@ fn provide(program: &Path, at: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::copy(program, at)?;
-    fs::set_permissions(at, fs::Permissions::from_mode(0o555))
+    set_mode(at, 0o555)
 }
 
 /// Opens both ends, so that neither side waits for the other.
@@ -81,7 +82,7 @@ impl CommandHandler {
         let [at, from_node, to_node] = AGENT_FILES.map(|name| work.join(name));
         let (program, user) = (self.shelter.program().to_owned(), self.shelter.other_user());
         let prepare = move || {
-            fs::DirBuilder::new().mode(0o700).recursive(true).create(&state_dir)?;
+            directory_builder(0o700).recursive(true).create(&state_dir)?;
             give(&state_dir, user)?;
             provide(&program, &at)?;
             let reader = pipe::Receiver::from_file(named_pipe(&to_node, user)?)?;

@@ -1,15 +1,15 @@
 //! The calls for the files and pipes of a command that Windows lacks. `windows/system.rs` has the same names.
 
 use std::ffi::OsStr;
-use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
+use std::os::unix::fs::chown;
 use std::path::Path;
 use std::time::Duration;
 
 use rc_node_sandbox::TaskUser;
 
+pub(super) use rc_node_base::file_system::{create_private, directory_builder, set_mode};
 pub(super) use std::os::fd::AsFd as PipeEnd;
 pub(super) use std::os::unix::fs::MetadataExt;
 
@@ -18,20 +18,6 @@ pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 1] = [("HOME", None)];
 pub(super) const TMP_VARIABLES: [&str; 1] = ["TMPDIR"];
 /// The variable that makes programs write UTF-8.
 pub(super) const ENCODING: (&str, &str) = ("LANG", "C.UTF-8");
-
-pub(super) fn directory_builder(mode: u32) -> DirBuilder {
-    let mut builder = DirBuilder::new();
-    builder.mode(mode);
-    builder
-}
-
-pub(super) fn create_private(path: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o600).open(path)
-}
-
-pub(super) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
-    fs::set_permissions(path, PermissionsExt::from_mode(mode))
-}
 
 /// Gives a file to the user of commands, if that is not the node's.
 pub(super) fn hand_over(path: &Path, user: Option<TaskUser>) -> io::Result<()> {

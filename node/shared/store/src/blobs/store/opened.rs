@@ -3,6 +3,8 @@
 
 use super::{BlobError, BlobStore, LIST_ENDING};
 use crate::blobs::tree::{self, GROUP_BYTES, HashTree};
+#[cfg(unix)]
+use rc_node_base::file_system::set_mode;
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -67,7 +69,7 @@ fn open_readable(path: &Path) -> io::Result<File> {
     let opened = File::open(path);
     #[cfg(unix)]
     if opened.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
-        fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o400))?;
+        set_mode(path, 0o400)?;
         return File::open(path);
     }
     opened

@@ -5,6 +5,8 @@ use super::index::{BlobIndex, RECENT, StoreTime, StoredFile};
 use super::{BLOB_BYTES_MIN, BlobError, BlobStore, LIST_ENDING, weight};
 use crate::blobs::holdings::FreedSpace;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+#[cfg(unix)]
+use rc_node_base::file_system::set_mode;
 use rc_node_base::locks::unpoisoned;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use std::collections::VecDeque;
@@ -234,12 +236,11 @@ fn warn_unless_gone(path: &Path, removed: io::Result<()>) {
 fn remove_directory(dir: &Path) {
     #[cfg(unix)]
     {
-        use std::os::unix::fs::PermissionsExt;
         let mut locked: Vec<_> =
             dir.symlink_metadata().iter().filter(|it| it.is_dir()).map(|_| dir.to_owned()).collect();
         while let Some(dir) = locked.pop() {
             // If this fails, so does the removal, which reports it.
-            let _ = fs::set_permissions(&dir, fs::Permissions::from_mode(0o700));
+            let _ = set_mode(&dir, 0o700);
             let entries = fs::read_dir(dir).into_iter().flatten().flatten();
             locked.extend(entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()));
         }

@@ -1,7 +1,7 @@
 //! The names of `system.rs` on Windows. It has no modes and no other user for commands, and a new file inherits who may
 //! read it.
 
-use std::fs::{DirBuilder, File, Metadata};
+use std::fs::Metadata;
 use std::io;
 use std::os::windows::fs::MetadataExt as _;
 use std::path::Path;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rc_node_sandbox::TaskUser;
 
+pub(super) use rc_node_base::file_system::{create_private, directory_builder, set_mode};
 pub(super) use std::os::windows::io::AsHandle as PipeEnd;
 
 /// Settings go into a hidden directory, as elsewhere, so that they are not taken for results.
@@ -52,18 +53,6 @@ impl MetadataExt for Metadata {
     fn mode(&self) -> u32 {
         if self.permissions().readonly() { 0o555 } else { 0o777 }
     }
-}
-
-pub(super) fn directory_builder(_: u32) -> DirBuilder {
-    DirBuilder::new()
-}
-
-pub(super) fn create_private(path: &Path) -> io::Result<File> {
-    File::create_new(path)
-}
-
-pub(super) const fn set_mode(_: &Path, _: u32) -> io::Result<()> {
-    Ok(())
 }
 
 pub(super) const fn hand_over(_: &Path, _: Option<TaskUser>) -> io::Result<()> {

@@ -1,8 +1,8 @@
-//! The functions of `unix_files` on Windows, which has no modes, and where a new file inherits who may read it.
+//! The functions of `unix` on Windows, which has no modes, and where a new file inherits who may read it.
 
-use rc_node_base::file_details::{glob_escaped, out_matches};
+use crate::file_details::{glob_escaped, out_matches};
 use std::ffi::OsString;
-use std::fs::{File, Metadata};
+use std::fs::{DirBuilder, File, Metadata};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
@@ -30,6 +30,11 @@ pub fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
 /// The usual mask of Unix.
 pub const fn umask() -> u32 {
     0o022
+}
+
+/// Creates directories.
+pub fn directory_builder(_: u32) -> DirBuilder {
+    DirBuilder::new()
 }
 
 /// Creates a new file.

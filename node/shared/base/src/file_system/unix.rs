@@ -1,9 +1,9 @@
 //! Modes, owners and dates of files on Unix.
 
 use rustix::fs::Mode;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, DirBuilder, File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
@@ -37,6 +37,13 @@ pub fn umask() -> u32 {
         rustix::process::umask(umask);
         u32::try_from(u64::from(umask.bits()) & 0o077).unwrap_or(0o077)
     })
+}
+
+/// Creates directories with these permissions, less the umask.
+pub fn directory_builder(mode: u32) -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(mode);
+    builder
 }
 
 /// Creates a file that only its owner can read.
