@@ -2,6 +2,7 @@
 //! of the other lines, so that a file that somebody has written or changed is never replaced or removed by accident.
 
 use super::unit::AutostartUnit;
+use rc_node_base::durable::{self, Survives};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -59,16 +60,9 @@ pub fn write(unit: &AutostartUnit, found: UnitFileState) -> io::Result<()> {
     let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
     let made_before = if let UnitFileState::Own { directories } = found { directories } else { 0 };
     fs::create_dir_all(dir)?;
+    let mode = if unit.is_executable { 0o755 } else { 0o644 };
     // This replaces a link, which may lead to somebody else's file.
-    rc_node_base::durable::replace(&unit.file, marked(unit, missing + made_before).as_bytes(), |_file| {
-        #[cfg(unix)]
-        _file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(if unit.is_executable {
-            0o755
-        } else {
-            0o644
-        }))?;
-        Ok(())
-    })
+    durable::replace(&unit.file, marked(unit, missing + made_before).as_bytes(), mode, Survives::PowerCut)
 }
 
 /// Removes the file, and the directories that were made for it unless they are in use.

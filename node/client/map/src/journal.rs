@@ -11,7 +11,7 @@ pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, Sy
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
 use entry::{SharedResultAddition, json_line};
-use rc_node_base::durable;
+use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -500,7 +500,7 @@ impl MapJournal {
                     .line(),
                 );
             }
-            durable::replace(&self.path, &lines, |_| Ok(())).map_err(&unwritten)?;
+            durable::replace(&self.path, &lines, PRIVATE, Survives::PowerCut).map_err(&unwritten)?;
             self.writer = None;
         }
         // One call for each line, so that runs at the same time do not mix theirs.

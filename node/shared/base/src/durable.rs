@@ -1,6 +1,7 @@
 //! Makes files survive a power cut. Linux stores a new name after 5 s, but the content only after 30 s, so a file has to
 //! be synced before it is renamed, and its directory afterwards. All functions block.
 
+use crate::file_system::{create_private, set_file_mode};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -55,22 +56,47 @@ pub fn sync_names(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> io::Resu
     directories.into_iter().try_for_each(sync)
 }
 
-/// Replaces a file, so that either the old or the new content is there after a power cut. The new file is private,
-/// unless `prepare` changes that. Only one process at a time may replace a path.
-pub fn replace(path: &Path, content: &[u8], prepare: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+/// The mode of a file that only its owner may read and write.
+pub const PRIVATE: u32 = 0o600;
+
+/// The failure after which a replaced file still has either its old or its new content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Survives {
+    /// A crash of the process. Does not wait for the disk, so a power cut may leave the file empty.
+    Crash,
+    /// A power cut, too. The new content is on the disk when the call returns.
+    PowerCut,
+}
+
+/// Replaces a file as a whole, and gives it `mode` on Unix. Only one caller at a time may replace a path.
+pub fn replace(path: &Path, content: &[u8], mode: u32, survives: Survives) -> io::Result<()> {
+    // Some file systems refuse any change of modes.
+    replace_with(path, content, survives, |file| if mode == PRIVATE { Ok(()) } else { set_file_mode(file, mode) })
+}
+
+/// The same for a file whose owner and mode `prepare` sets. It is private until then.
+pub fn replace_with(
+    path: &Path,
+    content: &[u8],
+    survives: Survives,
+    prepare: impl FnOnce(&File) -> io::Result<()>,
+) -> io::Result<()> {
     let draft = path.with_added_extension("rc-node-draft");
     // A crash may have left it. If it stays, creating it fails.
     drop(fs::remove_file(&draft));
 
-    let mut options = File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let written = options.write(true).create_new(true).open(&draft).and_then(|mut file| {
+    let written = create_private(&draft).and_then(|mut file| {
         prepare(&file)?;
         file.write_all(content)?;
-        file.sync_all()?;
+        if survives == Survives::PowerCut {
+            file.sync_all()?;
+        }
         fs::rename(&draft, path)
     });
     written.inspect_err(|_| drop(fs::remove_file(&draft)))?;
-    sync_names([path])
+
+    match survives {
+        Survives::Crash => Ok(()),
+        Survives::PowerCut => sync_names([path]),
+    }
 }

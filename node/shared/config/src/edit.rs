@@ -8,6 +8,7 @@ pub use key::SettingKey;
 
 use super::file::{self, FileError};
 use super::layer::SettingsLayer;
+use rc_node_base::durable::{self, Survives};
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -150,7 +151,7 @@ impl ConfigFile {
         if old.as_ref().is_some_and(|old| !old.is_file()) {
             return Err(io::Error::other("it is not a regular file"));
         }
-        rc_node_base::durable::replace(&self.path, text.0.as_bytes(), |file| {
+        durable::replace_with(&self.path, text.0.as_bytes(), Survives::PowerCut, |file| {
             #[cfg(unix)]
             if let Some(like) = old.clone().or_else(|| fs::metadata(self.path.parent()?).ok()) {
                 use std::os::unix::fs::{MetadataExt, fchown};

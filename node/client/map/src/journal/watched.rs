@@ -2,6 +2,7 @@
 
 use super::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use crate::error::MapError;
+use rc_node_base::durable::{self, PRIVATE, Survives};
 use std::collections::BTreeMap;
 use std::fs::TryLockError;
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ impl MapJournal {
                 }
             }
             // With only some of them, the others would be new.
-            rc_node_base::durable::replace(&journal.path, &lines, |_| Ok(())).map_err(journal.unwritten())?;
+            durable::replace(&journal.path, &lines, PRIVATE, Survives::PowerCut).map_err(journal.unwritten())?;
         }
         if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
             let what = "this command watches this directory already".to_owned();

@@ -2,6 +2,7 @@
 //! the package sources. The list is only a cache; a lost pack is downloaded again.
 
 use super::wire::{LockRef, SoftwareFailure};
+use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::locks::locked;
 use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_node_tree::{BlobSink, LocalTree, TreeFailure, TreeSelection, UploadSource, WalkOptions};
@@ -119,10 +120,8 @@ impl PackShelf {
         let _turn = self.saving.lock().await;
         let (dir, listed) = (self.dir.clone(), Vec::from_iter(locked(&self.kept).iter().map(|it| it.0.clone())));
         let write = move || {
-            let next = dir.join(LIST_FILE).with_extension("new");
             fs::create_dir_all(&dir)?;
-            fs::write(&next, serde_json::to_vec(&listed)?)?;
-            fs::rename(next, dir.join(LIST_FILE))
+            durable::replace(&dir.join(LIST_FILE), &serde_json::to_vec(&listed)?, PRIVATE, Survives::Crash)
         };
         if let Ok(Err(error)) = spawn_blocking(write).await {
             tracing::warn!(%error, "cannot save the list of downloaded software");

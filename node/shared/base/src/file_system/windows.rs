@@ -22,6 +22,11 @@ pub const fn set_mode(_: &Path, _: u32) -> io::Result<()> {
     Ok(())
 }
 
+/// Does nothing.
+pub const fn set_file_mode(_: &File, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
 /// Sets the date of a file.
 pub fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
     File::options().write(true).open(path)?.set_modified(time)

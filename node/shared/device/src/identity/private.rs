@@ -1,5 +1,6 @@
 //! Reads and writes private files: only the owner may read them, and a write replaces the whole file or nothing.
 
+use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_system::directory_builder;
 use std::fs::File;
 use std::io::{self, Read};
@@ -36,5 +37,5 @@ pub fn read(path: &Path, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
 
 /// Replaces a file durably. After a crash either the old or the new content is there.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    rc_node_base::durable::replace(path, bytes, |_| Ok(()))
+    durable::replace(path, bytes, PRIVATE, Survives::PowerCut)
 }

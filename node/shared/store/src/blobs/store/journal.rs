@@ -4,10 +4,11 @@
 
 use super::BlobStore;
 use super::index::{BlobIndex, StoreTime};
+use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::locks::locked;
 use rc_scheduler::BlobHash;
 use std::collections::{BTreeSet, HashMap};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 
@@ -99,10 +100,10 @@ impl BlobStore {
         let line = |hash| JournalLine::of(&index, hash).unwrap_or_default().encode(hash);
         let bytes: Vec<u8> = hashes.into_iter().flat_map(line).collect();
         drop(index);
-        let (path, new) = (self.dir.join(JOURNAL_FILE), self.dir.join("new").join(JOURNAL_FILE));
+        let path = self.dir.join(JOURNAL_FILE);
         let written: io::Result<()> = match kept {
             Some(_) => OpenOptions::new().append(true).create(true).open(path).and_then(|mut to| to.write_all(&bytes)),
-            None => fs::write(&new, &bytes).and_then(|()| fs::rename(&new, path)),
+            None => durable::replace(&path, &bytes, PRIVATE, Survives::Crash),
         };
         *lines = written.is_ok().then(|| kept.unwrap_or(0) + bytes.len() / LINE_BYTES);
         if let Err(error) = written {
