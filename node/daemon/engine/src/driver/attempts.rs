@@ -53,6 +53,7 @@ impl ResultBody {
         if json.len() <= limit {
             return json;
         }
+
         self.truncated = true;
         self.cut.push("result");
         self.result = None;
@@ -60,10 +61,12 @@ impl ResultBody {
         if json.len() <= limit {
             return json;
         }
+
         self.cut = ALL.to_vec();
         self.stdout.clear();
         self.stderr.clear();
-        (self.stdout_base64, self.stderr_base64) = (None, None);
+        self.stdout_base64 = None;
+        self.stderr_base64 = None;
         self.to_json()
     }
 }
@@ -143,6 +146,7 @@ pub(super) fn outcome(
     let error = ended.error.map(|error| (class(error.class), error.message));
     // A stopped attempt is not complete; the scheduler decides what that means.
     let error = error.or_else(|| stopped.then(|| (ErrorClass::Preempted, "stopped before it finished".to_owned())));
+
     let encoded = |bytes: Option<Vec<u8>>| bytes.map(|bytes| BASE64.encode(&bytes));
     let result = match (ended.written_result, &ended.result) {
         (Some(written), _) => RawValue::from_string(written).ok(),
@@ -159,6 +163,7 @@ pub(super) fn outcome(
         cut: ended.cut,
         resource_usage: ended.usage,
     };
+
     let outcome = AttemptOutcome {
         error,
         body: body.into_bytes(body_bytes_max).into(),

@@ -61,6 +61,35 @@ struct FetchingAttempt {
     later: Option<Epoch>,
 }
 
+/// How far the data of an attempt has come.
+#[derive(Default)]
+struct FetchProgress {
+    /// The blob under way.
+    blob: watch::Sender<Option<BlobHash>>,
+    /// The download under way.
+    download: watch::Sender<Option<DownloadProgress>>,
+    /// The blob and the bytes of it that were here at the last report.
+    reported: watch::Sender<(Option<BlobHash>, u64)>,
+}
+
+impl FetchProgress {
+    /// The text of the next report.
+    async fn describe(&self, blobs: &BlobRepository) -> String {
+        let hash = *self.blob.borrow();
+        let arrival = blobs.arrival(hash.as_slice()).await;
+        let done = arrival.bytes_done;
+
+        if let Some(DownloadProgress { bytes_done, bytes }) = *self.download.borrow() {
+            let whole = bytes.map(|bytes| format!(" of {}", show_size(bytes))).unwrap_or_default();
+            format!("downloading its data: {}{whole}", show_size(bytes_done))
+        } else if self.reported.send_replace((hash, done)) == (hash, done) || done == 0 {
+            "waits for its data".to_owned()
+        } else {
+            format!("fetching its data: {} of {}", show_size(done), show_size(arrival.bytes))
+        }
+    }
+}
+
 /// An attempt whose data is here.
 pub(super) struct StagedAttempt {
     pub(super) start: StartAttempt,
@@ -129,48 +158,44 @@ impl BlobStaging {
 
     /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
     pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, job: Option<JobStart>) {
-        let (task, epoch) = (start.task, start.epoch);
-        let (blobs, tell, kept) = (self.blobs.clone(), self.tell.clone(), self.kept.clone());
-        let (downloads, secrets) = (self.downloads.clone(), Arc::clone(&self.secrets));
+        let StartAttempt { task, epoch, .. } = start;
+        let blobs = self.blobs.clone();
+        let downloads = self.downloads.clone();
+        let secrets = Arc::clone(&self.secrets);
+        let kept = self.kept.clone();
         let checkpoints = self.checkpoints.clone();
+        let tell = self.tell.clone();
+
         let fetch = boxed::spawn(async move {
-            let progress = watch::Sender::new(None);
-            let current = watch::Sender::new(None);
-            let before = watch::Sender::new((None, 0));
+            let progress = FetchProgress::default();
             let report = || async {
-                let hash = *current.borrow();
-                let arrival = blobs.arrival(hash.as_slice()).await;
-                let (done, bytes) = (arrival.bytes_done, arrival.bytes);
-                let text = if let Some(DownloadProgress { bytes_done, bytes }) = *progress.borrow() {
-                    let whole = bytes.map(|bytes| format!(" of {}", show_size(bytes))).unwrap_or_default();
-                    format!("downloading its data: {}{whole}", show_size(bytes_done))
-                } else if before.send_replace((hash, done)) == (hash, done) || done == 0 {
-                    "waits for its data".to_owned()
-                } else {
-                    format!("fetching its data: {} of {}", show_size(done), show_size(bytes))
-                };
+                let text = progress.describe(&blobs).await;
                 drop(tell.send(StagingEvent::Transfer { task, epoch, text }));
             };
+
             let urls = UrlTransfers {
                 blobs: &blobs,
                 downloads: &downloads,
                 vault: &secrets.vault,
                 job,
-                current: &current,
-                progress: &progress,
+                current: &progress.blob,
+                progress: &progress.download,
             };
             let all = async {
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
-                let payload = urls.resolved(&start.spec, payload(&blobs, &secrets, &start, &current).await?).await?;
+                let payload = payload(&blobs, &secrets, &start, &progress.blob).await?;
+                let payload = urls.resolved(&start.spec, payload).await?;
                 if has_checkpoints(&start.spec) {
-                    checkpoints.prepare(task, epoch.0, is_first, &current).await.map_err(PayloadError::Blob)?;
+                    checkpoints.prepare(task, epoch.0, is_first, &progress.blob).await.map_err(PayloadError::Blob)?;
                 }
                 Ok(payload)
             };
+
             let payload = reporting(all, report).await;
             // An error means that the node has stopped.
             drop(tell.send(StagingEvent::Fetched { start, payload }));
         });
+
         let fetching = FetchingAttempt { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None };
         self.fetching.insert((task, epoch), fetching);
     }
@@ -178,9 +203,12 @@ impl BlobStaging {
     /// Stops an attempt whose data is still being fetched; `false` if it is not waiting for any.
     pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason) -> bool {
         // The result of a device that stops working needs its copy most.
-        if let Some(copying) = self.storing.get(&(task, epoch)).filter(|_| why != StopReason::Drained) {
+        if why != StopReason::Drained
+            && let Some(copying) = self.storing.get(&(task, epoch))
+        {
             copying.cancel();
         }
+
         let Some(fetching) = self.fetching.remove(&(task, epoch)) else { return false };
         fetching.abort.abort();
         self.end(task, epoch, failed(ErrorClass::Preempted, "stopped before it started".to_owned()));
@@ -212,7 +240,8 @@ impl BlobStaging {
     /// Takes out an attempt if its data is here and it is not suspended.
     pub(super) fn take_ready(&mut self, task: TaskId, epoch: Epoch) -> Option<StagedAttempt> {
         let fetching = self.fetching.get_mut(&(task, epoch)).filter(|fetching| !fetching.is_suspended)?;
-        let ((start, payload), later) = (fetching.ready.take()?, fetching.later);
+        let (start, payload) = fetching.ready.take()?;
+        let later = fetching.later;
         self.fetching.remove(&(task, epoch));
         Some(StagedAttempt { start, payload, later })
     }
@@ -241,8 +270,11 @@ impl BlobStaging {
         refs: BodyBlobs,
         prefer: Vec<DeviceId>,
     ) {
-        let (blobs, tell, stop) = (self.blobs.clone(), self.tell.clone(), CancellationToken::new());
+        let stop = CancellationToken::new();
         self.storing.insert((task, epoch), stop.clone());
+
+        let blobs = self.blobs.clone();
+        let tell = self.tell.clone();
         boxed::spawn(async move {
             let text = "copying its result to another device";
             let report = || async { drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
@@ -254,7 +286,8 @@ impl BlobStaging {
 
 /// Waits for a transfer, and calls `report` from time to time.
 async fn reporting<T, R: Future<Output = ()>>(transfer: impl Future<Output = T>, report: impl Fn() -> R) -> T {
-    let (mut transfer, mut pause) = (pin!(transfer), REPORT_FIRST);
+    let mut transfer = pin!(transfer);
+    let mut pause = REPORT_FIRST;
     loop {
         match tokio::time::timeout(pause, &mut transfer).await {
             Ok(done) => return done,
@@ -279,12 +312,14 @@ async fn payload(
     for blob in start.spec.all_blobs().chain(results).collect::<Vec<_>>() {
         fetch(blob.hash, Some(blob.bytes)).await?;
     }
+
     let payload = match start.spec.payload_blob {
         Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
         None => start.payload.to_vec(),
     };
     secrets.check(start, &payload).await.map_err(PayloadError::Approval)?;
     let payload = placeholders::filled(blobs, start, payload).await?;
+
     for hash in blobs_read(&start.spec.task_type, &payload) {
         fetch(hash, None).await?;
     }
@@ -300,9 +335,10 @@ async fn stored(
     prefer: &[DeviceId],
     stop: &CancellationToken,
 ) -> AttemptOutcome {
-    let (mut fault, over_own_limit) = (outcome.device_fault(), outcome.is_over_own_limit());
-    let long = outcome.body.len() > PAYLOAD_BYTES_MAX;
-    if long {
+    let mut fault = outcome.device_fault();
+    let over_own_limit = outcome.is_over_own_limit();
+
+    if outcome.body.len() > PAYLOAD_BYTES_MAX {
         match blobs.put(&outcome.body[..], Some(outcome.body.len() as u64), blobs.payload_bytes_max()).await {
             Ok(blob) => refs.body = Some(blob),
             Err(error) => {
@@ -316,6 +352,7 @@ async fn stored(
             }
         }
     }
+
     let all: Vec<_> = refs.body.iter().chain(&refs.made).copied().collect();
     let _pins = blobs.pin(all.iter().map(|blob| blob.hash));
     if !all.is_empty() {
@@ -324,6 +361,7 @@ async fn stored(
         // All blobs of the outcome are on this many disks.
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
     }
+
     outcome.body = if refs.body.is_some() {
         attempts::with_blobs(&refs, &attempts::only_usage(&outcome.body))
     } else {
@@ -355,6 +393,7 @@ pub(super) fn without_data(
         let outcome = failed(class, format!("cannot fetch the task's data: {error}"));
         return attempts::marked(outcome, error.is_full().then_some(DeviceFault::Unable), false);
     };
+
     let away: Vec<_> = view.members().present().filter(|id| *id != view.me() && !lacking.contains(id)).collect();
     if away.is_empty() && view.record(task).is_some_and(|record| record.resolve().round > 0) {
         let message = format!(

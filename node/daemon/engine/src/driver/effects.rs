@@ -22,7 +22,9 @@ impl Driver {
     }
 
     fn carry_out(&mut self, effect: Effect) {
-        let (view, capacity) = (self.core.view(), self.capacity.current());
+        let view = self.core.view();
+        let capacity = self.capacity.current();
+
         match effect {
             Effect::Persist { upto, entries } => self.persist(upto, entries),
             Effect::Load { task } => self.disk.load(task),
@@ -82,6 +84,7 @@ impl Driver {
         ) {
             self.tasks.services.device_changed();
         }
+
         match event {
             SchedulerEvent::Settled { task } => {
                 task_blobs::note_end(self.attempts.blobs(), task, view);
@@ -92,6 +95,7 @@ impl Driver {
             SchedulerEvent::HeardThrough { device, by } => self.links.connect_through(device, by),
             _ => {}
         }
+
         if !self.tasks.is_about_system_task(&event, view) {
             self.telemetry.publish(event, self.core.fed_at(), view, &self.attempts, &mut self.disk);
         }

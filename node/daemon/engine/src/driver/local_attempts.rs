@@ -46,14 +46,13 @@ pub(crate) struct LocalAttempts {
 impl LocalAttempts {
     /// Starts without attempts.
     pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveFeeds, warm: WarmState) -> Self {
-        let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
         Self {
             executor,
             staging,
             live,
             warm,
-            started_at,
-            long_runs,
+            started_at: HashMap::default(),
+            long_runs: LongRuns::default(),
             ahead: FetchesAhead::default(),
             has_started: false,
         }
@@ -113,6 +112,7 @@ impl LocalAttempts {
         tracing::debug!(task = %start.task, epoch = %start.epoch, trace_id = %trace_id(view, start.task), "starting");
         self.started_at.insert((start.task, start.epoch), now);
         self.has_started = true;
+
         if self.staging.needs_fetch(&start) {
             let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
@@ -145,7 +145,8 @@ impl LocalAttempts {
     /// placed or while its data was being fetched.
     fn execute(&self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
         let StagedAttempt { start, payload, later } = attempt;
-        let (task, epoch) = (start.task, start.epoch);
+        let StartAttempt { task, epoch, .. } = start;
+
         if overdue::is_over(&start.spec, clock::now().wall_ms) {
             let outcome = failed(ErrorClass::Timeout, "not started: the time for it was over".to_owned());
             self.staging.end(task, epoch, outcome.with_own_limit());
@@ -157,6 +158,7 @@ impl LocalAttempts {
             self.staging.end(task, epoch, outcome.with_device_fault(DeviceFault::Unable));
             return;
         }
+
         let mut assignment = attempts::assignment(&start, payload);
         assignment.env = super::attempt_variables::variables(
             (&start, &assignment.payload),
@@ -170,6 +172,7 @@ impl LocalAttempts {
         if let Some(later) = later {
             self.live.continue_as(task, epoch, later);
         }
+
         if !self.executor.start(assignment) {
             tracing::error!(%task, %epoch, trace_id = %trace_id(view, task), "the same attempt was started twice");
         }
@@ -241,28 +244,42 @@ impl LocalAttempts {
             }
             ExecutorEvent::Finished { task, epoch, outcome } => {
                 let (task, epoch) = named(&task, epoch)?;
-                let has_both = !outcome.stdout.is_empty() && !outcome.stderr.is_empty();
-                let order = if has_both { self.live.order(task, epoch) } else { Vec::new() };
-                self.live.end(task, epoch);
-                let now = clock::now();
-                let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
-                // The wall clock may have been corrected since the start.
-                let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
                 let made = outcome.blobs.clone();
-                let mut outcome = attempts::outcome(outcome, began, now.wall_ms, self.blobs().payload_bytes_max());
-                if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
-                    outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
-                }
-                // The device's record tells the coordinator of a warm process only within a second.
-                let key = || affinity_key(view.spec(task)?, &view.record(task)?.resolve().submitted?.payload);
-                if let Some(key) = self.warm.listed(key)
-                    && outcome.body.len() < PAYLOAD_BYTES_MAX
-                {
-                    outcome.body = attempts::with_fields(&json!({ "warm_key": key }), &outcome.body);
-                }
+                let outcome = self.finish(task, epoch, outcome, view);
                 self.ended(task, epoch, outcome, made, view)
             }
         }
+    }
+
+    /// Ends the live output of an attempt, and returns its outcome for the scheduler.
+    fn finish(
+        &self,
+        task: TaskId,
+        epoch: Epoch,
+        ended: executor::ExecutionOutcome,
+        view: SchedulerView<'_>,
+    ) -> AttemptOutcome {
+        let has_both = !ended.stdout.is_empty() && !ended.stderr.is_empty();
+        let order = if has_both { self.live.order(task, epoch) } else { Vec::new() };
+        self.live.end(task, epoch);
+
+        let now = clock::now();
+        let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
+        // The wall clock may have been corrected since the start.
+        let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
+        let mut outcome = attempts::outcome(ended, began, now.wall_ms, self.blobs().payload_bytes_max());
+
+        if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
+            outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
+        }
+        // The device's record tells the coordinator of a warm process only within a second.
+        let key = || affinity_key(view.spec(task)?, &view.record(task)?.resolve().submitted?.payload);
+        if let Some(key) = self.warm.listed(key)
+            && outcome.body.len() < PAYLOAD_BYTES_MAX
+        {
+            outcome.body = attempts::with_fields(&json!({ "warm_key": key }), &outcome.body);
+        }
+        outcome
     }
 
     /// Handles an event of a transfer, and returns what the scheduler must be told now.
@@ -274,7 +291,7 @@ impl LocalAttempts {
     ) -> Option<SchedulerInput> {
         match event {
             StagingEvent::Fetched { start, payload: Ok(payload) } => {
-                let (task, epoch) = (start.task, start.epoch);
+                let StartAttempt { task, epoch, .. } = start;
                 self.staging.fetched(start, payload);
                 self.start_if_ready(task, epoch, view, capacity);
                 None
@@ -283,19 +300,7 @@ impl LocalAttempts {
                 if !self.staging.fetch_failed(start.task, start.epoch) {
                     return None;
                 }
-                let outcome = match error {
-                    PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
-                    PayloadError::Unsafe(error) => {
-                        failed(ErrorClass::InvalidPayload, format!("payload: {error}; pass the result in `env`"))
-                    }
-                    PayloadError::Approval(ApprovalError::Refused(why)) => {
-                        failed(ErrorClass::PermissionDenied, why.to_owned())
-                    }
-                    PayloadError::Approval(ApprovalError::Unreadable(why)) => failed(ErrorClass::Network, why),
-                    PayloadError::Blob(error) => without_data(view, start.task, error),
-                    PayloadError::Download(error, unable) => url_data::not_downloaded(view, error, &unable),
-                };
-                self.ended(start.task, start.epoch, outcome, Vec::new(), view)
+                self.ended(start.task, start.epoch, without_payload(view, start.task, error), Vec::new(), view)
             }
             StagingEvent::Transfer { task, epoch, text } => {
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
@@ -324,6 +329,7 @@ impl LocalAttempts {
         if outcome.body.len() <= PAYLOAD_BYTES_MAX && refs == BodyBlobs::default() {
             return Some(self.report_end(task, epoch, outcome));
         }
+
         // All of these devices have the record, and the user most likely waits on the acceptor.
         let state = view.record(task).map(|record| record.resolve());
         let nearest =
@@ -336,5 +342,19 @@ impl LocalAttempts {
     fn report_end(&mut self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) -> SchedulerInput {
         self.started_at.remove(&(task, epoch));
         SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) }
+    }
+}
+
+/// The outcome of an attempt whose payload or data could not be prepared.
+fn without_payload(view: SchedulerView<'_>, task: TaskId, error: PayloadError) -> AttemptOutcome {
+    match error {
+        PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
+        PayloadError::Unsafe(error) => {
+            failed(ErrorClass::InvalidPayload, format!("payload: {error}; pass the result in `env`"))
+        }
+        PayloadError::Approval(ApprovalError::Refused(why)) => failed(ErrorClass::PermissionDenied, why.to_owned()),
+        PayloadError::Approval(ApprovalError::Unreadable(why)) => failed(ErrorClass::Network, why),
+        PayloadError::Blob(error) => without_data(view, task, error),
+        PayloadError::Download(error, unable) => url_data::not_downloaded(view, error, &unable),
     }
 }

@@ -59,11 +59,13 @@ fn build(
     let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now)
         .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms))
         .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved));
+
     let reportable = state.is_reportable();
     let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));
     let disks = state.committed.filter(|_| reportable).map_or(0, |committed| committed.disks);
     let blob_disks = state.outcome.and_then(|outcome| BodyBlobs::of(&outcome.body).disks);
+
     let mut report = TaskReport {
         id,
         payload: state.submitted.map_or_else(Bytes::default, |submitted| submitted.payload.clone()),

@@ -55,10 +55,12 @@ impl DriverLoop {
     pub(crate) async fn run(mut self) {
         self.driver.begin();
         let mut alarm = DeadlineTimer::new();
+
         while !self.driver.has_stopped() {
             let may_wait = self.driver.core.view().is_streaming() && !self.driver.shutdown.has_begun();
             self.driver.disk.flush(clock::now().mono, may_wait);
             alarm.set(self.driver.next_wake());
+
             self.handle_next(&mut alarm).await;
             self.take_turns();
             if self.driver.attempts.take_started() && !self.driver.core.view().is_streaming() {
@@ -68,6 +70,7 @@ impl DriverLoop {
             }
             self.driver.handle_time(clock::now().mono);
         }
+
         self.driver.disk.flush(clock::now().mono, false);
         self.driver.telemetry.events().close();
         drop(self.sources.disk);

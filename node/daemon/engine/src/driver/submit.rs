@@ -44,10 +44,12 @@ impl NodeHandle {
         clock::confirmed().await;
         self.trace(&mut tasks, None);
         let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks).await?.0) };
+
         let traces: Vec<_> = tasks.iter().map(|task| TaskTrace::from_spec(&task.spec)).collect();
         let begun = clock::now().wall_ms;
         let (accepted, staged) = self.submit_staged(tasks, disks).await?;
         let times = [begun, staged, clock::now().wall_ms];
+
         for (task, trace) in accepted.tasks.iter().zip(traces) {
             let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
             if trace.sampled {
@@ -67,6 +69,7 @@ impl NodeHandle {
         tasks.iter_mut().for_each(|task| note_sizes(self.blobs(), task));
         let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
         let staged = clock::now().wall_ms;
+
         let mut accepted = if named.is_empty() {
             self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?
         } else {
@@ -95,12 +98,15 @@ impl NodeHandle {
             let hosts = blobs.nearest_first(named, hosts).await;
             holders = blobs.replicate_among(named, copies, hosts, copying.time).await;
         }
+
         let mut accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?;
         let mut whole = self.share_records(&accepted.tasks, &holders).await;
+
         // A device may fail between the blobs and the records. Another one that has the records takes its place.
         let others = accepted.disks.iter().skip(1).filter(|device| !holders.contains(*device));
         let others: Vec<_> = others.copied().take(copies.saturating_sub(whole.len())).collect();
         whole.extend(blobs.replicate_to(named, &others, copying.time).await);
+
         accepted.disks.truncate(1);
         accepted.disks.extend(whole);
         accepted.least = accepted.disks.len();
@@ -114,14 +120,15 @@ pub(crate) async fn stage(
     tasks: &mut [NewTask],
 ) -> Result<(Vec<BlobRef>, Vec<PinGuard>), DriverError> {
     let limit = blobs.payload_bytes_max();
-    let long = |(index, task): (usize, &NewTask)| {
+    for (index, task) in tasks.iter().enumerate() {
         let bytes = task.payload.len() as u64;
-        (bytes > limit).then_some(DriverError::PayloadTooLarge { index, bytes, limit })
-    };
-    if let Some(error) = tasks.iter().enumerate().find_map(long) {
-        return Err(error);
+        if bytes > limit {
+            return Err(DriverError::PayloadTooLarge { index, bytes, limit });
+        }
     }
-    let (mut named, mut pins) = (BTreeSet::new(), Vec::new());
+
+    let mut named = BTreeSet::new();
+    let mut pins = Vec::new();
     for task in tasks {
         if task.payload.len() > PAYLOAD_BYTES_MAX {
             let payload = std::mem::take(&mut task.payload);
@@ -129,6 +136,7 @@ pub(crate) async fn stage(
             task.spec.payload_blob = Some(blobs.put(&payload[..], bytes, limit).await.map_err(DriverError::blob)?);
             task.payload = Bytes::default();
         }
+
         for blob in task.spec.payload_blob.iter_mut().chain(&mut task.spec.blobs) {
             // The submitter may not know the length of a blob, but it is known here.
             pins.push(blobs.pin([blob.hash]));

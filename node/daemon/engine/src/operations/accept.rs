@@ -24,9 +24,11 @@ pub(crate) async fn accept<N: NodeApi>(
     cluster.node().trace(&mut tasks, context);
     let traces: Vec<_> = tasks.iter().map(|task| trace::named(&task.spec.extra)).collect();
     let accepted = cluster.node().submit(tasks, disks).await?;
+
     let names = cluster.names().await;
     let ack_devices: Vec<_> = accepted.disks.iter().map(|id| names.name(*id)).collect();
     let devices_up = devices_up(cluster, accepted.least).await;
+
     let mut views = Vec::with_capacity(accepted.tasks.len());
     for (task, trace) in accepted.tasks.iter().zip(traces) {
         let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
@@ -44,7 +46,7 @@ pub(crate) async fn accept<N: NodeApi>(
             cause: None,
         };
         if accepted.tasks.len() <= PLACED_MAX {
-            place(cluster, *task, &mut view, &names).await;
+            add_placement(cluster, *task, &mut view, &names).await;
         }
         views.push(view);
     }
@@ -57,18 +59,20 @@ pub(crate) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks
     if disks > 1 {
         return None;
     }
+
     let up = cluster.node().status().await.ok()?.peers_up;
     let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
     let stores = |role: &Option<MembershipRole>| matches!(role, Some(MembershipRole::Member | MembershipRole::Worker));
     if roles.values().all(|(role, _)| stores(role)) {
         return Some(up);
     }
+
     let peers = cluster.node().peers().await.ok()?;
     let online = peers.iter().filter(|peer| DeviceState::answers(peer.state));
     Some(online.filter(|peer| roles.get(&peer.id).is_some_and(|(role, _)| stores(role))).count())
 }
 
-async fn place<N: NodeApi>(
+async fn add_placement<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     task: TaskId,
     view: &mut AcceptedView,
@@ -78,6 +82,7 @@ async fn place<N: NodeApi>(
     let Ok(report) = cluster.node().task(task).await else {
         return;
     };
+
     view.status = report.status.word().to_owned();
     view.reason = report.reason.map(|reason| reason.word().to_owned());
     view.detail = report.detail;

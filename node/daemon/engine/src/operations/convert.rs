@@ -35,30 +35,49 @@ pub(crate) async fn convert_part<N: NodeApi>(
         let why = "works in batches and flows only: POST /v1/batches";
         return Err(at(InvalidRequest::new("each_device", why), index).into());
     }
+
     registered::resolve(cluster, &mut requests, at).await?;
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
     let named = requests.iter().any(|request| request.devices_named().next().is_some());
     let names = if named { cluster.names_now().await } else { KnownDevices::default() };
+
     let convert = |(index, request): (usize, TaskRequest)| {
         request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
     };
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
+
     super::hardware::require_access(cluster, &mut tasks).await;
     super::hardware::require_shell(cluster, &mut tasks).await;
+    check_dependencies_exist(cluster, &tasks, at).await?;
+    require_software(cluster, &mut tasks, locks, at).await?;
+    // Last, because an approval covers all that the steps above have added.
+    require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await?;
+    Ok(tasks)
+}
+
+async fn check_dependencies_exist<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    tasks: &[NewTask],
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<(), InvalidRequest> {
+    // Each dependency with the first task that names it.
     let mut after = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
-        task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));
+        for earlier in &task.spec.after {
+            after.entry(*earlier).or_insert(index);
+        }
     }
+
     let known = each(after.into_iter(), |(earlier, index)| {
         let cluster = cluster.clone();
         // A device that does not answer may have the task.
         async move { (earlier, index, !matches!(cluster.node().task(earlier).await, Err(DriverError::NotFound))) }
     });
-    if let Some((earlier, index, _)) = known.await.into_iter().find(|(.., is_known)| !is_known) {
-        return Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into());
+    match known.await.into_iter().find(|(.., is_known)| !is_known) {
+        Some((earlier, index, _)) => {
+            Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index))
+        }
+        None => Ok(()),
     }
-    require_software(cluster, &mut tasks, locks, at).await?;
-    // Last, because an approval covers all that the steps above have added.
-    require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await.map(|()| tasks)
 }

@@ -74,7 +74,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
             request.followed |= options.follows;
         }
+
         let unset = without_timeout(&requests);
-        Ok(chosen(self, convert(self, requests, &at).await?, unset).await)
+        let tasks = convert(self, requests, &at).await?;
+        Ok(chosen(self, tasks, unset).await)
     }
 }
