@@ -1,4 +1,4 @@
-//! Writes and removes the file that starts the service. Its second line names `install` as the author and holds a hash
+//! Writes and removes the file that starts the unit. Its second line names `install` as the author and holds a hash
 //! of the other lines, so that a file that somebody has written or changed is never replaced or removed by accident.
 
 use super::unit::AutostartUnit;
@@ -11,7 +11,7 @@ const MARK: &str = "rc-node service install made this file (";
 /// Characters of the hash; it detects changes, not attacks.
 const HASH_CHARS: usize = 16;
 
-/// The state of the service's file.
+/// The state of the unit's file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnitFileState {
     /// No file.

@@ -1,4 +1,4 @@
-//! The device as a service sees it: the user who installs it, and the system's programs. Does not know services.
+//! The device as a unit sees it: the user who installs it, and the system's programs. Does not know units.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -102,7 +102,7 @@ pub fn run(words: &[impl AsRef<OsStr>]) -> Result<String, String> {
     Err(said.unwrap_or_else(|| output.status.to_string()))
 }
 
-/// Whether this is a Mac that keeps a user's services from the local network (Apple's technote TN3179).
+/// Whether this is a Mac that keeps a user's units from the local network (Apple's technote TN3179).
 pub fn restricts_agents() -> bool {
     let version = run(&["sw_vers", "-productVersion"]).unwrap_or_default();
     version.split('.').next().and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major >= 15)

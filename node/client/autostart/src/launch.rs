@@ -1,4 +1,4 @@
-//! Reads back from the file of a service how it starts the node.
+//! Reads back from the file of a unit how it starts the node.
 
 use super::unit::UnitLaunch;
 

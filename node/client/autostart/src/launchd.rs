@@ -1,4 +1,4 @@
-//! The service with launchd, on macOS: an agent that starts when the user logs in, or a daemon of the system.
+//! The unit with launchd, on macOS: an agent that starts when the user logs in, or a daemon of the system.
 
 use super::host::AutostartHost;
 use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, words};

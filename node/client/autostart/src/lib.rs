@@ -1,4 +1,5 @@
-//! The files and commands by which service managers start a node at boot. Does not know nodes, or the terminal.
+//! The files and commands by which service managers start a node at boot: a *unit*, as systemd calls it. Does not know
+//! nodes, or the terminal.
 
 #![forbid(unsafe_code)]
 

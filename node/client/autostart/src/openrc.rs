@@ -1,4 +1,4 @@
-//! The service with OpenRC, e.g. on Alpine and postmarketOS. It has services of the system only.
+//! The unit with OpenRC, e.g. on Alpine and postmarketOS. It has units of the system only.
 
 use super::host::AutostartHost;
 use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, shell_line, words};

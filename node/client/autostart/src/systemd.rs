@@ -1,4 +1,4 @@
-//! The service with systemd: a unit file, for the system or for the user's own manager.
+//! The unit with systemd, for the system or for the user's own manager.
 
 use super::host::AutostartHost;
 use super::unit::{AutostartUnit, BootPrerequisite, UnitLaunch, UnitLog, may, must, words};

@@ -1,4 +1,4 @@
-//! The service on Windows: a task of the Task Scheduler, which runs as the user and needs no password. With an
+//! The unit on Windows: a task of the Task Scheduler, which runs as the user and needs no password. With an
 //! administrator's rights it starts at boot, otherwise when the user logs in.
 
 use super::host::AutostartHost;

@@ -1,4 +1,4 @@
-//! The service on a phone: a script that the app Termux:Boot runs after the phone has started.
+//! The unit on a phone: a script that the app Termux:Boot runs after the phone has started.
 
 use super::host::AutostartHost;
 use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, shell_line};

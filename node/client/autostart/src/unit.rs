@@ -1,4 +1,4 @@
-//! A service as data: its file, the commands that start and stop it, and where its log is. Each service manager has a
+//! A unit as data: its file, the commands that start and stop it, and where its log is. Each service manager has a
 //! module that makes one; nothing here reads or runs anything.
 
 use super::host::AutostartHost;
@@ -6,19 +6,19 @@ use super::{launchd, openrc, systemd, task_scheduler, termux};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
 
-/// The service's name with every service manager.
+/// The unit's name with every service manager.
 pub const NAME: &str = "rc-node";
 
-/// How the service starts the node.
+/// How the unit starts the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UnitLaunch {
     /// The program's path.
     pub program: String,
     /// Its arguments.
     pub args: Vec<String>,
-    /// The user that a service of the system runs as, if not root.
+    /// The user that a unit of the system runs as, if not root.
     pub user: Option<String>,
-    /// `HOME`, for a service of the system that runs as root: service managers set it only for other users.
+    /// `HOME`, for a unit of the system that runs as root: service managers set it only for other users.
     pub home: Option<String>,
     /// The file for its output, where the service manager keeps none.
     pub log: String,
@@ -38,11 +38,11 @@ pub struct ManagerCommand {
 pub enum UnitLog {
     /// A command prints it. It takes the options `-n` and `-f`.
     Command(Vec<String>),
-    /// To this file; `None` is the service's own in the data directory.
+    /// To this file; `None` is the unit's own in the data directory.
     File(Option<PathBuf>),
 }
 
-/// The step that is left to the owner so that the service starts at boot.
+/// The step that is left to the owner so that the unit starts at boot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BootPrerequisite {
     /// Nothing.
@@ -53,7 +53,7 @@ pub enum BootPrerequisite {
     Always(&'static str),
 }
 
-/// The service with one service manager.
+/// The unit with one service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AutostartUnit {
     /// The service manager's name.
@@ -74,11 +74,11 @@ pub struct AutostartUnit {
     pub restart: Vec<ManagerCommand>,
     /// Run before the file is removed.
     pub stop: Vec<ManagerCommand>,
-    /// Succeeds as long as a service that was stopped cannot be started again, where `stop` does not wait for that.
+    /// Succeeds as long as a unit that was stopped cannot be started again, where `stop` does not wait for that.
     pub is_loaded: Option<Vec<String>>,
     /// Run after the file is removed.
     pub forget: Vec<ManagerCommand>,
-    /// Succeeds while the service runs; `None` if only the node can tell.
+    /// Succeeds while the unit runs; `None` if only the node can tell.
     pub is_running: Option<Vec<String>>,
     /// Where the output goes.
     pub log: UnitLog,
@@ -86,7 +86,7 @@ pub struct AutostartUnit {
     pub needs: BootPrerequisite,
 }
 
-/// Makes the service of one service manager, for the system or for the user.
+/// Makes the unit of one service manager, for the system or for the user.
 type UnitFactory = fn(&AutostartHost, system: bool, &UnitLaunch) -> AutostartUnit;
 
 /// Service managers, each with a program that only its systems have. Termux comes first, because it can also have
@@ -98,7 +98,7 @@ const MANAGERS: [(&str, UnitFactory); 4] = [
     ("rc-update", openrc::unit),
 ];
 
-/// The service on this device; `None` without a known service manager.
+/// The unit on this device; `None` without a known service manager.
 pub fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Option<AutostartUnit> {
     // Not by its program, which Linux under WSL finds, too.
     if cfg!(windows) {

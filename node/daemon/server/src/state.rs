@@ -1,4 +1,4 @@
-//! The state that all request handlers share: the node's service, the web page, and a stop signal.
+//! The state that all request handlers share: the cluster's operations, the web page, and a stop signal.
 
 use super::bridge::TaskBridge;
 use super::page::WebPage;

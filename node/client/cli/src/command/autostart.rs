@@ -64,8 +64,8 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
         paths::make_private_dir(&place.data_dir).map_err(|error| denied("create", &place.data_dir, &error))?;
     }
     file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
-    let service = InstalledUnit::read(host, unit.clone())?.ok_or_else(not_installed)?;
-    let other_node = service.answering().await.is_some();
+    let autostart = InstalledUnit::read(host, unit.clone())?.ok_or_else(not_installed)?;
+    let other_node = autostart.answering().await.is_some();
     if let Err(why) = run_all(&unit.start) {
         if found == UnitFileState::Nothing {
             let _ = run_all(&unit.stop);
@@ -89,7 +89,7 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
         let hint = "stop that node, and the service's node takes its place within 10 seconds";
         return Err(CliError::new(ExitKind::Failed, what, why, hint));
     }
-    service.wait_for_node(None).await?;
+    autostart.wait_for_node(None).await?;
     match needs(&unit) {
         Some(needs) => progress.notice(needs),
         None => progress.notice("it starts at boot"),
@@ -107,15 +107,15 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
 }
 
 async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
-    let service = installed(host, whose)?;
+    let autostart = installed(host, whose)?;
     // A node that runs is not given up for one that cannot start. With sudo, the usual file would be that of root.
-    let users = service.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
-    let file = service.launch.option("--config").map(PathBuf::from).or_else(|| users.filter(|file| file.exists()));
+    let users = autostart.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
+    let file = autostart.launch.option("--config").map(PathBuf::from).or_else(|| users.filter(|file| file.exists()));
     let place = place.clone().with_config(file.as_deref());
     place.check(&place.settings(SettingsLayer::default())?)?;
-    let (before, unit) = (service.answering().await, &service.unit);
+    let (before, unit) = (autostart.answering().await, &autostart.unit);
     let restarted = if unit.restart.is_empty() {
-        service.stop().await.and_then(|()| run_all(&unit.start))
+        autostart.stop().await.and_then(|()| run_all(&unit.start))
     } else {
         run_all(&unit.restart)
     };
@@ -123,39 +123,39 @@ async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> R
         let hint = if unit.file.starts_with(&host.home) { "see `rc-node service logs`".to_owned() } else { as_root() };
         CliError::new(ExitKind::Failed, "the service cannot be restarted", why, hint)
     })?;
-    service.wait_for_node(before).await?;
+    autostart.wait_for_node(before).await?;
     ProgressReporter::stderr().notice("restarted; the node answers");
     Ok(ExitKind::Ok.code())
 }
 
-/// The service that runs the node of this data directory and configuration file, if any.
+/// The unit that runs the node of this data directory and configuration file, if any.
 pub(super) fn serving(place: &NodePaths) -> Option<InstalledUnit> {
     let host = AutostartHost::new()?;
-    let is_ours = |service: &InstalledUnit| {
+    let is_ours = |autostart: &InstalledUnit| {
         let named = place.config().and_then(|file| std::path::absolute(file).ok());
         let usual = || paths::config_file(&|name| std::env::var_os(name));
-        let its_file = service.launch.option("--config").map(PathBuf::from).or_else(usual);
-        service.data_dir == place.data_dir && (named.is_none() || named == its_file)
+        let its_file = autostart.launch.option("--config").map(PathBuf::from).or_else(usual);
+        autostart.data_dir == place.data_dir && (named.is_none() || named == its_file)
     };
     let scopes = [true, false].map(|user| UnitScope { system: !user, user });
     scopes.into_iter().filter_map(|whose| installed(&host, whose).ok()).find(is_ours)
 }
 
-/// Removes options from the service, because they would override the configuration file.
-pub(super) fn drop_options(service: &InstalledUnit, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
-    let (dropped, args): (Vec<_>, Vec<_>) = service.launch.args.iter().cloned().partition(|word| is_dropped(word));
+/// Removes options from the unit, because they would override the configuration file.
+pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
+    let (dropped, args): (Vec<_>, Vec<_>) = autostart.launch.args.iter().cloned().partition(|word| is_dropped(word));
     let Some(host) = AutostartHost::new().filter(|_| !dropped.is_empty()) else { return Ok(()) };
-    let (dropped, file) = (dropped.join(" "), &service.unit.file);
+    let (dropped, file) = (dropped.join(" "), &autostart.unit.file);
     let overridden = |why: String, hint: String| {
         CliError::new(ExitKind::Failed, format!("the service's {dropped} overrides this setting"), why, hint)
     };
-    if service.found == UnitFileState::Changed {
+    if autostart.found == UnitFileState::Changed {
         return Err(overridden(changed(file, "").what, "remove the option there".to_owned()));
     }
     let is_system = !file.starts_with(&host.home);
-    let home = (is_system && service.launch.user.is_none()).then(|| text(&host.home)).transpose()?;
-    let launch = UnitLaunch { args, home, log: text(&service.data_dir.join(LOG_FILE))?, ..service.launch.clone() };
-    file::write(&unit::unit(&host, is_system, &launch).ok_or_else(no_manager)?, service.found).map_err(|error| {
+    let home = (is_system && autostart.launch.user.is_none()).then(|| text(&host.home)).transpose()?;
+    let launch = UnitLaunch { args, home, log: text(&autostart.data_dir.join(LOG_FILE))?, ..autostart.launch.clone() };
+    file::write(&unit::unit(&host, is_system, &launch).ok_or_else(no_manager)?, autostart.found).map_err(|error| {
         let kept: String = launch.args.iter().skip(1).flat_map(|word| [" ".to_owned(), shell_word(word)]).collect();
         let hint = format!("install it once without: sudo {} service install{kept}", shell_word(&launch.program));
         overridden(denied("write", file, &error).what, hint)
@@ -169,13 +169,13 @@ fn is_setting(name: &str) -> bool {
     name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
 }
 
-/// How the service starts the node: with the directory and the configuration file of this call, and what was typed.
+/// How the unit starts the node: with the directory and the configuration file of this call, and what was typed.
 fn start(place: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
     let program = std::env::current_exe().map_err(|error| CliError::file("find", "this program", &error))?;
     // A directory that was made for the node says who runs it.
     let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
     let mut args = vec!["run".to_owned()];
-    // The service's user finds the default by itself.
+    // The unit's user finds the default by itself.
     if place.data_dir != host.home.join(DEFAULT_DATA_DIR) {
         args.push(format!("--data-dir={}", text(&place.data_dir)?));
     }
@@ -199,15 +199,15 @@ fn text(path: &Path) -> Result<String, CliError> {
 }
 
 async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) -> Result<u8, CliError> {
-    let service = installed(host, whose).map_err(|error| match error.exit {
+    let autostart = installed(host, whose).map_err(|error| match error.exit {
         ExitKind::NotFound => CliError { hint: String::new(), ..error },
         _ => error,
     })?;
-    let (unit, found) = (&service.unit, service.found);
+    let (unit, found) = (&autostart.unit, autostart.found);
     if found == UnitFileState::Changed && !force {
         return Err(changed(&unit.file, "remove it with"));
     }
-    if let Err(why) = service.stop().await
+    if let Err(why) = autostart.stop().await
         && !force
     {
         let hint = format!("{}; --force removes the file anyway", as_root());
@@ -219,7 +219,7 @@ async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) -> Result<u
     Ok(ExitKind::Ok.code())
 }
 
-/// The state of the service, as `service status` prints it.
+/// The state of the unit, as `service status` prints it.
 #[derive(Debug, Serialize)]
 struct UnitStatus {
     manager: &'static str,
@@ -249,26 +249,26 @@ impl DetailCard for UnitStatus {
 }
 
 async fn state(host: &AutostartHost, whose: UnitScope) -> Result<UnitStatus, CliError> {
-    let service = installed(host, whose)?;
-    let (unit, found) = (&service.unit, service.found);
+    let autostart = installed(host, whose)?;
+    let (unit, found) = (&autostart.unit, autostart.found);
     let running = match &unit.is_running {
         Some(command) => run(command).is_ok(),
-        None => service.answering().await.is_some(),
+        None => autostart.answering().await.is_some(),
     };
     let (file, changed) = (unit.file.display().to_string(), found == UnitFileState::Changed);
     Ok(UnitStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
 }
 
-fn logs(service: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
-    if let Some(file) = service.log_file() {
+fn logs(autostart: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
+    if let Some(file) = autostart.log_file() {
         std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
     }
     #[cfg(windows)]
-    if let Some(file) = service.log_file() {
+    if let Some(file) = autostart.log_file() {
         let printed = rc_node_autostart::supervisor::tail(&file, lines, follow, &mut io::stdout());
         return printed.map(|()| ExitKind::Ok.code()).map_err(|error| denied("read", &file, &error));
     }
-    let mut words = service.log_command(lines);
+    let mut words = autostart.log_command(lines);
     words.splice(3..3, follow.then(|| "-f".to_owned()));
     let ended = std::process::Command::new(&words[0]).args(&words[1..]).status();
     let ended = ended.map_err(|error| CliError::file("run", &words[0], &error).with_exit(ExitKind::Failed))?;
@@ -276,15 +276,15 @@ fn logs(service: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliErro
     Ok(exit.code())
 }
 
-/// The service that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
+/// The unit that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
 /// followed by `rc-node service status`.
 fn installed(host: &AutostartHost, whose: UnitScope) -> Result<InstalledUnit, CliError> {
     let first = is_system(host, whose);
     let kinds = if whose.system || whose.user { vec![first] } else { vec![first, !first] };
     for is_system in kinds {
         let unit = unit::unit(host, is_system, &UnitLaunch::default()).ok_or_else(no_manager)?;
-        if let Some(service) = InstalledUnit::read(host, unit)? {
-            return Ok(service);
+        if let Some(autostart) = InstalledUnit::read(host, unit)? {
+            return Ok(autostart);
         }
     }
     Err(not_installed())
@@ -298,7 +298,7 @@ const fn is_system(host: &AutostartHost, whose: UnitScope) -> bool {
     whose.system || (host.uid == 0 && !whose.user)
 }
 
-/// The step that is left to the owner so that the service starts at boot.
+/// The step that is left to the owner so that the unit starts at boot.
 fn needs(unit: &AutostartUnit) -> Option<&'static str> {
     match &unit.needs {
         BootPrerequisite::Nothing => None,

@@ -47,8 +47,8 @@ enum ConfigVerb {
 }
 
 pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
-    let service = serving(place);
-    let named = place.config().or_else(|| service.as_ref()?.launch.option("--config").map(Path::new));
+    let autostart = serving(place);
+    let named = place.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
     if named.is_none() && AutostartHost::new().is_some_and(|host| host.sudo_user.is_some()) {
         let what = "with sudo, this would be the configuration file of root";
         return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
@@ -56,7 +56,7 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
     let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
     let (name, words) = match args.verb {
-        ConfigVerb::Get { key } => return get(&path, key.as_deref(), service.as_ref()),
+        ConfigVerb::Get { key } => return get(&path, key.as_deref(), autostart.as_ref()),
         ConfigVerb::Unset { key } => (key, None),
         ConfigVerb::Set { key, value } => match key.split_once('=') {
             Some((key, first)) => (key.to_owned(), Some([vec![first.to_owned()], value].concat())),
@@ -68,8 +68,8 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     change(place, &path, &key, words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?.as_deref())?;
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("saved {}", path.display()));
-    if let Some(service) = &service {
-        drop_options(service, |word| key.value_in(word).is_some())?;
+    if let Some(autostart) = &autostart {
+        drop_options(autostart, |word| key.value_in(word).is_some())?;
     }
     let mut node = NodeSession::daemon(place).await.ok();
     if let Some(node) = &mut node {
@@ -80,8 +80,8 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
             progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
         }
     }
-    progress.notice(match service {
-        Some(service) if service.needs_root => "to apply it, run: sudo rc-node service restart",
+    progress.notice(match autostart {
+        Some(autostart) if autostart.needs_root => "to apply it, run: sudo rc-node service restart",
         Some(_) => "to apply it, run: rc-node service restart",
         None if node.is_some() => {
             "to apply it, stop the node and start it again; its flags and variables override the file"
@@ -113,13 +113,13 @@ fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>)
     file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
 }
 
-fn get(path: &Path, name: Option<&str>, service: Option<&InstalledUnit>) -> Result<u8, CliError> {
+fn get(path: &Path, name: Option<&str>, autostart: Option<&InstalledUnit>) -> Result<u8, CliError> {
     let file = ConfigFile::open(path, false).map_err(invalid)?;
     let mut text = file.text.0.clone();
     if let Some(name) = name {
         let key = SettingKey::find(name).map_err(invalid)?;
         file.settings(&file.text).map_err(invalid)?;
-        let options = service.into_iter().flat_map(|service| &service.launch.args);
+        let options = autostart.into_iter().flat_map(|autostart| &autostart.launch.args);
         let options: Vec<_> = options.filter_map(|word| key.value_in(word)).collect();
         let value = if options.is_empty() { file.text.get(&key) } else { Some(options.join(",")) };
         let hint = "`rc-node run --help` shows its default";

@@ -340,7 +340,7 @@ impl BlobRepository {
         self.0.store.usage()
     }
 
-    /// The statistics of the service.
+    /// The statistics of the repository.
     #[must_use]
     pub fn stats(&self) -> BlobStats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

@@ -22,7 +22,7 @@ impl PeerNetwork for NoPeers {
     }
 }
 
-fn service(place: &TestPlace) -> BlobRepository {
+fn repository(place: &TestPlace) -> BlobRepository {
     BlobRepository::open(&place.path("service"), StoreLimits::default(), Arc::new(NoPeers)).expect("room")
 }
 
@@ -41,7 +41,7 @@ async fn stored(place: &TestPlace, blobs: &BlobRepository, line: &str) -> Result
 async fn an_archive_gives_the_root_of_its_directory_in_any_format_and_order() {
     for seed in seeds(3) {
         let place = TestPlace::new();
-        let (blobs, long) = (service(&place), "n".repeat(90));
+        let (blobs, long) = (repository(&place), "n".repeat(90));
         sh(&place.top, &format!("mkdir {long}; echo text > {long}/{long}"));
         fill(&place.top, &mut SeededDice::new(seed), 60, true);
         let walked = place.store().await;
@@ -62,7 +62,7 @@ async fn an_archive_gives_the_root_of_its_directory_in_any_format_and_order() {
 #[tokio::test]
 async fn a_wrong_archive_is_refused_with_its_cause() {
     let place = TestPlace::new();
-    let blobs = service(&place);
+    let blobs = repository(&place);
     sh(
         &place.top,
         "mkdir d; echo text > d/a; ln -s d link; mkfifo pipe; head -c 400000 /dev/zero > large; truncate -s 1M hole",

@@ -1,4 +1,4 @@
-//! A service that is installed, and its node, which may have another user and data directory than this command.
+//! A unit that is installed, and its node, which may have another user and data directory than this command.
 
 use super::{DEFAULT_DATA_DIR, LOG_FILE, denied, run_all, tell_to_stop};
 use crate::client::ApiClient;
@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 const WAIT_TIME_MAX: Duration = Duration::from_secs(90);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// A service as its file describes it.
+/// A unit as its file describes it.
 pub(in crate::command) struct InstalledUnit {
     pub(super) unit: AutostartUnit,
     pub(super) found: UnitFileState,
@@ -103,7 +103,7 @@ impl InstalledUnit {
         words
     }
 
-    /// Stops the service, and its node itself where there is no service manager.
+    /// Stops the unit, and its node itself where there is no service manager.
     pub(super) async fn stop(&self) -> Result<(), String> {
         run_all(&self.unit.stop)?;
         let socket = self.unit.is_running.is_none().then(|| paths::recorded_socket(&self.data_dir));
