@@ -36,7 +36,7 @@ pub(super) struct PrintedLog {
 
 /// How a log is printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LogFormat {
+pub(super) enum TaskLogFormat {
     /// As the task wrote it.
     Streams,
     /// As lines of JSON.
@@ -48,7 +48,7 @@ pub(super) async fn print(
     client: &mut ApiClient,
     id: &str,
     query: LogsQuery,
-    format: LogFormat,
+    format: TaskLogFormat,
     seen: &mut PrintedLog,
     mut progress: ProgressReporter,
 ) -> Result<(), CliError> {
@@ -57,7 +57,7 @@ pub(super) async fn print(
     let outlet = seen.outlet.clone();
     let lines = client.get_lines(&call.uri, |line| {
         match serde_json::from_slice(line) {
-            Ok(view) if format == LogFormat::Json => {
+            Ok(view) if format == TaskLogFormat::Json => {
                 seen.note(&view);
                 seen.out(&[line, b"\n"].concat());
             }

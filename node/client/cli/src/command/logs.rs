@@ -3,7 +3,7 @@
 use super::result::{ALL_OF_IT, command_output};
 use crate::args::LogsArgs;
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, LogFormat, PrintedLog};
+use crate::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -17,7 +17,7 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
     let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
     let mut seen = PrintedLog::default();
     let mut progress = ProgressReporter::terminal_only();
-    let format = if raw { LogFormat::Json } else { LogFormat::Streams };
+    let format = if raw { TaskLogFormat::Json } else { TaskLogFormat::Streams };
     logs::print(
         &mut session.client,
         &args.task.id,

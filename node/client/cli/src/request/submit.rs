@@ -128,7 +128,7 @@ impl SubmitTasks {
         Ok(self)
     }
 
-    /// What a node in this process needs to run these tasks.
+    /// The permission that a node in this process needs to run these tasks.
     pub(crate) fn command_permission(&self) -> CommandPermission {
         if self.tasks.iter().any(is_command) { CommandPermission::Needed } else { CommandPermission::NotNeeded }
     }

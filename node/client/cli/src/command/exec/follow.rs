@@ -12,7 +12,7 @@ use crate::command::workdir;
 use crate::error::{CliError, ExitKind};
 use crate::files::OutputFiles;
 use crate::interrupt::InterruptListener;
-use crate::logs::{self, LogFormat, PrintedLog};
+use crate::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
@@ -221,7 +221,7 @@ async fn attend(
             client,
             watched.id,
             LogsQuery { follow: true },
-            LogFormat::Streams,
+            TaskLogFormat::Streams,
             &mut seen,
             progress.share(),
         );

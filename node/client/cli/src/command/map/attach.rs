@@ -10,7 +10,7 @@ use crate::client::ApiClient;
 use crate::command::exec::choice::{InterruptChoice, ask, is_asked};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::logs::{self, LogFormat, PrintedLog};
+use crate::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::bar;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -203,7 +203,7 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
                     &mut log_client,
                     &job.task_id,
                     LogsQuery { follow: true },
-                    LogFormat::Streams,
+                    TaskLogFormat::Streams,
                     &mut log,
                     progress.share(),
                 )

@@ -3,7 +3,7 @@
 use super::rollout::devices;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, LogFormat, PrintedLog};
+use crate::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
 use futures_util::StreamExt;
@@ -21,8 +21,15 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Prints the output of one replica. Returns its task, or the reason to stop printing.
 async fn log_of(mut client: ApiClient, task: String, follow: bool) -> Result<String, CliError> {
     let mut seen = PrintedLog::default();
-    logs::print(&mut client, &task, LogsQuery { follow }, LogFormat::Streams, &mut seen, ProgressReporter::stderr())
-        .await?;
+    logs::print(
+        &mut client,
+        &task,
+        LogsQuery { follow },
+        TaskLogFormat::Streams,
+        &mut seen,
+        ProgressReporter::stderr(),
+    )
+    .await?;
     seen.written().await;
     seen.broken.map_or(Ok(task), Err)
 }
