@@ -8,13 +8,13 @@ import socket
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, TypeVar, cast
 
 from . import _calls
 from ._calls import ApiCall
 from ._errors import Error, NoNode
 from ._results import TaskOutcome
-from ._wire import ANSWER_SECONDS, PAUSE_SECONDS, HttpExchange, NodeAddress, SyncTransport
+from ._wire import ANSWER_SECONDS, PAUSE_SECONDS, READ_BYTES, HttpExchange, NodeAddress, SyncTransport
 
 T = TypeVar("T")
 
@@ -45,6 +45,11 @@ class LoopConnection(asyncio.Protocol):
         self._changed.set()
 
     def connection_lost(self, error: Exception | None) -> None:
+        plain = not self._transport.get_extra_info("sslcontext") and self._transport.get_extra_info("socket")
+        if error and plain:
+            # After a failed write, the loop reads no more.
+            with suppress(OSError), plain.dup() as unread:
+                self._parts.append(unread.recv(READ_BYTES))
         self._is_over = True
         self._changed.set()
 
@@ -105,7 +110,6 @@ class AsyncTransport(SyncTransport):
 
     async def _open(self) -> LoopConnection:
         loop: Any = asyncio.get_running_loop()
-        opening: Awaitable[tuple[asyncio.BaseTransport, LoopConnection]]
         if self.address.host is not None:
             opening = loop.create_connection(LoopConnection, *self.address.host, ssl=self.address.is_tls or None)
         elif os.name != "nt":
@@ -118,7 +122,7 @@ class AsyncTransport(SyncTransport):
         transport, connection = await opening
         # For a pipe, the loop does this only after it has returned.
         connection.connection_made(transport)
-        return connection
+        return cast(LoopConnection, connection)
 
     def _leave_parent(self) -> None:
         """Closing the parent's connections would remove them from its event loop."""

@@ -1,5 +1,5 @@
-"""Answers all questions about earlier releases. ``node/shared/model/src/compat.rs`` does the same for Rust, and lists the
-stored formats that exist for them."""
+"""Answers all questions about earlier releases. ``node/shared/model/src/compat.rs`` does the same for Rust, and
+lists the stored formats that exist for them."""
 
 from __future__ import annotations
 
