@@ -6,11 +6,14 @@
 //!
 //! The *root* is a list of all these blobs, the indexes first and in order. After it come [`MARK`] and the numbers of
 //! indexes, of entries and of bytes in files. Numbers are big-endian.
+//!
+//! In version 2, a large file may be cut into *pieces* instead. A tree without such a file has version 1.
 
 use crate::error::TreeError;
+use crate::pieces::piece_lengths;
 use rc_node_base::file_details::MODE_BITS;
 use rc_node_base::units::show_size;
-use rc_node_store::blobs::{encode_list, read_list};
+use rc_node_store::blobs::{LIST_MEMBERS_MAX, encode_list, read_list};
 use rc_scheduler::{BlobHash, BlobRef};
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
@@ -19,6 +22,7 @@ use std::io::Read;
 use std::ops::Range;
 
 pub(crate) const MARK: &[u8; 16] = b"\0rc-node tree 1\n";
+const PIECES_MARK: &[u8; 16] = b"\0rc-node tree 2\n";
 /// Most files, directories and links of a tree.
 pub const ENTRIES_MAX: usize = 500_000;
 /// Longest path in bytes. The usual limit is 4,096, which includes the path of the copy.
@@ -74,17 +78,20 @@ pub enum EntryKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileContent {
-    /// Its hash and length. Such a blob exists only if the file is not packed.
+    /// Its hash and length. Such a blob exists only if the file is neither packed nor cut.
     pub blob: BlobRef,
     pub(crate) is_packed: bool,
     /// The same number above 0 for hard links of one file. Each has the content, because Android forbids hard links.
     pub(crate) link_group: u64,
+    /// Empty unless the file is cut.
+    pub(crate) pieces: Vec<BlobRef>,
 }
 
 impl FileContent {
     /// A file of this length, whose hash is not known yet.
     pub(crate) const fn unread(bytes: u64) -> Self {
-        Self { blob: BlobRef { hash: BlobHash([0; 32]), bytes }, is_packed: bytes < LARGE_BYTES, link_group: 0 }
+        let blob = BlobRef { hash: BlobHash([0; 32]), bytes };
+        Self { blob, is_packed: bytes < LARGE_BYTES, link_group: 0, pieces: Vec::new() }
     }
 }
 
@@ -93,10 +100,10 @@ impl TreeEntry {
         if let EntryKind::File(content) = &self.kind { Some(content) } else { None }
     }
 
-    /// The blob of a file that is not packed.
+    /// The blob of a file that is one by itself.
     #[must_use]
     pub fn large(&self) -> Option<BlobRef> {
-        self.file().filter(|content| !content.is_packed).map(|content| content.blob)
+        self.file().filter(|content| !content.is_packed && content.pieces.is_empty()).map(|content| content.blob)
     }
 
     pub(crate) fn packed_bytes(&self) -> u64 {
@@ -157,10 +164,12 @@ pub(crate) fn group_links<Id: Hash + Eq>(entries: &mut [TreeEntry], files: impl 
     }
 }
 
-/// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight.
-pub(crate) fn segments(entries: &[TreeEntry]) -> Vec<Range<usize>> {
+/// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight. In a tree
+/// that `changes_often`, the segments stay as short as pieces.
+pub(crate) fn segments(entries: &[TreeEntry], changes_often: bool) -> Vec<Range<usize>> {
     let weight = |entry: &TreeEntry| ENTRY_WEIGHT + entry.packed_bytes();
     let wanted = entries.iter().map(weight).sum::<u64>() / SEGMENTS_WANTED;
+    let wanted = if changes_often { wanted.min(LARGE_BYTES) } else { wanted };
     let mean = SEGMENT_WEIGHTS.into_iter().rfind(|mean| *mean <= wanted).unwrap_or(SEGMENT_WEIGHTS[0]);
     let (mut all, mut begin, mut packed) = (Vec::new(), 0, 0);
     for (at, entry) in entries.iter().enumerate() {
@@ -231,7 +240,14 @@ impl IndexReader<'_> {
             [kind @ (b'p' | b'f')] => {
                 let blob = self.blob()?;
                 let link_group = if self.flag()? { u64::from_be_bytes(self.array()?) } else { 0 };
-                EntryKind::File(FileContent { blob, is_packed: kind == b'p', link_group })
+                EntryKind::File(FileContent { blob, is_packed: kind == b'p', link_group, pieces: Vec::new() })
+            }
+            [b'c'] => {
+                let lengths = piece_lengths(Some(u64::from_be_bytes(self.array()?)).filter(|bytes| *bytes > 0)?);
+                let pieces = lengths.map(|bytes| Some(BlobRef { hash: BlobHash(self.array()?), bytes }));
+                let pieces = pieces.collect::<Option<_>>()?;
+                let link_group = if self.flag()? { u64::from_be_bytes(self.array()?) } else { 0 };
+                EntryKind::File(FileContent::of_pieces(pieces, link_group))
             }
             _ => return None,
         };
@@ -264,9 +280,15 @@ impl SegmentIndex {
                     out.push(b'l');
                     put_text(&mut out, target);
                 }
-                EntryKind::File(FileContent { blob, is_packed, link_group }) => {
-                    out.push(if *is_packed { b'p' } else { b'f' });
-                    put_blob(&mut out, *blob);
+                EntryKind::File(FileContent { blob, is_packed, link_group, pieces }) => {
+                    if pieces.is_empty() {
+                        out.push(if *is_packed { b'p' } else { b'f' });
+                        put_blob(&mut out, *blob);
+                    } else {
+                        out.push(b'c');
+                        out.extend_from_slice(&blob.bytes.to_be_bytes());
+                        out.extend(pieces.iter().flat_map(|piece| piece.hash.0));
+                    }
                     put_optional(&mut out, (*link_group > 0).then(|| link_group.to_be_bytes()));
                 }
             }
@@ -291,7 +313,8 @@ impl SegmentIndex {
 
     /// The blobs with the contents of its files.
     pub(crate) fn contents(&self) -> impl Iterator<Item = BlobRef> {
-        self.pack.into_iter().chain(self.entries.iter().filter_map(TreeEntry::large))
+        let pieces = self.entries.iter().flat_map(TreeEntry::pieces).copied();
+        self.pack.into_iter().chain(self.entries.iter().filter_map(TreeEntry::large)).chain(pieces)
     }
 }
 
@@ -326,6 +349,7 @@ pub struct TreeRoot {
 pub(crate) struct RootBuilder {
     root: TreeRoot,
     contents: BTreeSet<BlobRef>,
+    has_pieces: bool,
 }
 
 impl RootBuilder {
@@ -335,18 +359,25 @@ impl RootBuilder {
         self.root.entries += index.entries.len() as u64;
         self.root.file_bytes = self.root.file_bytes.saturating_add(index.file_bytes());
         self.contents.extend(index.contents());
+        self.has_pieces |= index.entries.iter().any(|entry| !entry.pieces().is_empty());
     }
 
     /// The root's content, and the tree once that is stored.
     pub(crate) fn finish(self) -> Result<(Vec<u8>, StoredTree), TreeError> {
-        let Self { mut root, mut contents } = self;
+        let Self { mut root, mut contents, has_pieces } = self;
         for index in &root.members {
             contents.remove(index);
         }
         root.members.extend(contents);
         root.check()?;
+        if root.members.len() > LIST_MEMBERS_MAX
+            || root.members[..root.indexes].iter().any(|it| it.bytes > INDEX_BYTES_MAX)
+        {
+            return Err(TreeError::Limit(format!("{} of files are too much for one copy", show_size(root.file_bytes))));
+        }
+
         let mut content = encode_list(&root.members);
-        content.extend_from_slice(MARK);
+        content.extend_from_slice(if has_pieces { PIECES_MARK } else { MARK });
         content.extend([root.indexes as u64, root.entries, root.file_bytes].into_iter().flat_map(u64::to_be_bytes));
         let bytes = root.members.iter().map(|member| member.bytes).sum();
         let stored = StoredTree { root: blob_of(&content), bytes, members: root.members };
@@ -364,7 +395,8 @@ impl TreeRoot {
         let Some(members) = read_list(source).map_err(&unread)? else { return Ok(None) };
         let mut rest = Vec::new();
         source.take(64).read_to_end(&mut rest).map_err(&unread)?;
-        let Some(([indexes, entries, file_bytes], [])) = rest.strip_prefix(MARK).map(<[u8]>::as_chunks::<8>) else {
+        let numbers = rest.strip_prefix(MARK).or(rest.strip_prefix(PIECES_MARK));
+        let Some(([indexes, entries, file_bytes], [])) = numbers.map(<[u8]>::as_chunks::<8>) else {
             return Ok(None);
         };
         let [indexes, entries, file_bytes] = [*indexes, *entries, *file_bytes].map(u64::from_be_bytes);

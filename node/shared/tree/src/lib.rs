@@ -8,6 +8,7 @@ mod error;
 mod format;
 mod ignores;
 mod listed;
+mod pieces;
 mod read;
 mod stamp;
 mod store;

@@ -6,6 +6,7 @@ use crate::error::{TreeError, TreeFailure, blocking};
 use crate::format::{
     EntryKind, LARGE_BYTES, MARK, RootBuilder, SegmentIndex, StoredTree, TreeEntry, blob_of, segments,
 };
+use crate::pieces::{hash_pieces, piece_lengths, read_piece};
 use crate::stamp::{FileStamp, changed_while_read};
 use crate::system;
 use crate::walk::LocalTree;
@@ -68,15 +69,19 @@ impl<'a, S: BlobSink> CachedSink<'a, S> {
     /// others, because it would then keep outdated ones.
     async fn known(&self, keys: &[Option<CacheKey>]) -> Result<Vec<Option<BlobRef>>, TreeFailure<S::Error>> {
         let earlier: Vec<_> = keys.iter().map(|key| self.cache.get(key.as_ref()?)).collect();
-        let (hashes, mut missing) =
-            (earlier.iter().flatten().map(|blob| blob.hash).collect::<Vec<_>>(), HashSet::new());
-        for hashes in hashes.chunks(ASKED_MAX) {
-            missing.extend(self.sink.missing(hashes).await.map_err(TreeFailure::Blobs)?);
-        }
+        let missing = self.missing(&Vec::from_iter(earlier.iter().flatten().map(|blob| blob.hash))).await?;
         let kept = |(key, blob): (&Option<CacheKey>, Option<BlobRef>)| {
             blob.filter(|blob| !missing.contains(&blob.hash)).inspect(|blob| self.cache.note(*key, *blob))
         };
         Ok(keys.iter().zip(earlier).map(kept).collect())
+    }
+
+    async fn missing(&self, hashes: &[BlobHash]) -> Result<HashSet<BlobHash>, TreeFailure<S::Error>> {
+        let mut missing = HashSet::new();
+        for hashes in hashes.chunks(ASKED_MAX) {
+            missing.extend(self.sink.missing(hashes).await.map_err(TreeFailure::Blobs)?);
+        }
+        Ok(missing)
     }
 
     async fn lacks(&self, hash: BlobHash) -> Result<bool, TreeFailure<S::Error>> {
@@ -117,6 +122,50 @@ impl<'a, S: BlobSink> CachedSink<'a, S> {
         self.cache.note((is_settled && is_same).then(|| file_key(name, &stamp)), blob);
         Ok(blob)
     }
+
+    /// The pieces that a file with this stamp had the last time, if the sink still has them all.
+    async fn known_pieces(
+        &self,
+        name: &[u8],
+        stamp: &FileStamp,
+    ) -> Result<Option<Vec<BlobRef>>, TreeFailure<S::Error>> {
+        let keys: Vec<_> = piece_keys(name, stamp).map(Some).collect();
+        Ok(self.known(&keys).await?.into_iter().collect())
+    }
+
+    /// Stores the new pieces of a large file. The arguments are those of [`Self::put_large`].
+    async fn put_pieces(
+        &self,
+        name: &[u8],
+        shown: &Path,
+        file: File,
+        stamp: FileStamp,
+    ) -> Result<Vec<BlobRef>, TreeFailure<S::Error>> {
+        let is_settled = stamp.is_settled(SystemTime::now());
+        let (file, path) = (Arc::new(file), Arc::<Path>::from(shown));
+        let (source, at) = (Arc::clone(&file), Arc::clone(&path));
+        let pieces = blocking(move || hash_pieces(&source, stamp.bytes).map_err(TreeError::read(&at))).await?;
+        let mut missing = self.missing(&Vec::from_iter(pieces.iter().map(|piece| piece.hash))).await?;
+
+        let mut offset = 0;
+        for piece in pieces.iter().copied() {
+            if missing.remove(&piece.hash) {
+                let (source, at) = (Arc::clone(&file), Arc::clone(&path));
+                let content =
+                    blocking(move || read_piece(&source, offset, piece).map_err(TreeError::read(&at))).await?;
+                let stored = self.sink.put(Box::new(Cursor::new(content)), piece.bytes).await;
+                if stored.map_err(TreeFailure::Blobs)?.map_err(TreeError::read(shown))? != piece {
+                    return Err(TreeError::read(shown)(changed_while_read()).into());
+                }
+            }
+            offset += piece.bytes;
+        }
+
+        if stamp.check(&file).map_err(TreeError::read(shown))? && is_settled {
+            piece_keys(name, &stamp).zip(&pieces).for_each(|(key, piece)| self.cache.note(Some(key), *piece));
+        }
+        Ok(pieces)
+    }
 }
 
 async fn put_file<S: BlobSink>(
@@ -133,6 +182,11 @@ fn file_key(name: &[u8], stamp: &FileStamp) -> CacheKey {
     let mut hasher = blake3::Hasher::new();
     stamp.hash_into(&mut hasher);
     *hasher.update(name).finalize().as_bytes()
+}
+
+fn piece_keys(name: &[u8], stamp: &FileStamp) -> impl Iterator<Item = CacheKey> + use<> {
+    let file = file_key(name, stamp);
+    piece_lengths(stamp.bytes).zip(0_u64..).map(move |(_, at)| *blake3::keyed_hash(&file, &at.to_be_bytes()).as_bytes())
 }
 
 /// Hashes the first bytes of a file, and goes back to its beginning.
@@ -246,7 +300,8 @@ impl LocalTree {
     pub async fn store<S: BlobSink>(&self, sink: &S, cache_dir: &Path) -> Result<StoredTree, TreeFailure<S::Error>> {
         let cached = CachedSink { always_hashes: self.is_exact, ..CachedSink::new(sink, cache_dir, &self.top) };
         let mut root = RootBuilder::default();
-        let all = stream::iter(segments(&self.entries)).map(|range| self.store_segment(&cached, range));
+        let all =
+            stream::iter(segments(&self.entries, self.cuts_files)).map(|range| self.store_segment(&cached, range));
         let mut all = all.buffered(SEGMENTS_AHEAD);
         while let Some(stored) = all.next().await {
             let (blob, index) = stored?;
@@ -280,9 +335,14 @@ impl LocalTree {
             entry.large().and(walked.as_ref()).map(|stamp| file_key(&entry.path, stamp))
         };
         let keys: Vec<_> = index.entries.iter().zip(&stamps).map(key).collect();
-        for (entry, known) in index.entries.iter_mut().zip(cached.known(&keys).await?) {
+        let known = if self.cuts_files { vec![None; keys.len()] } else { cached.known(&keys).await? };
+        for ((entry, known), walked) in index.entries.iter_mut().zip(known).zip(&stamps) {
             if let Some(blob) = known {
                 set_blob(entry, blob);
+            } else if let Some(stamp) = walked.filter(|_| self.cuts_files && entry.large().is_some())
+                && let Some(pieces) = cached.known_pieces(&entry.path, &stamp).await?
+            {
+                entry.set_pieces(pieces);
             } else if entry.large().is_some() {
                 let shown = self.shown(&entry.path);
                 let (file, stamp) = match open_entry(&top, entry) {
@@ -292,8 +352,13 @@ impl LocalTree {
                     }
                     opened => opened.map_err(TreeError::read(&shown))?,
                 };
-                let blob = cached.put_large(&entry.path, &shown, &file, stamp).await?;
-                set_blob(entry, blob);
+                if self.cuts_files && stamp.bytes > 0 {
+                    let pieces = cached.put_pieces(&entry.path, &shown, file, stamp).await?;
+                    entry.set_pieces(pieces);
+                } else {
+                    let blob = cached.put_large(&entry.path, &shown, &file, stamp).await?;
+                    set_blob(entry, blob);
+                }
             }
         }
         let keys = segment_keys(&index, &stamps).map_or([None; 2], |keys| keys.map(Some));

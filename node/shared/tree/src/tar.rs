@@ -188,7 +188,7 @@ pub async fn store_tar(
     }
     spool.flush().await.map_err(spool_failed)?;
     let ((entries, places), mut spool, mut root) = (listing.finish()?, spool.into_inner(), RootBuilder::default());
-    for range in segments(&entries) {
+    for range in segments(&entries, false) {
         let (mut index, mut pack) = (SegmentIndex { pack: None, entries: entries[range.clone()].to_vec() }, Vec::new());
         for at in range {
             if let bytes @ 1.. = entries[at].packed_bytes() {

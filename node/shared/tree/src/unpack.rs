@@ -53,6 +53,8 @@ struct TreeWriter {
     open: Vec<OpenDirectory>,
     /// The first file of each group of hard links.
     linked: HashMap<u64, PathBuf>,
+    /// The file that waits for pieces, with their number.
+    unfinished: Option<(TreeEntry, File, usize)>,
 }
 
 /// A file with the contents of entries, and the position of the next one.
@@ -74,7 +76,8 @@ pub async fn unpack<S: BlobSource>(
 ) -> Result<(), TreeFailure<S::Error>> {
     let root = TreeRoot::fetch(source, root).await?;
     let now_ns = to_nanoseconds(SystemTime::now() - OLDER).unwrap_or(0);
-    let mut writer = TreeWriter { top: dir.to_owned(), options, now_ns, open: Vec::new(), linked: HashMap::new() };
+    let (open, linked, unfinished) = Default::default();
+    let mut writer = TreeWriter { top: dir.to_owned(), options, now_ns, open, linked, unfinished };
     let mut indexes = IndexSequence::new(&root);
     while let Some(index) = indexes.next(source).await? {
         let (mut pack, mut _pack_file) = (None, None);
@@ -83,13 +86,14 @@ pub async fn unpack<S: BlobSource>(
             pack = Some(ContentReader { file: open_member(file.as_ref(), blob)?, at: 0 });
             _pack_file = Some(file);
         }
-        // Each run needs at most one further blob.
-        let runs: Vec<_> = index.entries.split_inclusive(|entry| entry.large().is_some()).map(<[_]>::to_vec).collect();
-        for run in runs {
+        // Only the last entry of a run needs further blobs.
+        let needs_more = |entry: &TreeEntry| entry.large().is_some() || !entry.pieces().is_empty();
+        for run in Vec::from_iter(index.entries.split_inclusive(needs_more).map(<[_]>::to_vec)) {
             let large = match run.last().and_then(TreeEntry::large) {
                 Some(blob) => Some((source.file(blob.hash).await.map_err(TreeFailure::Blobs)?, blob)),
                 None => None,
             };
+            let pieces = run.last().map(|entry| entry.pieces().to_vec()).unwrap_or_default();
             let write = move || {
                 let file = large.as_ref().map(|(file, blob)| open_member(file.as_ref(), *blob)).transpose()?;
                 let mut own = file.map(|file| ContentReader { file, at: 0 });
@@ -100,6 +104,11 @@ pub async fn unpack<S: BlobSource>(
                 Ok((writer, pack))
             };
             (writer, pack) = blocking(write).await?;
+
+            for piece in if writer.unfinished.is_some() { pieces } else { Vec::new() } {
+                let file = source.file(piece.hash).await.map_err(TreeFailure::Blobs)?;
+                writer = blocking(move || writer.append(&open_member(file.as_ref(), piece)?).map(|()| writer)).await?;
+            }
         }
     }
     Ok(blocking(move || writer.close_down_to(0)).await?)
@@ -108,6 +117,17 @@ pub async fn unpack<S: BlobSource>(
 fn unwritten(entry: &TreeEntry) -> impl Fn(io::Error) -> TreeError {
     let name: &[u8] = if entry.path.is_empty() { b"." } else { &entry.path };
     move |source| TreeError::Write { path: system::path_of(name), source }
+}
+
+/// A piece of zeros becomes a hole, so that the image of a disk stays as small as it was.
+fn append_sparsely(mut piece: &File, copy: &mut File) -> io::Result<()> {
+    let mut content = Vec::new();
+    piece.read_to_end(&mut content)?;
+    if content.iter().any(|byte| *byte != 0) {
+        return io::Write::write_all(copy, &content);
+    }
+    let end = copy.seek(SeekFrom::Current(content.len() as i64))?;
+    copy.set_len(end)
 }
 
 impl TreeWriter {
@@ -178,23 +198,39 @@ impl TreeWriter {
         if self.linked.get(&file.link_group).is_some_and(|first| fs::hard_link(first, local).is_ok()) {
             return Ok(());
         }
-        if let Some(link) = self.options.link.as_ref().filter(|_| !file.is_packed)
+        if let Some(link) = self.options.link.as_ref().filter(|_| entry.large().is_some())
             && link(file.blob, self.mode(entry), entry.modified_ns, local)?
         {
             return Ok(());
         }
         let mut copy = system::create_private(local)?;
-        if let Some(content) = content.filter(|_| file.blob.bytes > 0) {
+        if let Some(content) = content.filter(|_| file.blob.bytes > 0 && file.pieces.is_empty()) {
             (&content.file).seek(SeekFrom::Start(content.at))?;
             if io::copy(&mut (&content.file).take(file.blob.bytes), &mut copy)? != file.blob.bytes {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        drop(copy);
         if file.link_group > 0 {
             self.linked.insert(file.link_group, local.to_owned());
         }
+        if !file.pieces.is_empty() {
+            self.unfinished = Some((entry.clone(), copy, file.pieces.len()));
+            return Ok(());
+        }
+        drop(copy);
         self.finish(entry, local)
+    }
+
+    /// Adds the next piece to the file that waits for it.
+    fn append(&mut self, piece: &File) -> Result<(), TreeError> {
+        let Some((entry, mut copy, left)) = self.unfinished.take() else { return Ok(()) };
+        append_sparsely(piece, &mut copy).map_err(unwritten(&entry))?;
+        if left > 1 {
+            self.unfinished = Some((entry, copy, left - 1));
+            return Ok(());
+        }
+        drop(copy);
+        self.finish(&entry, &self.local(&entry)).map_err(unwritten(&entry))
     }
 
     /// The node has to read the copy afterwards.

@@ -40,6 +40,12 @@ pub struct WalkOptions {
     /// Makes an image of a program's state: no name or pattern leaves anything out, only links that lead outside stay
     /// behind, and a file is written to the sink only if its content is new there.
     pub is_exact: bool,
+    /// Such an image also has the links that lead outside.
+    pub keeps_all_links: bool,
+    /// Large files are cut into pieces, which versions before 0.3.0 cannot read.
+    pub cuts_files: bool,
+    /// The only names that go along from the directory itself, unless this is empty.
+    pub only: Vec<std::ffi::OsString>,
     /// The only user whose files are read.
     pub owner: Option<u32>,
     /// A symbolic link that leads out of the directory counts as its target, which it would not find on another device.
@@ -78,6 +84,7 @@ pub struct LocalTree {
     /// For each entry; `None` if it has just been changed.
     pub(crate) stamps: Vec<Option<FileStamp>>,
     pub(crate) is_exact: bool,
+    pub(crate) cuts_files: bool,
     pub(crate) owner: Option<u32>,
     /// The sentences for the user about things that are left out unasked.
     pub notices: Vec<String>,
@@ -131,6 +138,7 @@ impl LocalTree {
             entries: Vec::new(),
             stamps: Vec::new(),
             is_exact: options.is_exact,
+            cuts_files: options.cuts_files,
             owner: options.owner,
             notices: Vec::new(),
             ignored: Vec::new(),
@@ -232,7 +240,7 @@ impl TreeWalker<'_> {
             if target.len() > TARGET_BYTES_MAX {
                 return Err(TreeError::Limit(format!("the target of the link {} is too long", shown.display())));
             }
-            if self.options.is_exact && !link_stays_inside(&path, &target) {
+            if self.options.is_exact && !self.options.keeps_all_links && !link_stays_inside(&path, &target) {
                 return Ok(());
             }
             if let Some(real) = self.outside_target(&path, local, &target) {
@@ -251,7 +259,9 @@ impl TreeWalker<'_> {
             return Ok(());
         };
         self.check_size()?;
-        let modified_ns = stamp.modified_ns.filter(|_| !self.options.is_undated);
+        // The files that stay behind would change the date of their directory.
+        let is_undated = self.options.is_undated || path.is_empty() && !self.options.only.is_empty();
+        let modified_ns = stamp.modified_ns.filter(|_| !is_undated);
         let below = about.is_dir().then(|| path.clone());
         self.tree.entries.push(TreeEntry { path, mode, modified_ns, kind });
         self.tree.stamps.push(Some(stamp).filter(|stamp| stamp.is_settled(SystemTime::now())));
@@ -318,6 +328,9 @@ impl TreeWalker<'_> {
         };
         let names = fs::read_dir(local).and_then(|entries| entries.map(named).collect::<io::Result<Vec<_>>>());
         let mut names = names.map_err(TreeError::read(&self.tree.shown(dir)))?;
+        if dir.is_empty() && !self.options.only.is_empty() {
+            names.retain(|(_, name, _)| self.options.only.contains(name));
+        }
         names.sort_unstable();
         let is_filtered = !self.options.is_exact;
         if is_filtered {

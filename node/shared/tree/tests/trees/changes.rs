@@ -51,6 +51,35 @@ async fn a_change_stores_only_a_few_blobs() {
 }
 
 #[tokio::test]
+async fn a_change_of_a_file_that_is_cut_stores_only_its_pieces() {
+    const PIECE_BYTES: u64 = 256 << 10;
+    let (place, mut options) = (TestPlace::new(), WalkOptions::default());
+    (options.is_exact, options.cuts_files) = (true, true);
+    for (number, (change, pieces)) in [
+        ("head -c 2000000 /dev/urandom > db; ln db link", 8),
+        ("printf x | dd of=db bs=1 seek=1000000 conv=notrunc", 1),
+        ("printf xy | dd of=db bs=1 seek=262143 conv=notrunc", 2),
+        ("echo more >> db", 1),
+        ("truncate -s 524288 db", 0),
+        ("truncate -s 9000000 db", 2),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        sh(&place.top, change);
+        let tree = LocalTree::walk(&place.top, &options).expect("a readable directory");
+        let root = tree.store(&place, &place.path("hashes")).await.expect("readable files").root;
+        let stored =
+            std::collections::BTreeSet::from_iter(place.take_stored().into_iter().filter(|it| it.bytes > 10_000));
+        assert!(stored.len() == pieces && stored.iter().all(|blob| blob.bytes <= PIECE_BYTES), "{change}: {stored:?}");
+
+        let copy = place.unpack(root, &number.to_string(), UnpackOptions::default()).await.expect("a valid tree");
+        assert_eq!(described(&copy), described(&place.top), "{change}");
+        sh(&copy, "test $(du -k db | cut -f1) -lt 3000");
+    }
+}
+
+#[tokio::test]
 async fn an_edit_of_a_small_project_stores_a_small_part_of_it() {
     let place = project(0);
     sh(&place.top, "head -c 1000000 /dev/urandom | split -b 10000 -d");
