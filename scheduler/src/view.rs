@@ -83,6 +83,13 @@ impl<'a> SchedulerView<'a> {
         self.0.env.inc()
     }
 
+    /// How often this device has slept since it started. Others can cause a new incarnation, but not this.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn sleeps(&self) -> u32 {
+        self.0.env.sleeps()
+    }
+
     /// Whether it has asked its peers since its last start, wake or loss.
     #[must_use]
     pub const fn is_synced(&self) -> bool {

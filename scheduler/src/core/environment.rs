@@ -18,13 +18,15 @@ pub(crate) struct LocalContext {
     inc: Incarnation,
     /// How long this device has run over all its starts, in microseconds.
     ran_us: u64,
+    /// How often it has slept since it started.
+    sleeps: u32,
 }
 
 impl LocalContext {
     /// The environment of a device that starts now, and has run for so many seconds before.
     pub(crate) fn new(me: DeviceId, config: SchedulerConfig, inc: Incarnation, now: ClockTimes, ran_s: u64) -> Self {
         let (data_reader, ran_us) = (DataReader::default(), ran_s.saturating_mul(1_000_000));
-        Self { me, config, data_reader, is_bulk_command: |_| false, now, inc, ran_us }
+        Self { me, config, data_reader, is_bulk_command: |_| false, now, inc, ran_us, sleeps: 0 }
     }
 
     /// The environment of a device with the usual constants, for tests of single parts.
@@ -102,7 +104,13 @@ impl LocalContext {
     /// Moves the clocks on. The device was awake until `awake_until`.
     pub(super) fn advance(&mut self, now: ClockTimes, awake_until: MonoTime) {
         self.ran_us += awake_until.since(self.now.mono).0;
+        self.sleeps += u32::from(awake_until < now.mono);
         self.now = ClockTimes { mono: self.now.mono.max(now.mono), wall_ms: now.wall_ms };
+    }
+
+    /// How often this device has slept since it started.
+    pub(crate) const fn sleeps(&self) -> u32 {
+        self.sleeps
     }
 
     /// Takes up an incarnation that others know and this device's disk has forgotten; a later one must follow at once.

@@ -46,8 +46,9 @@ pub enum VolumeStep {
     Discard,
 }
 
-/// What a user has asked of this device.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// A user's request to this device.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum VolumeWish {
     /// A snapshot now.
@@ -64,8 +65,7 @@ impl VolumeWish {
         match self {
             Self::Snapshot => state.needs_snapshot(),
             Self::MoveTo(to) => {
-                state.current().is_some()
-                    && here.online().any(|peer| peer.device == to && peer.condition != DeviceCondition::Failing)
+                state.current().is_some() && here.online().any(|peer| peer.device == to && peer.takes_copies())
             }
             Self::TakeOver => state.current().is_none() && state.best_copy(here).is_some(),
         }
@@ -181,9 +181,8 @@ impl VolumeKeeper {
 
     /// The online devices that may get a snapshot, the best first.
     fn targets<'a>(&self, state: &VolumeState, here: &'a VolumeSituation, now_ms: u64) -> Vec<&'a VolumePeer> {
-        let is_usable = |peer: &&VolumePeer| {
-            peer.condition != DeviceCondition::Failing && !self.is_paused(VolumeStep::HandOver(peer.device), now_ms)
-        };
+        let is_usable =
+            |peer: &&VolumePeer| peer.takes_copies() && !self.is_paused(VolumeStep::HandOver(peer.device), now_ms);
         let mut targets: Vec<_> = here.online().filter(is_usable).collect();
         targets.sort_by_cached_key(|peer| (!state.suits(peer), place_in_line(state, peer)));
         targets

@@ -1,4 +1,4 @@
-//! What devices tell each other about a volume: its home, its snapshots and its settings. Merging is a union, followed by
+//! The ledger that devices exchange about a volume: its home, its snapshots and its settings. Merging is a union, followed by
 //! dropping what is no longer kept (rules 35b, 35f and 35g).
 
 use crate::blob::BlobRef;
@@ -94,7 +94,7 @@ impl HomeNote {
     }
 }
 
-/// What has become of a snapshot. It only moves down this list.
+/// The fate of a snapshot. It only moves down this list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -150,7 +150,7 @@ impl VolumeSnapshot {
     }
 }
 
-/// What the latest command that was stored with a volume asks of it.
+/// The settings of the latest command that was stored with a volume.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VolumeSettings {

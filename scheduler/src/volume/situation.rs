@@ -15,9 +15,9 @@ pub enum DeviceCondition {
     Working,
     /// Its owner has paused it, or a rule of the owner has.
     Blocked,
-    /// It is drained. Other devices also see this of one that leaves or stops.
+    /// It is drained. Other devices also see this of one that stops.
     Draining,
-    /// This device leaves the cluster.
+    /// It leaves the cluster.
     Leaving,
     /// This device's node stops.
     Stopping,
@@ -41,6 +41,14 @@ pub struct VolumePeer {
     pub arch: String,
     /// See [`DeviceCondition`].
     pub condition: DeviceCondition,
+}
+
+impl VolumePeer {
+    /// Whether it stores the snapshots of others while it is online.
+    #[must_use]
+    pub const fn takes_copies(&self) -> bool {
+        !matches!(self.condition, DeviceCondition::Leaving | DeviceCondition::Failing)
+    }
 }
 
 /// The kind of command that uses a volume.

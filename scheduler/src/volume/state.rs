@@ -4,10 +4,11 @@ use super::ledger::{HomeNote, SnapshotFate, VolumeLedger, VolumeSettings, Volume
 use super::situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser};
 use crate::blob::BlobRef;
 use crate::id::DeviceId;
+use crate::task::TaskSpec;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// What a directory on this device is good for.
+/// The standing of a directory on this device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -48,6 +49,8 @@ pub struct VolumeState {
     pub ledger: VolumeLedger,
     /// See [`LocalDirectory`].
     pub directory: Option<LocalDirectory>,
+    /// A directory that is gone with writes that no snapshot has. Its disk may only be mounted late.
+    pub missing: Option<LocalDirectory>,
     /// The last term in which a command has had the volume here.
     pub(super) used_in: Option<u64>,
     /// The number of the snapshot that had all of a directory which is gone.
@@ -72,6 +75,13 @@ impl VolumeState {
             settings.stamp = here.wall_ms.max(settings.stamp.saturating_add(1));
             ledger.settings = settings;
         }
+    }
+
+    /// No service or schedule names the volume, so it suits every device that runs commands.
+    pub fn forget_needs(&mut self, here: &VolumeSituation) {
+        let settings = &mut self.ledger.settings;
+        settings.needs = TaskSpec { task_type: core::mem::take(&mut settings.needs.task_type), ..TaskSpec::default() };
+        (settings.is_standing, settings.stamp) = (false, here.wall_ms.max(settings.stamp.saturating_add(1)));
     }
 
     /// Removes the volume with all its snapshots.
@@ -286,8 +296,20 @@ impl VolumeState {
 
     /// The directory is no longer on the disk.
     pub fn directory_gone(&mut self) {
-        let at_rest = self.directory.take().filter(|it| it.stage == DirectoryStage::Current && !it.is_dirty);
-        self.whole_in = at_rest.and_then(|it| Some(it.last?.number));
+        let gone = self.directory.take().filter(|it| it.stage != DirectoryStage::Spent);
+        let at_rest = gone.as_ref().filter(|it| it.stage == DirectoryStage::Current && !it.is_dirty);
+        self.whole_in = at_rest.and_then(|it| Some(it.last.as_ref()?.number));
+        self.missing = gone.filter(|it| it.is_dirty).or(self.missing.take());
+    }
+
+    /// The missing directory is on the disk again. It has counted as offline, so it contests no later term (rule 35h).
+    pub fn directory_back(&mut self, here: &VolumeSituation) {
+        let Some(mut directory) = self.missing.take_if(|_| self.directory.is_none()) else { return };
+        if self.ledger.note.as_ref() != Some(&directory.note) {
+            directory.stage = DirectoryStage::Lost;
+        }
+        self.directory = Some(directory);
+        self.merge(VolumeLedger::default(), here);
     }
 
     /// A directory with this id was filled from this snapshot, for this term.

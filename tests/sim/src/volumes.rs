@@ -180,6 +180,8 @@ impl VolumeWorld {
         | VolumeFault::FullDisk(at, _)
         | VolumeFault::MoveTo(at)
         | VolumeFault::Force(at)
+        | VolumeFault::Unmount(at)
+        | VolumeFault::Mount(at)
         | VolumeFault::BackUp(at)
         | VolumeFault::Restore(at)) = fault;
         self.note(at, format!("{fault:?}"));
@@ -195,6 +197,15 @@ impl VolumeWorld {
             VolumeFault::MoveTo(_) => {
                 let homes = self.devices.iter_mut().filter(|it| it.state.current().is_some());
                 homes.for_each(|home| home.keeper.ask(VolumeWish::MoveTo(device::id_of(at))));
+            }
+            VolumeFault::Unmount(_) => {
+                device.stop();
+                device.unmounted = device.rows.take();
+                self.change(at, |state, _| state.directory_gone());
+            }
+            VolumeFault::Mount(_) => {
+                device.rows = device.unmounted.take();
+                self.change(at, VolumeState::directory_back);
             }
             VolumeFault::BackUp(_) => drop(self.backups.insert(at, (device.state.clone(), device.rows.clone()))),
             VolumeFault::Restore(_) => {

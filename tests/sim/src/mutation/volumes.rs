@@ -21,7 +21,8 @@ mutations! {
     }
 
     "a forced takeover of a volume loses to later moves" breaks "35b" in Volume("volume-forced") => {
-        "volume/ledger.rs": "(Reverse(self.born), self.forced," => "(Reverse(self.born), if MUTANT { 0 } else { self.forced },";
+        "volume/ledger.rs": "const fn rank(&self) -> (Reverse<u64>, u64, u64, DeviceId, u64) {\n        (Reverse(self.born), self.forced,"
+            => "fn rank(&self) -> (Reverse<u64>, u64, u64, DeviceId, u64) { (Reverse(self.born), self.forced * u64::from(!MUTANT),";
     }
 
     "a home keeps its volume against a forced takeover" breaks "35e" in Volume("volume-forced") => {
@@ -68,6 +69,10 @@ mutations! {
 
     "the snapshots of a volume stay on its home" breaks "35g" in Volume("volume-moves") => {
         "volume/keeper.rs": "online < HOLDERS_WANTED" => "online < HOLDERS_WANTED - usize::from(MUTANT)";
+    }
+
+    "a directory of a volume that comes back is ignored" breaks "35h" in Volume("volume-mounted-late") => {
+        "volume/state.rs": "gone.filter(|it| it.is_dirty)" => "gone.filter(|it| it.is_dirty && !MUTANT)";
     }
 
     "a volume goes on from an old backup" breaks "35h" in Volume("volume-old-backup") => {

@@ -15,6 +15,8 @@ pub(crate) struct VolumeDevice {
     pub(crate) state: VolumeState,
     /// Its directory.
     pub(crate) rows: Option<Rows>,
+    /// Its directory while that is not mounted.
+    pub(super) unmounted: Option<Rows>,
     pub(crate) blobs: BTreeSet<BlobRef>,
     pub(crate) condition: DeviceCondition,
     /// The command that runs.

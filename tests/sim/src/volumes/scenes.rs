@@ -1,7 +1,7 @@
 //! Draws the runs of a volume. Device 0 is its first home.
 
 use crate::rng::SimRng;
-use VolumeFault::{BackUp, Becomes, Force, FullDisk, MoveTo, Off, On, Restore, Side, Sleep};
+use VolumeFault::{BackUp, Becomes, Force, FullDisk, Mount, MoveTo, Off, On, Restore, Side, Sleep, Unmount};
 use rc_scheduler::volume::DeviceCondition;
 use std::ops::Range;
 
@@ -22,6 +22,9 @@ pub(crate) enum VolumeFault {
     Force(usize),
     BackUp(usize),
     Restore(usize),
+    /// It goes off, and boots without its directory.
+    Unmount(usize),
+    Mount(usize),
 }
 
 /// A run.
@@ -42,7 +45,7 @@ pub(crate) struct VolumeScript {
 
 type DrawScene = fn(&mut VolumeScript, &mut SimRng);
 
-const SCENES: [(&str, DrawScene); 9] = [
+const SCENES: [(&str, DrawScene); 10] = [
     ("volume-moves", moves),
     ("volume-failover", failover),
     ("volume-commuting-laptop", commuting_laptop),
@@ -52,6 +55,7 @@ const SCENES: [(&str, DrawScene); 9] = [
     ("volume-two-takeovers", two_takeovers),
     ("volume-forced", forced),
     ("volume-old-backup", old_backup),
+    ("volume-mounted-late", mounted_late),
 ];
 
 /// The names of the scenes.
@@ -123,7 +127,8 @@ fn commuting_laptop(script: &mut VolumeScript, rng: &mut SimRng) {
     }
 }
 
-/// The home is the laptop. It is cut off or asleep, and the others go on; one of them may be off at first.
+/// The home is the laptop. It is cut off or asleep, and the others go on; one of them may be off at first, or
+/// restart just before the laptop returns.
 fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
     script.devices = script.devices.max(3);
     script.stayed = (1..script.devices, 0);
@@ -134,6 +139,10 @@ fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
     script.at(100, [Side(0, 1)]);
     if rng.chance(500_000) {
         script.at(rng.between(100, 300), [Sleep(0)]);
+    }
+    if rng.chance(500_000) {
+        script.at(385, [Off(1)]);
+        script.at(390, [On(1)]);
     }
     script.at(400, [Side(0, 0), On(0)]);
 }
@@ -165,11 +174,12 @@ fn two_takeovers(script: &mut VolumeScript, rng: &mut SimRng) {
     (script.devices, script.keeps_its_home, script.stayed) = (5, true, (3..5, 0));
     script.at(20, [Off(1), Off(2)]);
     script.at(100, [Side(3, 1), Side(4, 1), On(1), On(2)]);
-    script.at(130 + rng.between(0, 5), [Off(0), Off(1), Off(2)]);
+    script.at(185 + rng.between(0, 5), [Off(0), Off(1), Off(2)]);
     script.at(200, [Side(0, 1), On(0)]);
     script.at(260, [Off(0), On(1), On(2)]);
-    script.at(330, [MoveTo(1)]);
-    script.at(360, [MoveTo(2)]);
+    for (second, device) in [(320, 1), (340, 2), (360, 1), (380, 2)] {
+        script.at(second, [MoveTo(device)]);
+    }
     script.at(420, [Side(3, 0), Side(4, 0)]);
 }
 
@@ -196,4 +206,13 @@ fn old_backup(script: &mut VolumeScript, rng: &mut SimRng) {
     script.at(200, [Restore(0)]);
     script.at(205, [On(0)]);
     script.at(300, script.failover_ms.is_none().then_some(Force(1)));
+}
+
+/// The home boots without the disk that has its directory. The disk is mounted soon, or after the failover time.
+fn mounted_late(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.failover_ms = script.failover_ms.filter(|_| rng.chance(500_000));
+    (script.has_tasks, script.stayed) = (false, (1..script.devices, 0));
+    script.at(200, [Unmount(0), Becomes(0, DeviceCondition::Blocked)]);
+    script.at(205, [On(0)]);
+    script.at(rng.pick(&[215, 400]), [Mount(0), Becomes(0, DeviceCondition::Working)]);
 }
