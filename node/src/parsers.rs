@@ -29,6 +29,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("terminal_frames", rc_node_terminal::fuzz_frames),
     ("tunnel_frames", rc_node_serve::fuzz_frames),
     ("checkpoint_stream", rc_node_checkpoint::fuzz_decode),
+    ("volume_stream", rc_node_volumes::fuzz_decode),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
     ("software_sources", rc_node_software::fuzz_sources),

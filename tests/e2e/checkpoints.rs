@@ -76,6 +76,15 @@ pub fn saves_when_stopped(stops: u32, seconds: u32) -> String {
 }
 
 #[test]
+fn a_single_file_is_a_checkpoint_and_its_neighbours_are_not() {
+    let (node, _dir) = lone(&[]);
+    // After exit code 85 it starts in place and fails, so that a second attempt has only the checkpoint.
+    let script = "[ -e other ] && exit 1; [ -e model.pt ] && exec cat *; echo saved > new; mv new model.pt; echo no > other; exit 85";
+    let flags = ["exec", "--checkpoint", "model.pt", "--max-retries", "1", "--retry-on", "task_error"];
+    assert_eq!(succeeds(&node, &[&flags[..], &["--", "sh", "-c", script]].concat()), "saved\n");
+}
+
+#[test]
 fn a_task_that_is_stopped_in_order_resumes_elsewhere_with_what_it_saved_last() {
     let mut trio = Trio::start(&COMMANDS);
     let id = submit(&trio.nodes[0], &[], &saves_when_stopped(3, 0));
@@ -289,8 +298,8 @@ fn a_wrong_directory_is_refused_with_its_cause() {
     fs::write(&file, "").expect("room");
     let file = file.to_str().expect("UTF-8");
     let cases: [(&[&str], &str); 7] = [
-        (&["--checkpoint", "."], "must be a directory below the work directory"),
-        (&["--checkpoint", "/tmp/state"], "must be a directory below the work directory"),
+        (&["--checkpoint", "."], "must be a directory or a file below the work directory"),
+        (&["--checkpoint", "/tmp/state"], "must be a directory or a file below the work directory"),
         (&["--checkpoint", "a/../.."], "without `..`"),
         (&["--checkpoint-every", "1m"], "--checkpoint"),
         (&["--checkpoint", "state", "--checkpoint-every", "0s"], "at least 0.1 seconds"),

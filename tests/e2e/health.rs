@@ -18,7 +18,7 @@ fn a_program_that_is_ready_between_its_crashes_is_failing_everywhere() {
     let attic = &trio.nodes[0];
     attic.json(&["notify", "add", &receiver.url(), "--name", "hook"]);
     // The fourth run lasts, so no attempt fails.
-    let script = "echo >>runs; [ $(wc -l <runs) -le 3 ] || exec sleep 600; sleep 4; exit 3";
+    let script = "echo >>runs.log; [ $(wc -l <runs.log) -le 3 ] || exec sleep 600; sleep 4; exit 3";
     must(attic, &["serve", "add", "web", "-d", "--only-devices", "barn", "--", "sh", "-c", script]);
     web_until(attic, "it fails and is ready", |view| view["status"] == "failing" && view["ready_replicas"] == 1);
 

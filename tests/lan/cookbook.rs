@@ -272,5 +272,10 @@ recipes! {
         flags: ["--forward llm", "--allow serve"],
         varies: Some("ready on .*")
     }
+    notes: "recipe-notes" {
+        part: "python3 notes.py",
+        before_kill: Some("rc-node volume ls notes -o json | jq -e '.[0].devices | length == 3'"),
+        flags: ["--forward notes", "--allow serve"]
+    }
     snakemake: "recipe-snakemake" { part: "magick photos/" }
 }

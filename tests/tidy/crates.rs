@@ -10,7 +10,7 @@ use std::process::Command;
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli client config device engine handler mcp model notify p2p runner sandbox scheduler
-                serve server software store sweep terminal tree workdirs
+                serve server software store sweep terminal tree volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
@@ -21,7 +21,7 @@ const ALLOWED: &str = "
     device:     base model p2p sandbox scheduler store
     doctor:     base device model scheduler
     engine:     base checkpoint config device handler model notify p2p runner sandbox scheduler secrets serve
-                software store terminal tree workdirs
+                software store terminal tree volumes workdirs
     handler:    base model scheduler store
     manual:
     map:        base model tree
@@ -29,7 +29,7 @@ const ALLOWED: &str = "
     model:      axum base p2p scheduler
     notify:     base model scheduler
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
-                tree wasmi workdirs
+                tree volumes wasmi workdirs
     sandbox:    base
     secrets:    base device p2p scheduler
     serve:      base handler model sandbox scheduler
@@ -39,6 +39,7 @@ const ALLOWED: &str = "
     sweep:      base map
     terminal:   base sandbox scheduler
     tree:       base scheduler store
+    volumes:    base checkpoint model sandbox scheduler store
     workdirs:   base model sandbox scheduler
     p2p:        membership
     membership:

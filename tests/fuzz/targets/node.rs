@@ -280,6 +280,15 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let answer = format!(r#"[{{"task":"{task}","notes":{notes},"whole":["{blob}"],"is_saving":false}}]"#);
             vec![format!(r#"{{"keep":["{task}",{notes}]}}"#).into_bytes(), answer.into_bytes()]
         },
+        "volume_stream" => || {
+            let (device, blob) = (json!(rc_scheduler::DeviceId::default()), "0b".repeat(32));
+            let note = json!({"term": 7, "born": 1, "generation": 2, "takeovers": 1, "forced": 0, "home": device,
+                "company": 2, "arch": "x86_64", "ancestors": [[6, 3]], "forgotten": 0});
+            let snapshot = json!({"number": 3, "term": 6, "born": 1, "by": device, "made_ms": 4, "bytes": 5,
+                "root": {"blob": blob, "bytes": 5}, "holdings": {}, "is_before_update": false, "fate": "usual"});
+            let request = json!({"ledgers": {"notes": {"note": note, "snapshots": [snapshot]}}, "wants_all": true});
+            vec![request.to_string().into_bytes()]
+        },
         "blob_arrival" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
             let answer = r#"{"bytes_done":1,"bytes":2,"is_complete":false}"#;
@@ -296,6 +305,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             vec![
                 [&b"\0rc-node list 1\n\0\0\0\x01"[..], &blob, b"\0rc-node tree 1\n", &numbers.concat()].concat(),
                 [&[1][..], &blob, b"\0\0\0\0\x01\xed\0d", &file, b"\0\x01b\0\0\x01\xff\0l\0\x01a"].concat(),
+                [&b"\0\0\x01a\0\0\x01\xa4\0c"[..], &300_000_u64.to_be_bytes(), &[7; 64], &[0]].concat(),
             ]
         },
         "tree_tar" => || {

@@ -230,6 +230,17 @@ impl LocalSource {
     }
 }
 
+/// A directory with a part of a copy, which would be in the way of the next try.
+struct EmptiedOnDrop<'a>(&'a Path);
+
+impl Drop for EmptiedOnDrop<'_> {
+    fn drop(&mut self) {
+        for path in fs::read_dir(self.0).into_iter().flatten().flatten().map(|entry| entry.path()) {
+            drop(fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)));
+        }
+    }
+}
+
 /// Copies a stored directory to `dir`, which is new or empty.
 pub async fn fetch_directory(node: &LocalNode, hash: &str, dir: &Path) -> Result<(), FilesError> {
     let root = hash.parse().map_err(|_| FilesError::usage(format!("{hash:?} is not the hash of a blob"), ""))?;
@@ -240,7 +251,9 @@ pub async fn fetch_directory(node: &LocalNode, hash: &str, dir: &Path) -> Result
     if fs::read_dir(dir).map_err(unwritten)?.next().is_some() {
         return Err(FilesError::usage(format!("{} is not empty", dir.display()), "name a new directory"));
     }
+    let unfinished = EmptiedOnDrop(dir);
     unpack(&source, root, dir, UnpackOptions::default()).await?;
+    std::mem::forget(unfinished);
 
     let entries = rc_node_tree::find_entries(&source, root, |_| true).await?;
     rc_node_base::durable::sync_names(entries.into_iter().map(|entry| dir.join(system::file_name(entry.path))))

@@ -55,6 +55,7 @@ mod stores;
 mod submit;
 mod task;
 mod template;
+mod volume;
 mod wait;
 mod workdir;
 
@@ -259,6 +260,8 @@ If several devices are equally good, `submit` may choose another one of them.")]
     Software(software::SoftwareArgs),
     /// Store tokens and keys that commands get with --secret
     Secret(secret::SecretArgs),
+    /// List, fetch, move and remove the directories that follow services and schedules
+    Volume(volume::VolumeArgs),
     /// Store, fetch, list and prune large files
     Blob(BlobArgs),
     /// Let an AI assistant use the cluster: a Model Context Protocol server on standard input and output
@@ -359,6 +362,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         #[cfg(feature = "mcp")]
         Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
         Some(CliVerb::Secret(args)) => block(secret::secret(&place?, args)),
+        Some(CliVerb::Volume(args)) => block(volume::volume(&place?, args)),
         Some(CliVerb::Software(args)) => block(software::software(&place?, args)),
         Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),

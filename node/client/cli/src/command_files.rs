@@ -88,10 +88,11 @@ impl CommandFlags {
             env: texts("--env", &env)?,
             caches: self.caches.clone(),
             secrets: self.secrets.clone(),
-            checkpoint: self
-                .checkpoint
-                .clone()
-                .map(|dir| (dir, self.checkpoint_every.map(|every| every.as_secs_f64()))),
+            checkpoint: self.checkpoint.clone(),
+            volume: self.volume.clone(),
+            checkpoint_every: self.checkpoint_every.map(|every| every.as_secs_f64()),
+            failover: self.failover.map(|time| time.as_secs_f64()),
+            is_portable: self.portable,
             with: self.with.clone(),
             needs_gpu: self.needs_gpu,
             cwd: self.cwd.clone(),

@@ -6,7 +6,8 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_client::FilesError;
 use rc_node_map::MapError;
 use rc_node_model::problem::{
-    ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, WORK_DIR_NOT_FOUND,
+    ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, VOLUME_NOT_FOUND,
+    WORK_DIR_NOT_FOUND,
 };
 use rc_node_tree::{TreeError, TreeFailure};
 use std::io::Write;
@@ -236,7 +237,7 @@ impl From<ApiProblem> for CliError {
             Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,
             Some(ErrorCode::Stopping) => ExitKind::NoDaemon,
             Some(ErrorCode::Timeout) => ExitKind::WaitTimedOut,
-            None if [SOFTWARE_NOT_FOUND, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, WORK_DIR_NOT_FOUND]
+            None if [SOFTWARE_NOT_FOUND, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, VOLUME_NOT_FOUND, WORK_DIR_NOT_FOUND]
                 .contains(&&*problem.code) =>
             {
                 ExitKind::NotFound

@@ -112,6 +112,11 @@ fn kept_until(fetched_by: &str) -> impl Fn(Arg) -> Arg {
 const ONLY_THESE: &str = "Fetch only files whose paths match, e.g. '{.}.xml' or '**/small-*', hidden ones included [default: all but \
     hidden ones]; may be repeated";
 
+/// Hides the flags of volumes from a verb that runs many commands at once. The verb refuses them.
+fn without_volume(verb: Command) -> Command {
+    ["volume", "failover", "portable"].iter().fold(verb, |verb, flag| verb.mut_arg(flag, |arg| arg.hide(true)))
+}
+
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
     command::CliArgs::command()
@@ -121,10 +126,10 @@ fn grammar() -> Command {
             ["wait", "ack", "script", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
         })
         .mut_subcommand("map", |map| {
-            map.mut_arg("name", |arg| arg.help("A name to recognise the job by, as in `rc-node attach NAME`")).mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
+            without_volume(map).mut_arg("name", |arg| arg.help("A name to recognise the job by, as in `rc-node attach NAME`")).mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
         })
         .mut_subcommand("watch", |watch| {
-            watch.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
+            without_volume(watch).mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))
         })
         .mut_subcommand("schedule", |schedule| {
             schedule.mut_subcommand("add", |add| {

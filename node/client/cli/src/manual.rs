@@ -20,7 +20,7 @@ const PURPOSES: [(&str, &str); 6] = [
     ("Set up devices", "demo run invite join service config policy name leave completions"),
     ("More ways to run work", "submit watch schedule flow template serve forward mcp"),
     ("Follow and examine tasks", "show wait attach retry workdir history explain plan sched"),
-    ("Software, secrets and data", "software secret task blob rm"),
+    ("Software, secrets and data", "software secret volume task blob rm"),
     ("Monitor the cluster", "notify events stats metrics"),
 ];
 

@@ -26,6 +26,7 @@ fn finding(facts: &DoctorInputs, trouble: &TroubleView) -> Option<DoctorFinding>
         (TroubleKind::DiskFull, _) if is_here => ("disk", true),
         (_, TroubleTopic::Schedules) => ("schedule", is_grave),
         (_, TroubleTopic::Services) => ("service", is_grave),
+        (_, TroubleTopic::Volumes) => ("volume", is_grave),
         (_, TroubleTopic::Notifications) => ("notify", is_grave),
         // Neither a single task nor another device's disk decides the exit code.
         (_, TroubleTopic::Tasks) => ("task", false),

@@ -13,11 +13,11 @@ use rc_node_checkpoint::{CheckpointSurvey, ClusterKnowledge, TroubleListener};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{LimitKey, PolicyHandle};
 use rc_node_model::api::{CheckpointView, DeviceNames, extra_name};
-use rc_node_model::capabilities::CHECKPOINT_CAPABILITY;
+use rc_node_model::capabilities::{CHECKPOINT_CAPABILITY, VOLUME_CAPABILITY};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_notify::{Notifier, TaskJob, TroubleReport};
-use rc_scheduler::{DeviceId, Status, TaskId, TaskSpec};
+use rc_scheduler::{Capacity, DeviceId, Status, TaskId, TaskSpec};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -83,6 +83,18 @@ impl ClusterKnowledge for CheckpointCluster {
             answer(to, Ok(hosts));
         });
         keepers.await.ok()
+    }
+
+    async fn all_read_pieces(&self) -> Option<bool> {
+        let all = self.driver.call(|driver, to| {
+            let view = driver.core.view();
+            let is_older = |has: &Capacity| {
+                has.permissions.contains(CHECKPOINT_CAPABILITY) && !has.permissions.contains(VOLUME_CAPABILITY)
+            };
+            let mut members = view.peers().filter(|peer| !view.members().has_left(peer.device));
+            answer(to, Ok(!members.any(|peer| peer.record.is_some_and(|record| is_older(&record.capacity)))));
+        });
+        all.await.ok()
     }
 
     async fn has_run(&self, device: DeviceId, task: TaskId) -> bool {

@@ -51,7 +51,11 @@ impl<N: NodeApi> ClusterOperations<N> {
     async fn troubles_of(&self, topic: TroubleTopic) -> Result<Vec<TroubleView>, ApiProblem> {
         Ok(match topic {
             TroubleTopic::Schedules => self.list_schedules().await?.iter().filter_map(health::of_schedule).collect(),
-            TroubleTopic::Services => self.list_services().await?.iter().filter_map(health::of_service).collect(),
+            TroubleTopic::Services => {
+                let of = |service: &_| health::of_service(service).into_iter().chain(health::of_service_files(service));
+                self.list_services().await?.iter().flat_map(of).collect()
+            }
+            TroubleTopic::Volumes => self.known_volumes().await.iter().flat_map(health::of_volume).collect(),
             TroubleTopic::Tasks => tasks::troubles(self).await?,
             TroubleTopic::Stores => {
                 let stores = self.list_stores(StoresQuery { limit: Some(0) }).await?;

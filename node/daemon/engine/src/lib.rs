@@ -29,3 +29,4 @@ pub mod software;
 pub mod stats;
 pub mod stores;
 pub mod telemetry;
+mod volumes;

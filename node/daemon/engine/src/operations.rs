@@ -66,7 +66,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 }
 
-/// Starts running schedules, services with their ports, large batches, notifications and the work on software,
+/// Starts running schedules, services with their ports, large batches, notifications, volumes and the work on software,
 /// until the result is dropped. The runners do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
     let (cluster, mut runners) = (ClusterOperations::new(handle.detached()), JoinSet::new());
@@ -83,5 +83,6 @@ pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve
     runners.spawn(cluster.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));
+    runners.spawn(crate::volumes::run(handle.detached()));
     runners
 }

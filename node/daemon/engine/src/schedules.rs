@@ -62,7 +62,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             );
         }
         let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
-        let CheckedWork { blobs, what, has_data, approvals } = check(self, &request.name, &work).await?;
+        let CheckedWork { blobs, what, has_data, approvals, tasks } = check(self, &request.name, &work).await?;
         work.approvals = approvals;
         work.devices = devices(self, &request.name, &work).await?;
         let spec = ScheduleSpec {
@@ -79,6 +79,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             first_ms: times.next(now_ms),
             added_by: Some(self.node().status().await?.name),
         };
+        if let Some(node) = self.node().driver_handle() {
+            node.declare_volumes(&tasks, true).await?;
+        }
         let stored = store(self, &request.name, (&spec, stamps), &work, &blobs, older).await?;
         let mut view = view(self, &request.name, &spec, None).await;
         view.ack_devices = stored.ack_devices;

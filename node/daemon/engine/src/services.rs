@@ -21,6 +21,8 @@ use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::{ReplicaTemplate, ServiceKind, ServiceSpec, checked_name};
 use rc_scheduler::PAYLOAD_BYTES_MAX;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
+use rc_scheduler::service::ReplicaId;
+use rc_scheduler::volume::volume_permission;
 
 /// Most services of a cluster: a device lists its replicas in its record.
 const SERVICES_MAX: usize = 64;
@@ -57,6 +59,10 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
         }
         let replicas = replicas.or(before.as_ref().map(|before| before.metadata.replicas)).unwrap_or(1);
+        check_replicas(&template, replicas)?;
+        let task = template.task(ReplicaId { service: &name, revision: 0, number: 0 });
+        self.serving_node()?.declare_volumes(task.as_slice(), true).await?;
+
         if let Some(before) = &before
             && self.catalog().payload(before).await.is_ok_and(|stored| stored == template)
         {
@@ -93,6 +99,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         let (before, stamps) = self.edit_service(name, edit).await?;
         let (name, template) = (before.name.clone(), self.catalog().payload(&before).await?);
         let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(before.metadata.replicas));
+        if edit == EntryEdit::Set {
+            check_replicas(&template, replicas)?;
+        }
         let spec = ServiceSpec { version, revision: stamps.revision, replicas, ..before.metadata.clone() };
         self.store_service(&name, (spec, stamps), &template, Some(before)).await
     }
@@ -165,6 +174,13 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         Ok(approvals)
     }
+}
+
+fn check_replicas(template: &ReplicaTemplate, replicas: u32) -> Result<(), InvalidRequest> {
+    if replicas > 1 && template.spec().as_ref().and_then(volume_permission).is_some() {
+        return Err(InvalidRequest::new("replicas", "must be 0 or 1: one command at a time has a volume"));
+    }
+    Ok(())
 }
 
 fn checked_count(replicas: u32) -> Result<u32, InvalidRequest> {

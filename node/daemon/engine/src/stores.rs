@@ -136,8 +136,16 @@ impl StoreExchange {
     }
 
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>) {
-        PROTOCOL.serve(peer, stream, |request| async move { Ok(self.answer(request).await) }).await;
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>, is_guest: bool) {
+        let answer = |request| async move {
+            let mut answer = self.answer(request).await;
+            if let (Ok(answer), true) = (&mut answer, is_guest) {
+                // Whoever knows the hash of a volume's snapshot can fetch it.
+                answer.store.blobs.retain(|holding| holding.task_id.is_some());
+            }
+            Ok(answer)
+        };
+        PROTOCOL.serve(peer, stream, answer).await;
     }
 }
 

@@ -162,6 +162,9 @@ pub const DATA_DIR: &str = "rc-node-data";
 pub const SOFTWARE_DIR: &str = "rc-node-software";
 /// With this after its digits, such a subdirectory is seen as `current`. Files that hold their own path are then equal in all.
 pub const CURRENT_SOFTWARE_SUFFIX: &str = "-env";
+/// A granted directory whose name ends like this is a volume. It is seen under one path on all devices.
+#[doc(hidden)]
+pub const VOLUME_SUFFIX: &str = ".rc-node-volume";
 
 /// The path under which a program with its own file system sees a granted path.
 #[cfg(unix)]
@@ -179,6 +182,7 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
                 _ => path.to_owned(),
             }
         }
+        [name, ..] if name.as_encoded_bytes().ends_with(VOLUME_SUFFIX.as_bytes()) => PathBuf::from("/rc-node-volume"),
         _ => path.to_owned(),
     }
 }

@@ -27,6 +27,30 @@ pub fn work_root(data_dir: &Path) -> io::Result<PathBuf> {
     create_in_first(places(data_dir), data_dir)
 }
 
+/// Makes the directory for volumes at `place`, and returns its real path. For root, `place` is a link to a directory beside
+/// the data directory, or beside the first one above it that the user of commands cannot enter.
+pub fn volume_root(place: &Path) -> io::Result<PathBuf> {
+    if let Ok(target) = place.read_link() {
+        make_own(&target)?;
+    } else if place.exists() || !rustix::process::geteuid().is_root() {
+        std::fs::create_dir_all(place)?;
+    } else {
+        let within = place.parent().unwrap_or(place);
+        std::fs::create_dir_all(within)?;
+        let within = within.canonicalize()?;
+        let is_open = |dir: &Path| dir.metadata().is_ok_and(|dir| dir.mode() & 0o001 != 0);
+        let open =
+            within.ancestors().skip(2).find(|dir| dir.ancestors().all(is_open)).filter(|dir| dir.parent().is_some());
+
+        let name = blake3::hash(within.as_os_str().as_encoded_bytes()).to_hex();
+        let target = open.unwrap_or(Path::new("/var/lib")).join(format!("rc-node-volumes-{}", &name[..16]));
+        make_own(&target)?;
+        // Another volume may have been faster.
+        std::os::unix::fs::symlink(&target, place).or_else(|error| if place.exists() { Ok(()) } else { Err(error) })?;
+    }
+    place.canonicalize()
+}
+
 /// The directory for work directories, unless root has none yet.
 pub fn existing(data_dir: &Path) -> Option<PathBuf> {
     match rustix::process::geteuid().is_root() {
@@ -110,6 +134,10 @@ fn make_own(path: &Path) -> io::Result<()> {
             "{} belongs to another user: remove it, or start the node with another TMPDIR",
             path.display()
         )));
+    }
+    // Setting the same mode again would write to the disk.
+    if path.metadata()?.mode() & 0o7777 == 0o711 {
+        return Ok(());
     }
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711))
 }

@@ -32,6 +32,7 @@ mod stats;
 mod stores;
 mod submit;
 mod tasks;
+mod volumes;
 mod wait;
 
 use super::guard;
@@ -93,6 +94,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         stores::register,
         submit::register,
         tasks::register,
+        volumes::register,
         wait::register,
     ])
 }

@@ -1,13 +1,15 @@
 //! The checkpoints of one attempt: restores its state, copies it from time to time, and stops the command so that the
 //! state can be copied a last time.
 
-use crate::locked;
+use crate::claims::SnapshotClaims;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
 use crate::open_files::{BusyFile, OpenFileWatcher};
+use crate::repository::CheckpointRepository;
 use crate::resume::ResumePoint;
 use crate::sender::{CheckpointSender, FailingStep};
-use crate::service::CheckpointRepository;
-use crate::state_dir::{SnapshotBlobs, SnapshotError, StateDirectory};
+use crate::spool::SpooledSnapshot;
+use crate::state_dir::{SnapshotError, StateDirectory};
+use rc_node_base::locks::locked;
 use rc_node_base::{boxed, clock};
 use rc_node_sandbox::{FreezeGuard, SandboxedProcess, TaskProcesses};
 use rc_scheduler::TaskId;
@@ -87,7 +89,7 @@ impl CheckpointRepository {
 
 impl Drop for AttemptCheckpoints {
     fn drop(&mut self) {
-        let mut saving = locked(&self.sender.service.0.saving);
+        let mut saving = locked(&self.sender.repository.0.saving);
         saving.retain(|task| !self.is_saving || *task != self.sender.task);
         drop(saving);
         // It has one small file.
@@ -107,7 +109,7 @@ impl AttemptCheckpoints {
     /// # Errors
     /// A file or a link is in the way, or the files cannot be written.
     pub async fn restore(&mut self, mode: u32) -> io::Result<()> {
-        let (dir, from, blobs) = (self.dir.clone(), self.latest(), &self.sender.service.0.blobs);
+        let (dir, from, blobs) = (self.dir.clone(), self.latest(), &self.sender.repository.0.blobs);
         spawn_blocking(move || dir.create(from.is_some(), mode)).await.map_err(io::Error::other)??;
         if let Some(note) = from {
             self.dir.restore(blobs, note.root.hash).await?;
@@ -115,6 +117,8 @@ impl AttemptCheckpoints {
             self.start.from = None;
             self.sender.wake.notify_one();
         }
+        let cluster = self.sender.repository.0.cluster.get();
+        self.dir.cut_files(async { cluster?.all_read_pieces().await }.await == Some(true));
         self.began = Instant::now();
         (self.due, self.next_try) = (self.began + self.every, self.began + self.every);
         Ok(())
@@ -162,7 +166,7 @@ impl AttemptCheckpoints {
         if self.latest().is_some() || self.began.elapsed() < (self.every * EMPTY_MAX.0).max(EMPTY_MAX.1) {
             return Ok(());
         }
-        let name = self.dir.name.display();
+        let name = self.dir.shown();
         Err(SnapshotError::Failed(format!("{name} is still empty; the program must write its state there")))
     }
 
@@ -194,40 +198,61 @@ impl AttemptCheckpoints {
         }
     }
 
-    /// Stores the directory, and then lets the command go on. Returns whether there is a new checkpoint.
+    /// Reads the directory, lets the command go on, and stores what is new. Returns whether there is a new checkpoint.
     async fn copy(&mut self, frozen: Option<FreezeGuard>) -> Result<bool, SnapshotError> {
-        let (service, task) = (self.sender.service.clone(), self.sender.task);
-        let (sink, mapped) = (SnapshotBlobs::new(&service.0.blobs, task), locked(&self.watcher).mapped.clone());
-        let (run_ms, made_ms) = (u64::try_from(self.began.elapsed().as_millis()).unwrap_or(0), clock::now().wall_ms);
-        let mut stored = self.dir.store(&sink, &self.cache_dir, &mapped).await;
-        if let (Err(SnapshotError::Full(_)), Some(latest)) = (&stored, self.latest()) {
-            // New work is worth more than the checkpoint before the last.
-            drop(service.change(task, move |notes| notes.checkpoints.retain(|it| it.rank() >= latest.rank())).await);
-            stored = self.dir.store(&sink, &self.cache_dir, &mapped).await;
+        let repository = self.sender.repository.clone();
+        let task = self.sender.task;
+        let run_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(0);
+        let made_ms = clock::now().wall_ms;
+
+        let mut read = self.read().await;
+        if self.has_made_room(read.as_ref().err()).await {
+            read = self.read().await;
         }
         if !spawn_blocking(move || frozen.is_none_or(|frozen| frozen.is_task_alive())).await.unwrap_or(false) {
             return Err(SnapshotError::Busy("the command has ended".to_owned()));
         }
-        let Some((root, bytes)) = stored?.filter(|(root, _)| self.latest().is_none_or(|latest| latest.root != *root))
-        else {
+
+        let snapshot = read?;
+        if snapshot.is_empty || self.latest().is_some_and(|latest| latest.root == snapshot.root) {
             // The last one may lack copies, because devices were offline.
             self.sender.wake.notify_one();
             return Ok(false);
-        };
+        }
+        let mut stored = snapshot.store().await;
+        if self.has_made_room(stored.as_ref().err()).await {
+            stored = snapshot.store().await;
+        }
+        stored?;
+
+        let (root, bytes) = (snapshot.root, snapshot.bytes);
         self.number = self.number.saturating_add(1);
         let (number, epoch, run_ms) =
             (self.number, self.start.note.epoch, self.start.run_ms.saturating_add(run_ms + 1));
         let note = CheckpointNote { number, epoch, run_ms, made_ms, root, bytes, failures: 0 };
-        let (sender, _pin) = (Arc::clone(&self.sender), service.0.blobs.pin([root.hash]));
+        let (sender, _pin) = (Arc::clone(&self.sender), repository.0.blobs.pin([root.hash]));
         // A stop must not come between storing the note and remembering it.
         let noted = tokio::spawn(async move {
-            let written = service.merge(task, TaskNotes::of(Some(note), None)).await;
+            let written = repository.merge(task, TaskNotes::of(Some(note), None)).await;
             sender.set_latest(note);
-            drop(sink);
+            drop(snapshot);
             written
         });
         let written = noted.await.map_err(io::Error::other).flatten();
         written.map(|()| true).map_err(|error| SnapshotError::Failed(format!("cannot write its note: {error}")))
+    }
+
+    async fn read(&self) -> Result<SpooledSnapshot, SnapshotError> {
+        let mapped = locked(&self.watcher).mapped.clone();
+        self.dir.read(&self.sender.repository.0.blobs, SnapshotClaims(self.sender.task), &self.cache_dir, &mapped).await
+    }
+
+    /// Drops the checkpoint before the last if the store is full, because new work is worth more.
+    async fn has_made_room(&self, error: Option<&SnapshotError>) -> bool {
+        let (Some(SnapshotError::Full(_)), Some(latest)) = (error, self.latest()) else { return false };
+        let only_latest = move |notes: &mut TaskNotes| notes.checkpoints.retain(|it| it.rank() >= latest.rank());
+        drop(self.sender.repository.change(self.sender.task, only_latest).await);
+        true
     }
 
     /// Notes whether a checkpoint was made. Returns the cause if that has begun to fail.
@@ -257,8 +282,8 @@ impl AttemptCheckpoints {
         is_suspended: bool,
     ) -> Result<(), String> {
         self.is_saving = true;
-        locked(&self.sender.service.0.saving).push(self.sender.task);
-        let grace = self.sender.service.stop_grace().await;
+        locked(&self.sender.repository.0.saving).push(self.sender.task);
+        let grace = self.sender.repository.stop_grace().await;
         let (mut torn, mut has_ended) = (Vec::new(), false);
         if !is_suspended {
             let (frozen, busy) = self.freeze_at_rest(processes, grace.clamp(SIGKILL_PATIENCE, SIGTERM_PATIENCE)).await;
@@ -295,7 +320,7 @@ impl AttemptCheckpoints {
         self.sending.abort();
         if let Some(note) = self.latest().filter(|_| has_failed && self.number == self.start.number) {
             let note = CheckpointNote { failures: note.failures.saturating_add(1), ..note };
-            drop(self.sender.service.merge(self.sender.task, TaskNotes::of(Some(note), None)).await);
+            drop(self.sender.repository.merge(self.sender.task, TaskNotes::of(Some(note), None)).await);
             self.sender.set_latest(note);
         }
         self.sender.send().await;

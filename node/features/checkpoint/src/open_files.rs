@@ -9,7 +9,7 @@
 //! | open for appending, or named like a log or a lock | once it has stayed open for a while and has only grown |
 //! | open for reading and writing, or mapped | once it has stayed open for a while, in a pause between two changes |
 
-use crate::state_dir::StateDirectory;
+use crate::state_dir::{SQLITE_SUFFIXES, StateDirectory};
 use rc_node_base::file_details::to_nanoseconds;
 use rc_node_sandbox::{TaskProcesses, WriteAccess};
 use rustix::fs::{Mode, OFlags};
@@ -74,8 +74,7 @@ fn hash_of(mut file: File) -> Option<blake3::Hash> {
 
 /// Whether a file is a database of SQLite, or one of the files beside it.
 fn is_sqlite(path: &Path) -> bool {
-    let database =
-        path.to_str().and_then(|path| ["-wal", "-shm", "-journal"].iter().find_map(|it| path.strip_suffix(it)));
+    let database = path.to_str().and_then(|path| SQLITE_SUFFIXES.iter().find_map(|it| path.strip_suffix(it)));
     let mut header = [0; 16];
     let file = open_regular(database.map_or(path, Path::new));
     file.is_some_and(|mut file| file.read_exact(&mut header).is_ok()) && header == *b"SQLite format 3\0"
@@ -99,7 +98,8 @@ impl OpenFileWatcher {
             return Vec::from_iter(is_frozen.then(|| self.recent_change()).flatten());
         };
         let below = |path: &Path| path.strip_prefix(&self.dir.seen).map(Path::to_owned).unwrap_or_default();
-        let written: Vec<_> = written.into_iter().map(|file| (below(&file.path), file)).collect();
+        let mut written: Vec<_> = written.into_iter().map(|file| (below(&file.path), file)).collect();
+        written.retain(|(name, _)| self.dir.has(name));
         let closed = self.closes.take();
         self.files.retain(|name, file| {
             let stays = written.iter().any(|(open, _)| open == name) && file.watch.is_some_and(|it| !closed(it));
@@ -160,7 +160,7 @@ impl OpenFileWatcher {
     fn recent_change(&self) -> Option<BusyFile> {
         let (now, tree) = (to_nanoseconds(SystemTime::now())?, self.dir.walk().ok()?);
         let is_recent = |date: i64| Duration::from_nanos(date.abs_diff(now)) < REST_TIME;
-        let cause = format!("{} changes without a pause", self.dir.name.display());
+        let cause = format!("{} changes without a pause", self.dir.shown());
         let mut dates = tree.entries().iter().filter_map(|entry| entry.modified_ns);
         // Such a system does not show handlers either. A program without one must end in a pause.
         dates.any(is_recent).then_some(BusyFile { cause, survives_sigterm: false })

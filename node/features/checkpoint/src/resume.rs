@@ -1,9 +1,9 @@
 //! Chooses and fetches the checkpoint from which an attempt starts.
 
-use crate::locked;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::CheckpointRepository;
+use crate::repository::CheckpointRepository;
 use crate::survey::CheckpointSurvey;
+use rc_node_base::locks::locked;
 use rc_node_store::blobs::{BlobError, FetchError, PinGuard};
 use rc_scheduler::{BlobHash, TaskId};
 use std::collections::BTreeSet;

@@ -1,9 +1,9 @@
 //! Brings the checkpoints of a running attempt to other devices, and tells when that or making them fails.
 
-use crate::locked;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::{CheckpointRepository, CheckpointRequest};
+use crate::repository::{CheckpointRepository, CheckpointRequest};
 use futures_util::future::join_all;
+use rc_node_base::locks::locked;
 use rc_node_store::blobs::copy_time;
 use rc_scheduler::{DeviceId, TaskId};
 use std::sync::Mutex;
@@ -32,7 +32,7 @@ struct SenderState {
 
 /// The part of an attempt's checkpoints that works while the command runs on.
 pub(crate) struct CheckpointSender {
-    pub(crate) service: CheckpointRepository,
+    pub(crate) repository: CheckpointRepository,
     pub(crate) task: TaskId,
     state: Mutex<SenderState>,
     pub(crate) wake: Notify,
@@ -41,13 +41,13 @@ pub(crate) struct CheckpointSender {
 impl CheckpointSender {
     /// `latest` is the checkpoint from which the attempt starts.
     pub(crate) fn new(
-        service: CheckpointRepository,
+        repository: CheckpointRepository,
         task: TaskId,
         note: AttemptNote,
         latest: Option<CheckpointNote>,
     ) -> Self {
         Self {
-            service,
+            repository,
             task,
             state: Mutex::new(SenderState { note, latest, ..SenderState::default() }),
             wake: Notify::new(),
@@ -75,7 +75,7 @@ impl CheckpointSender {
             if state.problems[step as usize].is_some() == is_failing {
                 if matches!(step, FailingStep::Saving) && state.note.problem.is_none() {
                     // An earlier attempt may have reported one.
-                    self.service.report_trouble(self.task, None);
+                    self.repository.report_trouble(self.task, None);
                 }
                 return false;
             }
@@ -87,9 +87,9 @@ impl CheckpointSender {
         if let Some(cause) = note.problem.as_ref().filter(|_| is_failing) {
             tracing::warn!(task = %self.task, cause, "the task's checkpoints fail");
         }
-        self.service.report_trouble(self.task, note.problem.clone());
+        self.repository.report_trouble(self.task, note.problem.clone());
         // Only `show` reads this note.
-        drop(self.service.merge(self.task, TaskNotes::of(None, Some(note))).await);
+        drop(self.repository.merge(self.task, TaskNotes::of(None, Some(note))).await);
         is_failing
     }
 
@@ -107,9 +107,10 @@ impl CheckpointSender {
             let state = locked(&self.state);
             (state.latest, state.keepers.clone(), state.sent == state.latest)
         };
-        let (Some(latest), Some(cluster)) = (latest, self.service.0.cluster.get()) else { return };
-        let _pin = self.service.0.blobs.pin([latest.root.hash]);
-        let linked = || self.service.0.network.linked().into_iter().filter(|peer| cluster.is_trusted(*peer)).collect();
+        let (Some(latest), Some(cluster)) = (latest, self.repository.0.cluster.get()) else { return };
+        let _pin = self.repository.0.blobs.pin([latest.root.hash]);
+        let linked =
+            || self.repository.0.network.linked().into_iter().filter(|peer| cluster.is_trusted(*peer)).collect();
         let mut candidates: Vec<_> = cluster.keepers(self.task).await.unwrap_or_else(linked);
         let mut keepers: Vec<_> = candidates.iter().copied().filter(|peer| is_sent && earlier.contains(peer)).collect();
         candidates.retain(|peer| !keepers.contains(peer));
@@ -132,16 +133,16 @@ impl CheckpointSender {
     async fn copy_to(&self, peer: DeviceId, note: &CheckpointNote) -> Option<bool> {
         // The note goes first. If the blobs do not make it, the next attempt at least knows what it lacks.
         self.tell(peer).await?;
-        let held = self.service.0.blobs.replicate_to(&[note.root], &[peer], copy_time(note.bytes) * 5).await;
+        let held = self.repository.0.blobs.replicate_to(&[note.root], &[peer], copy_time(note.bytes) * 5).await;
         if held.is_empty() {
-            return self.service.0.network.linked().contains(&peer).then_some(false);
+            return self.repository.0.network.linked().contains(&peer).then_some(false);
         }
         // The device claims the blobs now that they are whole.
         self.tell(peer).await.map(|()| true)
     }
 
     async fn tell(&self, peer: DeviceId) -> Option<()> {
-        let request = CheckpointRequest::Keep(self.task, self.service.0.shelf.get(self.task)?);
-        self.service.ask(peer, &request).await.ok().map(drop)
+        let request = CheckpointRequest::Keep(self.task, self.repository.0.shelf.get(self.task)?);
+        self.repository.ask(peer, &request).await.ok().map(drop)
     }
 }

@@ -1,21 +1,21 @@
 //! The directory with a command's state: turns it into a directory blob and back. Does not know whether anything
 //! writes to it.
 
-use crate::locked;
-use crate::shelf::end_waiting;
+use crate::claims::SnapshotClaims;
+use crate::spool::{BlobSpool, SpooledSnapshot};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_sandbox::removal::remove_path;
-use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
-use rc_node_tree::{
-    BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, UnpackOptions, UploadSource, WalkOptions, unpack,
-};
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use rc_node_store::blobs::{BlobError, BlobRepository};
+use rc_node_tree::{BlobSource, LocalTree, TreeError, TreeFailure, UnpackOptions, WalkOptions, unpack};
+use rc_scheduler::BlobHash;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+
+/// The endings of the files that belong to a database of SQLite.
+pub(crate) const SQLITE_SUFFIXES: [&str; 3] = ["-wal", "-shm", "-journal"];
 
 /// The place of a command's state.
 #[derive(Clone, Debug)]
@@ -24,16 +24,20 @@ pub struct StateDirectory {
     pub(crate) name: PathBuf,
     /// Its path as the command sees it, without links.
     pub(crate) seen: PathBuf,
+    options: WalkOptions,
 }
 
 /// Why a directory was not stored.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SnapshotError {
+#[non_exhaustive]
+pub enum SnapshotError {
     /// A later moment may be better.
     #[error("{0}")]
     Busy(String),
+    /// The store or its disk is full.
     #[error("it finds no room: {0}")]
     Full(String),
+    /// Anything else.
     #[error("{0}")]
     Failed(String),
 }
@@ -55,21 +59,58 @@ impl StateDirectory {
     #[must_use]
     pub fn new(work: &Path, work_seen: &Path, name: &Path) -> Self {
         let real = (work_seen == work).then(|| work.canonicalize().ok()).flatten();
-        Self { work: work.to_owned(), name: name.to_owned(), seen: real.as_deref().unwrap_or(work_seen).join(name) }
+        let seen = real.as_deref().unwrap_or(work_seen).join(name);
+        let mut options = WalkOptions::default();
+        (options.is_confirmed, options.is_exact) = (true, true);
+        Self { work: work.to_owned(), name: name.to_owned(), seen, options }
+    }
+
+    /// The same for the single file `path`, with the files that SQLite keeps beside it.
+    #[must_use]
+    pub fn of_file(work: &Path, work_seen: &Path, path: &Path) -> Self {
+        let mut this = Self::new(work, work_seen, path.parent().unwrap_or(path));
+        let name = path.file_name().unwrap_or_default();
+        this.options.only =
+            [""].iter().chain(&SQLITE_SUFFIXES).map(|end| [name, end.as_ref()].into_iter().collect()).collect();
+        this
+    }
+
+    /// The directory of a volume.
+    #[must_use]
+    pub fn of_volume(dir: &Path) -> Self {
+        let mut this = Self::new(dir, dir, Path::new(""));
+        (this.options.keeps_all_links, this.options.cuts_files) = (true, true);
+        this
+    }
+
+    /// Has large files cut into pieces.
+    pub(crate) const fn cut_files(&mut self, cuts: bool) {
+        self.options.cuts_files = cuts;
+    }
+
+    /// Whether a path in the directory belongs to the state.
+    pub(crate) fn has(&self, below: &Path) -> bool {
+        self.options.only.is_empty() || self.options.only.iter().any(|name| below == name)
+    }
+
+    /// The state's path for messages.
+    pub(crate) fn shown(&self) -> String {
+        let path = self.options.only.first().map_or_else(|| self.name.clone(), |name| self.name.join(name));
+        if path.as_os_str().is_empty() { "the directory".to_owned() } else { path.display().to_string() }
     }
 
     pub(crate) fn path(&self) -> PathBuf {
         self.work.join(&self.name)
     }
 
-    /// Makes the directory, empty if asked, and those above it. No process of the command runs yet. Blocks.
+    /// Makes the directory and those above it, and removes the state if asked. No process of the command runs yet. Blocks.
     pub(crate) fn create(&self, is_emptied: bool, mode: u32) -> io::Result<()> {
         let (owner, mut dir) = (fs::metadata(&self.work)?, self.work.clone());
         for part in self.name.components() {
             dir.push(part);
             match fs::symlink_metadata(&dir) {
                 Ok(about) if !about.is_dir() => return Err(io::ErrorKind::NotADirectory.into()),
-                Ok(_) if is_emptied && dir == self.path() => remove_path(&dir)?,
+                Ok(_) if is_emptied && self.options.only.is_empty() && dir == self.path() => remove_path(&dir)?,
                 Ok(_) => continue,
                 Err(_) => {}
             }
@@ -79,13 +120,20 @@ impl StateDirectory {
                 chown(&dir, Some(owner.uid()), Some(owner.gid()))?;
             }
         }
-        Ok(())
+
+        let mut files =
+            self.options.only.iter().map(|name| dir.join(name)).filter(|file| file.symlink_metadata().is_ok());
+        if is_emptied { files.try_for_each(|file| remove_path(&file)) } else { Ok(()) }
     }
 
-    /// Fills the empty directory.
-    pub(crate) async fn restore(&self, blobs: &BlobRepository, root: BlobHash) -> io::Result<()> {
+    /// Fills the directory, which lacks the state.
+    ///
+    /// # Errors
+    /// A blob is missing, or a file cannot be written.
+    pub async fn restore(&self, blobs: &BlobRepository, root: BlobHash) -> io::Result<()> {
         let (owner, mut options) = (fs::metadata(&self.work)?, UnpackOptions::default());
         options.owner = rustix::process::geteuid().is_root().then(|| (owner.uid(), owner.gid()));
+        options.keeps_top = !self.options.only.is_empty();
         let unpacked = unpack(&StoredBlobs(blobs), root, &self.path(), options).await;
         unpacked.map_err(|failure| io::Error::other(SnapshotError::from(failure)))
     }
@@ -95,10 +143,9 @@ impl StateDirectory {
         let is_directory = |part: &Path| fs::symlink_metadata(self.work.join(part)).is_ok_and(|about| about.is_dir());
         if !self.name.ancestors().all(is_directory) {
             // A program may be replacing it as a whole.
-            return Err(SnapshotError::Busy(format!("{} is missing, or is no directory", self.name.display())));
+            return Err(SnapshotError::Busy(format!("{} is missing, or is no directory", self.shown())));
         }
-        let mut options = WalkOptions::default();
-        (options.is_confirmed, options.is_exact) = (true, true);
+        let mut options = self.options.clone();
         options.owner = Some(fs::metadata(&self.work).map_err(|error| SnapshotError::Failed(error.to_string()))?.uid());
         LocalTree::walk(&self.path(), &options).map_err(|error: TreeError| SnapshotError::Failed(error.to_string()))
     }
@@ -109,26 +156,28 @@ impl StateDirectory {
         walked.map_err(|error| SnapshotError::Failed(error.to_string()))?
     }
 
-    /// Stores the directory, and returns its blob and the length of its files; `None` if it is empty. The files in
-    /// `mapped` may have changed without a new date.
-    pub(crate) async fn store(
+    /// Reads the directory. `cache_dir` remembers its hashes; the files in `mapped` may have changed without a new date.
+    ///
+    /// # Errors
+    /// See [`SnapshotError`].
+    pub async fn read(
         &self,
-        sink: &SnapshotBlobs,
+        blobs: &BlobRepository,
+        claims: SnapshotClaims,
         cache_dir: &Path,
         mapped: &BTreeSet<PathBuf>,
-    ) -> Result<Option<(BlobRef, u64)>, SnapshotError> {
+    ) -> Result<SpooledSnapshot, SnapshotError> {
         let mut tree = self.walk_aside().await?;
-        if tree.entries().len() <= 1 {
-            return Ok(None);
-        }
         tree.read_again(|path| mapped.contains(path));
         drop(tokio::fs::create_dir_all(cache_dir).await);
-        let stored = tree.store(sink, cache_dir).await;
+        let spool = BlobSpool::new(blobs, claims);
+        let stored = tree.store(&spool, cache_dir).await;
+
         // Without a sandbox, a daemon of the command may have escaped the freeze.
         if self.walk_aside().await?.entries() != tree.entries() {
-            return Err(SnapshotError::Busy(format!("{} changes while it is copied", self.name.display())));
+            return Err(SnapshotError::Busy(format!("{} changes while it is copied", self.shown())));
         }
-        Ok(Some((stored?.root, tree.file_bytes())))
+        Ok(SpooledSnapshot { spool, root: stored?.root, bytes: tree.file_bytes(), is_empty: tree.entries().len() <= 1 })
     }
 }
 
@@ -140,42 +189,5 @@ impl BlobSource for StoredBlobs<'_> {
 
     async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
         self.0.file(hash).await
-    }
-}
-
-/// Protects the blobs of one copy until its note does. Dropping it lets those give way that no note names.
-pub(crate) struct SnapshotBlobs {
-    blobs: BlobRepository,
-    task: TaskId,
-    pins: Mutex<Vec<PinGuard>>,
-    added: Mutex<Vec<BlobHash>>,
-}
-
-impl SnapshotBlobs {
-    pub(crate) fn new(blobs: &BlobRepository, task: TaskId) -> Self {
-        Self { blobs: blobs.clone(), task, pins: Mutex::default(), added: Mutex::default() }
-    }
-}
-
-impl Drop for SnapshotBlobs {
-    fn drop(&mut self) {
-        locked(&self.pins).clear();
-        end_waiting(&self.blobs, self.task, std::mem::take(&mut *locked(&self.added)));
-    }
-}
-
-impl BlobSink for SnapshotBlobs {
-    type Error = BlobError;
-
-    async fn missing(&self, hashes: &[BlobHash]) -> Result<Vec<BlobHash>, BlobError> {
-        locked(&self.pins).push(self.blobs.pin(hashes.iter().copied()));
-        Ok(hashes.iter().copied().filter(|hash| self.blobs.here(hash).is_none()).collect())
-    }
-
-    async fn put(&self, source: UploadSource, bytes: u64) -> Result<io::Result<BlobRef>, BlobError> {
-        let blob = self.blobs.put(source, Some(bytes), u64::MAX).await?;
-        locked(&self.pins).push(self.blobs.pin([blob.hash]));
-        locked(&self.added).push(blob.hash);
-        Ok(Ok(blob))
     }
 }

@@ -1,7 +1,7 @@
 //! Asks all connected devices for the checkpoints of tasks, and combines their answers.
 
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};
-use crate::service::{CheckpointRepository, CheckpointRequest, HeldNotes};
+use crate::repository::{CheckpointRepository, CheckpointRequest, HeldNotes};
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
 use std::collections::BTreeMap;

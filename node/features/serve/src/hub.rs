@@ -4,7 +4,7 @@ use rc_node_base::locks::locked;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions};
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions, UNSAVED_NOTE_PREFIX};
 use rc_scheduler::Capacity;
 use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId, ReplicaStage};
 use tokio::net::TcpStream;
@@ -27,6 +27,8 @@ pub(crate) struct SlotState {
     pub(crate) connections: usize,
     /// The number of all connections so far.
     pub(crate) uses: u64,
+    /// A file that its program has written outside of a volume.
+    pub(crate) unsaved_file: Option<String>,
 }
 
 /// A replica in the hub.
@@ -74,6 +76,7 @@ impl ReplicaHub {
             port: None,
             connections: 0,
             uses: 0,
+            unsaved_file: None,
         });
         let (key, task) = (key.to_owned(), task.to_owned());
         let accepted = ConnectionSet::new(Semaphore::MAX_PERMITS);
@@ -105,7 +108,11 @@ impl ReplicaHub {
             (slot.key.clone(), ReplicaNote { phase, task: &slot.task, stage, crash_loop }.encode())
         };
         let mut notes: BTreeMap<_, _> = locked(&self.0.slots).iter().map(note).collect();
-        capacity.notes.retain(|key, _| !key.starts_with(REPLICA_PREFIX));
+        let unsaved = |slot: &Arc<ReplicaSlot>| {
+            Some((format!("{UNSAVED_NOTE_PREFIX}{}", slot.key), slot.state.borrow().unsaved_file.clone()?))
+        };
+        notes.extend(locked(&self.0.slots).iter().filter_map(unsaved));
+        capacity.notes.retain(|key, _| !key.starts_with(REPLICA_PREFIX) && !key.starts_with(UNSAVED_NOTE_PREFIX));
         capacity.notes.append(&mut notes);
     }
 

@@ -83,6 +83,17 @@ impl LocalReplica {
         });
     }
 
+    /// Publishes a file that the program has written outside of a volume.
+    pub fn note_unsaved(&self, file: String) {
+        self.publish(|state| state.unsaved_file = Some(file));
+    }
+
+    /// Waits until a connection has begun or ended, or the phase has changed.
+    pub async fn until_active(&self) {
+        // The slot owns the sender, so the wait cannot fail.
+        drop(self.slot.state.subscribe().changed().await);
+    }
+
     /// Lends the room of an idle replica until a connection needs its program, and the room is free again.
     pub async fn until_needed(&self) {
         // The slot owns the sender, so the waits cannot fail.

@@ -56,10 +56,12 @@ pub enum StreamKind {
     Forward = 22,
     /// Asks about other members: their records, and the numbers of their tasks.
     Roster = 25,
+    /// Exchanges the ledgers of volumes.
+    Volumes = 26,
 }
 
 impl StreamKind {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 20] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -79,6 +81,7 @@ impl StreamKind {
         Self::Secrets,
         Self::Forward,
         Self::Roster,
+        Self::Volumes,
     ];
 
     /// The byte on the wire.
@@ -264,7 +267,7 @@ mod tests {
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
-             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster"
+             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes"
         );
     }
 

@@ -27,6 +27,9 @@ pub const LOG_DIR: &str = "log";
 pub const BLOBS_DIR: &str = "blobs";
 /// The directory of the sealed secrets that name this device.
 pub const SECRETS_DIR: &str = "secrets";
+/// The directory with the state of each volume, as a file of JSON, and with their files.
+#[doc(hidden)]
+pub const VOLUMES_DIR: &str = "volumes";
 
 /// Cell with the addresses of a joined cluster's members, one per line, until this device has met one of them.
 pub const SEEDS_CELL: &str = "seeds";

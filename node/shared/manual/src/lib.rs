@@ -93,6 +93,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "recipe-training"
         "recipe-backup"
         "recipe-model"
+        "recipe-notes"
         "recipe-snakemake"
     }
     "Concepts" {
@@ -107,6 +108,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "sweeps": "a command for each row of a table, and a table of results"
         "schedules": "something every night, whichever devices are online"
         "services": "a web site, a bot or a language model that stays up"
+        "volumes": "databases and other files that follow a service or a schedule"
         "checkpoints": "long jobs that resume on another device"
         "secrets": "tokens and keys that only named devices can read"
         "retries": "when a task runs again"

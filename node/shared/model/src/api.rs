@@ -28,6 +28,7 @@ mod stats;
 mod stores;
 mod task;
 mod template;
+mod volume;
 mod why;
 mod workdir;
 
@@ -83,6 +84,7 @@ pub use task::{
     extra_name, status_filter,
 };
 pub use template::{check_template, check_types};
+pub use volume::{SnapshotView, VolumeMoveRequest, VolumeStatus, VolumeView};
 pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, FetchView, WouldRunView};
 pub use workdir::{WorkDirView, WorkFileView};
 

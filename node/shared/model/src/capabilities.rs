@@ -2,6 +2,7 @@
 //! versions do not know requires one, so coordinators of all versions keep it away from older devices.
 
 use crate::command_payload::CommandPayload;
+use crate::task_types::checkpoint;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::Capacity;
@@ -24,6 +25,9 @@ pub const CACHE_CAPABILITY: &str = "cache";
 /// The capability of a device that runs the [agents](crate::map_job) for its granted files.
 pub const MAP_CAPABILITY: &str = "map";
 
+/// The capability of a device that keeps volumes, takes a single file as a checkpoint, and reads files in pieces.
+pub const VOLUME_CAPABILITY: &str = "volume";
+
 /// Fields of a command's payload, each with the capability that it requires.
 const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     // One row for each field.
@@ -32,6 +36,7 @@ const FIELD_CAPABILITIES: &[(&str, &str)] = &[
     ("map", MAP_CAPABILITY),
     ("secrets", SECRETS_CAPABILITY),
     ("terminal", "terminal"),
+    ("volume", VOLUME_CAPABILITY),
 ];
 
 /// The capabilities of this version.
@@ -44,9 +49,9 @@ pub fn all() -> impl Iterator<Item = &'static str> {
     ])
 }
 
-/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints, agents or terminals.
+/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints, agents, terminals or volumes.
 pub fn own() -> impl Iterator<Item = &'static str> {
-    let only_unix = [CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, MAP_CAPABILITY, "terminal"];
+    let only_unix = [CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, MAP_CAPABILITY, "terminal", VOLUME_CAPABILITY];
     all().filter(move |capability| cfg!(unix) || !only_unix.contains(capability))
 }
 
@@ -81,6 +86,9 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(payload).unwrap_or_default();
         let is_set = |field: &str| fields.get(field).is_some_and(|value| value.get() != "null");
         required.extend(FIELD_CAPABILITIES.iter().filter(|(field, _)| is_set(field)).map(|(_, word)| *word));
+    }
+    if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {
+        required.push(VOLUME_CAPABILITY);
     }
     required
 }

@@ -23,10 +23,10 @@ pub struct CommandPayload<'a> {
     /// The directories that the device keeps for later commands, each as `NAME:DIR`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub cache: LazyField<'a, Vec<String>>,
-    /// The directory with the command's state, which is there again when the task starts anew.
+    /// The directory or file with the command's state, which is there again when the task starts anew.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub checkpoint: LazyField<'a, String>,
-    /// Seconds between two copies of that directory.
+    /// Seconds between two copies of that state, or of `volume`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub checkpoint_every: LazyField<'a, f64>,
     /// A line for the shell, in place of `argv`.
@@ -41,6 +41,9 @@ pub struct CommandPayload<'a> {
     /// Environment variables.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub env: LazyField<'a, CommandEnvironment<'a>>,
+    /// Seconds without the device of `volume` after which another one continues from a snapshot.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub failover: LazyField<'a, f64>,
     /// Files and directories to copy into the work directory.
     #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
     pub files: LazyField<'a, Vec<CommandFile>>,
@@ -59,6 +62,9 @@ pub struct CommandPayload<'a> {
     /// Leaves out the files of `in` that the command has not touched, although `out` matches them.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out_changed: LazyField<'a, bool>,
+    /// Whether the files of `volume` may be used on any architecture.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub portable: LazyField<'a, bool>,
     /// The secrets that the command gets: `NAME` for a variable, `NAME:FILE` for a file.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub secrets: LazyField<'a, Vec<String>>,
@@ -77,6 +83,9 @@ pub struct CommandPayload<'a> {
     /// Longest run in seconds, in addition to the task's own timeout.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub timeout: LazyField<'a, f64>,
+    /// The directory that lasts from one command to the next, as `NAME:DIR`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub volume: LazyField<'a, String>,
     /// The software that the command needs: the entries of a [`SoftwareRequest`](crate::software_request::SoftwareRequest).
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub with: LazyField<'a, Vec<String>>,

@@ -145,9 +145,10 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
         || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
-/// The permissions that owners grant, without those that follow from a device's version, its software and its secrets.
+/// The permissions that owners grant, without those that follow from a device's version, software, secrets and volumes.
 pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    let is_owned = |name: &str| name.starts_with(Capacity::SOFTWARE_PREFIX) || name.starts_with(SECRET_PREFIX);
+    let prefixes = [Capacity::SOFTWARE_PREFIX, SECRET_PREFIX, rc_scheduler::volume::VOLUME_PREFIX];
+    let is_owned = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let is_granted = |name: &&String| !is_capability(name) && !is_owned(name);
     permissions.into_iter().filter(is_granted).cloned().collect()
 }

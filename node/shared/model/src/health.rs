@@ -1,4 +1,4 @@
-//! Judges devices, stores, schedules, services and the targets of notifications. `doctor`, `peers`, the web page and the
+//! Judges devices, stores, schedules, services, volumes and the targets of notifications. `doctor`, `peers`, the web page and the
 //! notifications all show these verdicts. Asks nobody.
 
 #[cfg(test)]
@@ -6,7 +6,7 @@ mod tests;
 
 use crate::api::{
     NotifyTargetView, PeerView, ScheduleTrouble, ScheduleView, ServiceStatus, ServiceView, StoreView, TroubleKind,
-    TroubleSeverity, TroubleView,
+    TroubleSeverity, TroubleView, VolumeStatus, VolumeView,
 };
 use crate::reasons::ReasonKind;
 use crate::states::DeviceState;
@@ -161,6 +161,78 @@ pub fn of_service(service: &ServiceView) -> Option<TroubleView> {
         ..trouble(kind, severity, name)
     };
     Some(about.saying(format!("the service {name} {state}"), cause.as_deref().unwrap_or_default(), advice))
+}
+
+/// The trouble of a service whose program has written files that go with its replica.
+#[must_use]
+pub fn of_service_files(ServiceView { name, unsaved_file, .. }: &ServiceView) -> Option<TroubleView> {
+    let cause = format!("it has written {}, which goes when it is restarted, updated or moved", unsaved_file.as_ref()?);
+    let advice = "to keep its files, let it write them into the DIR of a --volume NAME:DIR";
+    let files = TroubleView {
+        key: unsaved_file.clone(),
+        ..trouble(TroubleKind::FilesWithoutVolume, TroubleSeverity::Note, name)
+    };
+    Some(files.saying(format!("the service {name} has files outside of a volume"), &cause, advice))
+}
+
+/// The troubles of a volume.
+#[must_use]
+pub fn of_volume(volume: &VolumeView) -> Vec<TroubleView> {
+    let VolumeView { name, device, .. } = volume;
+    let about =
+        |kind, severity| TroubleView { device_id: Some(volume.device_id.clone()), ..trouble(kind, severity, name) };
+    let mut found = Vec::new();
+
+    match (volume.status, &volume.problem) {
+        (VolumeStatus::Offline | VolumeStatus::Unavailable, problem) => {
+            let cause = problem
+                .as_ref()
+                .map_or_else(|| format!("{device} is offline"), |problem| format!("on {device}, {problem}"));
+            let advice =
+                format!("bring it back, or continue from a snapshot: `rc-node volume move {name} DEVICE --force`");
+            let away = about(TroubleKind::VolumeUnavailable, TroubleSeverity::Failure);
+            found.push(away.saying(format!("the volume {name} is not available"), &cause, advice));
+        }
+        (_, Some(problem)) => {
+            let advice = format!("mend that; until then, its latest writes are only on {device}");
+            let uncopied = TroubleView {
+                at: volume.copied_at.clone(),
+                ..about(TroubleKind::VolumeUncopied, TroubleSeverity::Warning)
+            };
+            found.push(uncopied.saying(format!("the volume {name} has no recent second copy"), problem, advice));
+        }
+        (_, None) if volume.failover.is_some() && volume.successors.is_empty() => {
+            let cause = "no other online device of its architecture can run its command now";
+            let advice = "start such a device; or add --portable if its files work on any architecture";
+            let stuck = about(TroubleKind::VolumeCannotFailOver, TroubleSeverity::Note);
+            found.push(stuck.saying(format!("the volume {name} has no device to fail over to"), cause, advice));
+        }
+        _ => {}
+    }
+
+    found.extend(
+        volume
+            .snapshots
+            .iter()
+            .filter(|it| it.set_aside)
+            .map(|it| TroubleView { at: it.made_at.clone(), ..of_set_aside(name, it.number, &it.made_on) }),
+    );
+    found
+}
+
+/// The trouble of a snapshot with writes that its volume lacks.
+#[must_use]
+pub fn of_set_aside(name: &str, number: u64, made_on: &str) -> TroubleView {
+    let cause = format!("the volume has gone on without what was written last on {made_on}; snapshot {number} has it");
+    let advice = format!(
+        "`rc-node volume get {name} DIR --snapshot {number}` fetches it, and `rc-node volume rm {name} --snapshot {number}` deletes it"
+    );
+    let aside = trouble(TroubleKind::VolumeSetAside, TroubleSeverity::Warning, name);
+    TroubleView { count: usize::try_from(number).ok(), ..aside }.saying(
+        format!("writes to the volume {name} were set aside"),
+        &cause,
+        advice,
+    )
 }
 
 /// The trouble of a target that does not take its messages.

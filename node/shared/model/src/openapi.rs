@@ -277,6 +277,8 @@ fn document() -> Value {
             crate::problem::SERVICE_NOT_FOUND,
             crate::problem::SOFTWARE_NOT_FOUND,
             crate::problem::SOFTWARE_UNAVAILABLE,
+            crate::problem::VOLUME_NOT_FOUND,
+            crate::problem::VOLUME_REFUSED,
             crate::problem::WORK_DIR_NOT_FOUND,
         ])
         .collect();

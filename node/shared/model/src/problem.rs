@@ -124,6 +124,10 @@ pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
 pub const WORK_DIR_NOT_FOUND: &str = "workdir_not_found";
 /// The code for a name that no service has.
 pub const SERVICE_NOT_FOUND: &str = "service_not_found";
+/// The code for a name that no volume has.
+pub const VOLUME_NOT_FOUND: &str = "volume_not_found";
+/// The code for a volume that cannot be moved, copied or removed now.
+pub const VOLUME_REFUSED: &str = "volume_refused";
 
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -183,6 +187,18 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn service_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SERVICE_NOT_FOUND, "there is no such service")
+    }
+
+    /// The cluster has no volume of this name.
+    #[doc(hidden)]
+    pub fn volume_not_found(detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(VOLUME_NOT_FOUND, "there is no such volume")
+    }
+
+    /// A volume cannot be moved, copied or removed now.
+    #[doc(hidden)]
+    pub fn volume_refused(detail: String) -> Self {
+        Self::new(ErrorCode::DeviceOnline, detail).named(VOLUME_REFUSED, "that is not possible with the volume now")
     }
 
     /// No device can choose the versions of software now.

@@ -275,6 +275,10 @@ impl TaskRequest {
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
         let capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
+        if capabilities.contains(&crate::capabilities::VOLUME_CAPABILITY) {
+            let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
+            permissions.extend(volume.map(|volume| volume.permission()));
+        }
         permissions.extend(capabilities.into_iter().map(str::to_owned));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
         if labels.contains_key(crate::conventions::LANE_LABEL) {

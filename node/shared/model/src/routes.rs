@@ -16,6 +16,7 @@ mod services;
 mod software;
 mod stores;
 mod tasks;
+mod volumes;
 
 pub use batches::*;
 pub use blobs::*;
@@ -33,6 +34,7 @@ pub use services::*;
 pub use software::*;
 pub use stores::*;
 pub use tasks::*;
+pub use volumes::*;
 
 /// The descriptions of all routes.
 #[cfg(test)]
@@ -54,6 +56,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         software::descriptions,
         stores::descriptions,
         tasks::descriptions,
+        volumes::descriptions,
     ];
     topics.into_iter().flat_map(|describe| describe()).collect()
 }

@@ -171,6 +171,9 @@ impl ReplicaPhase {
     }
 }
 
+/// The beginning of the name of a second note about a replica, with a file that it has written outside of a volume.
+pub const UNSAVED_NOTE_PREFIX: &str = "unsaved/";
+
 /// The note about a replica in the record of its device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaNote<'a> {

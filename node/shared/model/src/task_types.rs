@@ -13,6 +13,7 @@ pub mod http;
 pub mod python;
 mod secrets;
 pub mod sleep;
+pub mod volume;
 #[cfg(feature = "wasm")]
 pub mod wasm;
 
@@ -64,11 +65,17 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     TypeDescriptor {
         own_limits: false,
         check: Some(command::CHECK),
-        texts: &["command", "checkpoint", "cwd", "stdin"],
+        texts: &["command", "checkpoint", "cwd", "stdin", "volume"],
         text_lists: &["argv", "env", "with"],
         line: &["command", "argv"],
         needs: PayloadNeeds::Program,
-        quantities: &[("timeout", Seconds), ("checkpoint_every", Seconds), ("shell", Switch)],
+        quantities: &[
+            ("timeout", Seconds),
+            ("checkpoint_every", Seconds),
+            ("failover", Seconds),
+            ("portable", Switch),
+            ("shell", Switch),
+        ],
         ..TypeDescriptor::on_request("command")
     },
     TypeDescriptor {

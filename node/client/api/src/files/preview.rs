@@ -76,6 +76,7 @@ impl CommandSpec {
         unsent.retain(|path| {
             let there = self.here.join(path);
             !self.data.iter().any(|data| there.starts_with(data.name()))
+                && !self.kept_dirs().any(|dir| there.starts_with(dir))
                 && !self.ins.iter().any(|input| self.brings(stager, input, &there))
         });
         unsent

@@ -11,6 +11,7 @@ use rc_node_base::shell::paths::MovedInput;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::task_types::cache::CacheUse;
+use rc_node_model::task_types::volume::VolumeUse;
 use rc_node_tree::TreeSelection;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -53,8 +54,16 @@ pub struct CommandSpec {
     pub caches: Vec<String>,
     /// The entries of `--secret`.
     pub secrets: Vec<String>,
-    /// The directory with the command's state, and the seconds between two copies.
-    pub checkpoint: Option<(String, Option<f64>)>,
+    /// The directory or file with the command's state.
+    pub checkpoint: Option<String>,
+    /// The value of `--volume`.
+    pub volume: Option<String>,
+    /// The seconds between two copies of either.
+    pub checkpoint_every: Option<f64>,
+    /// The seconds of `--failover`.
+    pub failover: Option<f64>,
+    /// See `--portable`.
+    pub is_portable: bool,
     /// The entries of `--with`.
     pub with: Vec<String>,
     /// The task requires a GPU, and so may get other builds of that software.
@@ -182,11 +191,11 @@ impl CommandSpec {
             let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
-        for entry in self.secrets.iter_mut().chain(&mut self.caches) {
+        for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume) {
             *entry =
                 entry.split_once(':').map_or_else(|| entry.clone(), |(name, path)| format!("{name}:{}", below(path)));
         }
-        self.checkpoint = self.checkpoint.map(|(dir, every)| (below(&dir), every));
+        self.checkpoint = self.checkpoint.map(|path| below(&path) + if path.ends_with('/') { "/" } else { "" });
         self.cwd = Some(below(self.cwd.as_deref().unwrap_or_default()));
         self.here = here.to_owned();
         Ok(self)
@@ -211,6 +220,7 @@ impl CommandSpec {
             && self.secrets.is_empty()
             && self.caches.is_empty()
             && self.checkpoint.is_none()
+            && self.volume.is_none()
             && self.with.is_empty()
     }
 
@@ -221,8 +231,13 @@ impl CommandSpec {
 
     pub(super) fn key_of(&self, input: &NamedInput) -> InputKey {
         let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
+        (input.source.clone(), without_data(&input.name, common.map(PathBuf::from).chain(self.kept_dirs())))
+    }
+
+    /// The directories that the device provides: the caches and the volume.
+    pub(super) fn kept_dirs(&self) -> impl Iterator<Item = PathBuf> {
         let caches = self.caches.iter().filter_map(|entry| Some(CacheUse::parse(entry).ok()?.dir));
-        (input.source.clone(), without_data(&input.name, common.map(PathBuf::from).chain(caches)))
+        caches.chain(self.volume.iter().filter_map(|entry| Some(VolumeUse::parse(entry).ok()?.dir)))
     }
 
     /// All that has to be stored.
@@ -291,9 +306,12 @@ impl CommandSpec {
         if let Some(cwd) = &self.cwd {
             payload.cwd.set(cwd.clone());
         }
-        if let Some((dir, every)) = self.checkpoint.clone() {
-            payload.checkpoint.set(dir);
-            every.into_iter().for_each(|every| payload.checkpoint_every.set(every));
+        self.checkpoint.iter().for_each(|path| payload.checkpoint.set(path.clone()));
+        self.volume.iter().for_each(|entry| payload.volume.set(entry.clone()));
+        self.checkpoint_every.into_iter().for_each(|seconds| payload.checkpoint_every.set(seconds));
+        self.failover.into_iter().for_each(|seconds| payload.failover.set(seconds));
+        if self.is_portable {
+            payload.portable.set(true);
         }
 
         // A field that is no list stays, so that the check names it.

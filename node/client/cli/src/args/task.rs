@@ -73,12 +73,21 @@ pub(crate) struct CommandFlags {
     /// Have the device keep this directory for later commands that give the same NAME, one at a time, e.g. build:target; it may be empty at any start; may be repeated
     #[arg(long = "cache", value_name = "NAME:DIR", help_heading = "Files of a command")]
     pub(crate) caches: Vec<String>,
-    /// Keep copies of this directory, in which the command saves its state; it is there again when the task starts anew, also on another device
-    #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
+    /// Keep copies of this directory or file, in which the command saves its state; it is there again when the task starts anew, also on another device
+    #[arg(long, value_name = "DIR|FILE", group = "state", help_heading = "Files of a command")]
     pub(crate) checkpoint: Option<String>,
-    /// The time between two of those copies [default: 5m]
-    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "checkpoint", help_heading = "Files of a command")]
+    /// Give the command the volume NAME as this directory, e.g. notes:data; it lasts from one command to the next, and is created when it is first named
+    #[arg(long, value_name = "NAME:DIR", group = "state", help_heading = "Files of a command")]
+    pub(crate) volume: Option<String>,
+    /// The time between two copies of the checkpoint or the volume [default: 5m, and 1m for a volume]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "state", help_heading = "Files of a command")]
     pub(crate) checkpoint_every: Option<Duration>,
+    /// If the volume's device is offline for this long, continue on another one from the newest copy; later writes are set aside [default: wait]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "volume", help_heading = "Files of a command")]
+    pub(crate) failover: Option<Duration>,
+    /// Let the volume move to devices of another architecture; the files of SQLite allow that, those of PostgreSQL do not
+    #[arg(long, requires = "volume", help_heading = "Files of a command")]
+    pub(crate) portable: bool,
     /// Send a directory without asking, even if it is huge or your home directory
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) yes: bool,
@@ -111,6 +120,7 @@ impl CommandFlags {
             || !self.with.is_empty()
             || !self.secrets.is_empty()
             || !self.caches.is_empty()
+            || self.volume.is_some()
     }
 }
 

@@ -26,6 +26,7 @@ pub(super) fn spec(
         outs: flags.outs.iter().map(|out| values.pattern(out)).collect(),
         env: flags.env.iter().map(|variable| values.text(variable)).collect(),
         checkpoint: flags.checkpoint.as_ref().map(|dir| values.text(dir)),
+        volume: flags.volume.as_ref().map(|entry| values.text(entry)),
         cwd: flags.cwd.as_ref().map(|dir| values.text(dir)),
         ..flags.clone()
     };

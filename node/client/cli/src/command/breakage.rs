@@ -33,7 +33,12 @@ pub(super) async fn tell(client: &mut ApiClient, removal: &BreakageQuery) -> boo
 
 /// The same, and fails unless the user agrees. A script goes on.
 pub(super) async fn confirm(client: &mut ApiClient, removal: &BreakageQuery) -> Result<(), CliError> {
-    if tell(client, removal).await && StderrDialog.confirm("Go on?") == Some(false) {
+    if tell(client, removal).await { ask() } else { Ok(()) }
+}
+
+/// Fails if the user says no at a terminal.
+pub(super) fn ask() -> Result<(), CliError> {
+    if StderrDialog.confirm("Go on?") == Some(false) {
         return Err(CliError::new(ExitKind::Failed, "nothing was changed", "", ""));
     }
     Ok(())

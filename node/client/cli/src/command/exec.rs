@@ -68,6 +68,7 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
 
     let mut session = connect(paths, &args).await.map_err(as_internal_error)?;
     let done = async {
+        super::volume::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
         let scope = if is_attended(&args) { InlineScope::InputsAndResults } else { InlineScope::Inputs };
         files.allow_inline(&mut session.client, scope).await?;
         transfers::storing(&progress_bars(), files.stager.bytes(), files.upload(paths)).await?;

@@ -8,8 +8,9 @@ use crate::session::{CommandPermission, NodePaths, NodeSession};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_device::identity::{self, LeaveError};
 use rc_node_doctor::is_out;
+use rc_node_model::api::{VolumeStatus, VolumeView};
 use rc_node_model::reports::LeaveProgress;
-use rc_node_model::routes::{CLUSTER, LEAVE, LeaveQuery, PEERS, SHUTDOWN};
+use rc_node_model::routes::{CLUSTER, LEAVE, LeaveQuery, PEERS, SHUTDOWN, VOLUMES};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,10 @@ pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliE
     progress.tell("stopping the node", "");
     remove(&place.data_dir).await?;
     progress.notice("this device has left its cluster; it can join another one: rc-node join WORDS");
+    let files = place.data_dir.join(identity::VOLUMES_DIR).join("files");
+    if files.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+        progress.notice(&format!("the files of volumes that no other device has taken stay in {}", files.display()));
+    }
     if told.online == 0 && told.others > 0 {
         progress
             .notice("no other device was online to be told; if they still list this one, run `rc-node peers forget` on one of them");
@@ -67,12 +72,24 @@ async fn prepare(
         if told.is_ready() || told.has_begun && args.force {
             return Ok(told);
         }
+        let volume = own_volume(session, &told).await;
         if let Some(why) = told.refused {
-            let hint = "make another device a full member: rc-node peers role DEVICE member --phrase";
+            let hint = match volume {
+                Some(volume) if volume.status == VolumeStatus::Unavailable => {
+                    "bring its directory back, or continue from a snapshot: rc-node volume move NAME DEVICE --force"
+                }
+                _ if blobs_only_here > 0 => {
+                    "start another device; or save it with `rc-node volume get`, and remove it with `rc-node volume rm`"
+                }
+                _ => "make another device a full member: rc-node peers role DEVICE member --phrase",
+            };
             return Err(CliError::new(ExitKind::Failed, "this device cannot leave now", why, hint));
         }
         let is_stuck = began.elapsed() > FIND_TIME_MAX && told.online == 0;
-        if told.has_begun && !is_stuck {
+        if let Some(VolumeView { name, problem, .. }) = volume.filter(|_| told.has_begun && !is_stuck) {
+            let problem = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
+            progress.tell(&format!("handing the volume {name} over{problem}"), "");
+        } else if told.has_begun && !is_stuck {
             match (running, tasks_only_here, blobs_only_here) {
                 (0, 0, blobs) => progress.tell(&format!("copying {blobs} blobs to other devices"), ""),
                 (0, tasks, _) => {
@@ -105,6 +122,12 @@ async fn prepare(
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+/// A volume that is still on this device.
+async fn own_volume(session: &mut NodeSession, told: &LeaveProgress) -> Option<VolumeView> {
+    let volumes = if told.blobs_only_here > 0 { session.client.call(VOLUMES.call()).await.ok()? } else { Vec::new() };
+    volumes.into_iter().find(|volume| volume.device_id == told.id.to_string())
 }
 
 fn tasks_of(count: usize) -> String {

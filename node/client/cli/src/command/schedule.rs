@@ -91,6 +91,12 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
             "leave it out: each run has a key of its own",
         ));
     }
+    if args.files.checkpoint.is_some() {
+        ProgressReporter::stderr().notice(
+            "rc-node: each run starts without the checkpoints of earlier runs; to keep state from one to the next, \
+             use --volume NAME:DIR",
+        );
+    }
     let zone = args.zone.clone().map_or_else(own_zone, Ok).map_err(invalid)?;
     let now_ms = clock::now().wall_ms;
     let when = canonical(&args.when).map_err(invalid)?;
@@ -105,6 +111,7 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
         return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
     }
     let mut session = NodeSession::daemon(place).await?;
+    super::volume::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
     let (task, flow) = work(place, &mut session, &args).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
     let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));

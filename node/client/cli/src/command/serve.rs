@@ -11,8 +11,9 @@ use crate::progress::{ProgressReporter, transfers};
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
-use rc_node_model::api::{REPLICAS_MAX, ServiceRequest};
+use rc_node_model::api::{REPLICAS_MAX, ServiceRequest, ServiceView};
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::health::of_service_files;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{ADD_SERVICE, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES};
 use std::time::{Duration, Instant};
@@ -21,10 +22,9 @@ use std::time::{Duration, Instant};
 const QUIET_TIME: Duration = Duration::from_secs(5);
 
 /// The flags of tasks that mean nothing for a service. The node refuses them with the reason.
-const HIDDEN_FLAGS: [&str; 15] = [
+const HIDDEN_FLAGS: [&str; 14] = [
     "outs",
     "checkpoint",
-    "checkpoint_every",
     "idempotency_key",
     "traceparent",
     "timeout",
@@ -58,8 +58,9 @@ enum ServeVerb {
 Examples:
   rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
   rc-node serve add bot --allow-network --secret TOKEN --in bot.py -- python3 bot.py
-The program gets its port in place of {port}, and in the variable PORT. Files that it writes do not follow it to \
-another device. Exits with 1 if it fails, and with 7 if no device can run it now; the service stays in both cases.")]
+  rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
+The program gets its port in place of {port}, and in the variable PORT. Files that it writes last only in a \
+volume. Exits with 1 if it fails, and with 7 if no device can run it now; the service stays in both cases.")]
     Add(Box<ServeAddArgs>),
     /// List the services
     #[command(visible_alias = "list", after_help = "Example:\n  rc-node serve ls")]
@@ -164,6 +165,19 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     }
 
     let mut session = NodeSession::daemon(place).await?;
+    match &args.verb {
+        ServeVerb::Add(args) => {
+            confirm_loss(&mut session, &args.service).await?;
+            super::volume::confirm_choice(&mut session, args.files.volume.as_deref(), Some(&args.service)).await?;
+        }
+        ServeVerb::Restart { service, .. }
+        | ServeVerb::Rm { service }
+        | ServeVerb::Scale { service, replicas: 0, .. } => {
+            confirm_loss(&mut session, service).await?;
+        }
+        _ => {}
+    }
+
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => (ADD_SERVICE.call().body(request_of(place, &session, &args).await?), args.wait),
         ServeVerb::Scale { service, replicas, wait } => {
@@ -184,6 +198,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             {
                 ProgressReporter::stderr().notice(&format!("{}: {detail}", view.name));
             }
+            all.iter().for_each(|view| _ = tell_unsaved(view));
             return Ok(ExitKind::Ok.code());
         }
     };
@@ -197,8 +212,23 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         };
         let view = rollout::wait(&mut session.client, &stored, tell).await?;
         ProgressReporter::stderr().notice(&rollout::summary(&view));
+        tell_unsaved(&view);
     }
     Ok(ExitKind::Ok.code())
+}
+
+/// Says that a service has written files which go with its replica. Returns whether it has.
+fn tell_unsaved(view: &ServiceView) -> bool {
+    let trouble = of_service_files(view);
+    trouble.iter().for_each(|it| ProgressReporter::stderr().notice(&format!("rc-node: {}; {}", it.text(), it.advice)));
+    trouble.is_some()
+}
+
+/// The same before the replicas are replaced, and asks at a terminal. A script goes on.
+async fn confirm_loss(session: &mut NodeSession, service: &str) -> Result<(), CliError> {
+    // The command itself reports a wrong name.
+    let is_losing = session.client.call(SERVICE.of(service)).await.is_ok_and(|view| tell_unsaved(&view));
+    if is_losing { super::breakage::ask() } else { Ok(()) }
 }
 
 fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliError> {

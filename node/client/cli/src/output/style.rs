@@ -125,7 +125,7 @@ impl OutputStyle {
     }
 
     /// The time since something happened. Clocks of devices differ, so a time in the future counts as now.
-    pub(super) fn age(&self, at: Option<&String>) -> StyledCell {
+    pub(crate) fn age(&self, at: Option<&String>) -> StyledCell {
         let ms = at.and_then(|at| parse_rfc3339(at));
         StyledCell::some(ms.map(|ms| show_duration(Duration::from_millis(self.now_ms.saturating_sub(ms)))))
     }

@@ -10,9 +10,11 @@ use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_data::job_place;
 use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
+use rc_node_model::task_types::volume::VOLUME_VARIABLE;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
+use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission};
 use rc_scheduler::{Capacity, DeviceId, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
@@ -44,6 +46,7 @@ pub(super) fn variables(
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
         (CACHE_SCOPE_VARIABLE, cache_scope(start, view)),
+        (VOLUME_VARIABLE, granted_volume(start, view)),
         (LOCAL_MAP_VARIABLE, is_local_map(start, view).then(String::new)),
         // Staging has checked its digest.
         (APPROVAL_VARIABLE, TaskApproval::of(&start.spec).and_then(|approval| serde_json::to_string(&approval).ok())),
@@ -63,9 +66,20 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> 
         return Some(device.to_string());
     }
 
+    Some(if checks_guests(view, device) || !view.members().is_certified() { "" } else { NO_CACHE_SCOPE }.to_owned())
+}
+
+/// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests unchecked.
+fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
+    let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
+    let (device, members) = (acceptor(start, view)?, view.members());
+    let has_guests = members.present().any(|other| !members.may_serve(other));
+    (members.may_serve(device) && (!has_guests || checks_guests(view, device))).then(|| name.to_owned())
+}
+
+fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {
     let record = crate::software::driver::record_of(view, device);
-    let has_checked = record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY));
-    Some(if has_checked || !view.members().is_certified() { "" } else { NO_CACHE_SCOPE }.to_owned())
+    record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY))
 }
 
 fn is_local_map(start: &StartAttempt, view: SchedulerView<'_>) -> bool {

@@ -9,6 +9,9 @@ use rc_scheduler::{DiskEntry, Effect, Fact, SchedulerEvent, SchedulerInput};
 impl Driver {
     /// Gives the scheduler an input and carries out all resulting effects.
     pub(super) fn feed(&mut self, input: SchedulerInput) {
+        if let SchedulerInput::Attempt { task, event: rc_scheduler::AttemptEvent::Ended(_), .. } = &input {
+            self.capacity.volumes.attempt_ended(*task);
+        }
         self.core.handle(input);
         self.drain();
     }

@@ -6,6 +6,7 @@ use crate::software::SoftwareOffer;
 use rc_node_base::clock;
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
+use rc_node_volumes::VolumeRegistry;
 use rc_scheduler::service::sleeping_replicas;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
@@ -24,6 +25,7 @@ pub(crate) struct OwnCapacity {
     software: SoftwareOffer,
     secrets: Arc<SecretVault>,
     replicas: ReplicaHub,
+    pub(super) volumes: VolumeRegistry,
     signal: Arc<SampleSignal>,
     sampled_at: MonoTime,
 }
@@ -36,7 +38,7 @@ impl OwnCapacity {
         alone: BTreeSet<String>,
         software: SoftwareOffer,
         secrets: Arc<SecretVault>,
-        replicas: ReplicaHub,
+        (replicas, volumes): (ReplicaHub, VolumeRegistry),
         signal: Arc<SampleSignal>,
     ) -> Self {
         software.apply(&mut current);
@@ -49,6 +51,7 @@ impl OwnCapacity {
             software,
             secrets,
             replicas,
+            volumes,
             signal,
             sampled_at: clock::now().mono,
         }
@@ -72,6 +75,7 @@ impl OwnCapacity {
         self.software.apply(&mut capacity);
         crate::secrets::offer(&self.secrets, &mut capacity);
         self.replicas.apply(&mut capacity);
+        self.volumes.apply(&mut capacity);
         self.published.set(&capacity);
         self.current = capacity;
     }

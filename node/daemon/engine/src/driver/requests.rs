@@ -126,8 +126,8 @@ impl Driver {
         }
     }
 
-    /// Continues to leave the cluster, or begins.
-    pub(crate) fn leave(&mut self, force: bool) -> LeaveProgress {
+    /// Continues to leave the cluster, or begins unless it `has_obstacle`.
+    pub(crate) fn leave(&mut self, force: bool, has_obstacle: bool) -> LeaveProgress {
         let view = self.core.view();
         let me = view.me();
         let others = view.members().present().filter(|device| *device != me).count();
@@ -137,7 +137,7 @@ impl Driver {
         };
         let online = view.peers().filter(takes_over).count();
         let tasks_only_here = view.only_here();
-        let can_begin = force || online > 0 || tasks_only_here == 0;
+        let can_begin = force || !has_obstacle && (online > 0 || tasks_only_here == 0);
         if !self.membership.is_leaving() && can_begin {
             self.membership.begin_leaving();
             self.update_capacity(self.capacity.current().clone());

@@ -152,12 +152,17 @@ impl Driver {
         self.cancel_barred();
     }
 
-    /// Does what is due.
-    fn handle_time(&mut self, now: MonoTime) {
-        self.disk.retry(now);
+    /// Lets the scheduler handle its timers that are due.
+    pub(crate) fn catch_up(&mut self, now: MonoTime) {
         if self.core.wake().is_some_and(|wake| wake <= now) {
             self.feed(SchedulerInput::Tick);
         }
+    }
+
+    /// Does what is due.
+    fn handle_time(&mut self, now: MonoTime) {
+        self.disk.retry(now);
+        self.catch_up(now);
         if self.capacity.is_sample_due(now) {
             self.capacity.sample(now, !self.attempts.is_empty(), self.core.view().asks_internet());
             // These checks need no timers of their own.

@@ -60,6 +60,8 @@ impl RemovalEffect<'_> {
 
     /// Why no device could run a task any more.
     fn lack(&self, spec: &TaskSpec) -> Option<String> {
+        // A device that leaves hands its volumes over.
+        let spec = &rc_scheduler::volume::without_volume(spec);
         let able = |records: &[DeviceRecord]| {
             Vec::from_iter(records.iter().filter(|it| could_run(spec, it)).map(|it| self.names.name(it.device)))
         };

@@ -28,9 +28,18 @@ impl NodeHandle {
     /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing
     /// is. Nothing happens if no other device is online to take over, unless `force` is set.
     pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
-        let mut leaving = self.query(move |driver| driver.leave(force)).await?;
+        let own_volumes = async || if force { Vec::new() } else { self.volumes().only_here(&self.volume_host()).await };
+        let has_obstacle = own_volumes().await.iter().any(|(_, may_pass_on)| !may_pass_on);
+        let mut leaving = self.query(move |driver| driver.leave(force, has_obstacle)).await?;
+
+        // One may have arrived meanwhile.
+        let volumes = own_volumes().await;
         if leaving.has_begun && leaving.running == 0 && leaving.tasks_only_here == 0 && !force {
             leaving.blobs_only_here = self.hand_over_blobs().await?;
+        }
+        leaving.blobs_only_here += volumes.len();
+        if let Some((name, _)) = volumes.iter().find(|(_, may_pass_on)| !may_pass_on) {
+            leaving.refused = Some(format!("no online device can take the volume {name}"));
         }
         if leaving.has_begun && (force || leaving.is_ready()) {
             match self.registrar().leave().await {

@@ -26,6 +26,7 @@ use rc_node_secrets::{DeviceIdentity, SecretVault};
 use rc_node_serve::ReplicaHub;
 use rc_node_store::blobs::BlobRepository;
 use rc_node_terminal::TerminalHub;
+use rc_node_volumes::VolumeRegistry;
 use rc_node_workdirs::KeptDirs;
 use rc_p2p::Keypair;
 use rc_scheduler::service::SERVE_PERMISSION;
@@ -50,6 +51,8 @@ pub(crate) struct LocalDevice {
     pub(crate) warm: WarmState,
     /// Shared with the handler of commands, and filled when the network runs.
     pub(crate) checkpoints: Arc<OnceLock<CheckpointRepository>>,
+    /// The same.
+    pub(crate) volumes: Arc<OnceLock<VolumeRegistry>>,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -85,7 +88,7 @@ impl LocalDevice {
         let sandbox = shelter.as_ref().map(|shelter| shelter.report()).unwrap_or_default();
         sampler.set_sandbox_level(sandbox.tier.map_or(0, |tier| tier as u8));
         let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
-        let checkpoints = Arc::default();
+        let (checkpoints, volumes) = Default::default();
         let hosts: Arc<MemberAddresses> = Arc::default();
         let hardware =
             Arc::new(shelter.as_ref().map(|shelter| super::hardware::grants(config, shelter)).unwrap_or_default());
@@ -108,7 +111,7 @@ impl LocalDevice {
             #[cfg(unix)]
             let handler = handler.with_terminals(terminals.clone()).with_checkpoints(Arc::clone(&checkpoints));
             #[cfg(unix)]
-            let handler = handler.with_tunnels(tunnels.clone());
+            let handler = handler.with_tunnels(tunnels.clone()).with_volumes(Arc::clone(&volumes));
             let handler = handler.with_kept_dirs(kept.clone()).with_replicas(replicas.clone());
             handler.with_hardware(hardware).with_warm_pool(pool)
         });
@@ -160,6 +163,7 @@ impl LocalDevice {
             tunnels,
             warm,
             checkpoints,
+            volumes,
             monitor,
         })
     }
@@ -175,12 +179,21 @@ impl DeviceMonitor {
     pub(crate) fn start(
         self,
         blobs: BlobRepository,
+        volumes: VolumeRegistry,
         software: SoftwareOffer,
     ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
         boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
         (
-            OwnCapacity::new(self.first, self.published, self.alone, software, self.secrets, self.replicas, signal),
+            OwnCapacity::new(
+                self.first,
+                self.published,
+                self.alone,
+                software,
+                self.secrets,
+                (self.replicas, volumes),
+                signal,
+            ),
             self.updates,
         )
     }

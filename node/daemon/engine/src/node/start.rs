@@ -35,6 +35,7 @@ use rc_node_runner::live::LiveFeeds;
 use rc_node_serve::ServiceForwarder;
 use rc_node_store::blobs::{BlobRepository, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
+use rc_node_volumes::{VolumeRegistry, VolumeShelf};
 use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
 use rc_scheduler::{DeviceId, SchedulerConfig, TaskId, TimeSpan};
@@ -183,6 +184,9 @@ async fn start_subsystems(
     let notes_dir = config.data_dir.join(CHECKPOINTS_DIR);
     let notes = tokio::task::spawn_blocking(move || NoteShelf::open(&notes_dir)).await?;
     stored.blobs.extend(notes.claims());
+    let volumes_dir = config.data_dir.join(identity::VOLUMES_DIR);
+    let shelf = tokio::task::spawn_blocking(move || VolumeShelf::open(&volumes_dir)).await?;
+    stored.blobs.extend(shelf.claims());
     let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
     let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
     boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
@@ -194,10 +198,12 @@ async fn start_subsystems(
     let software = SoftwareProvisioner::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
     let software = software.await?;
     let checkpoints = CheckpointRepository::new(id, notes, blobs.clone(), Arc::clone(&shared));
+    let volumes = VolumeRegistry::new(id, shelf, blobs.clone(), Arc::clone(&shared));
     let is_invited = !config.peers.is_empty() || stored.storage.cell(identity::SEEDS_CELL).is_some();
     let given = is_invited.then(|| config.peers.iter().chain(&stored.seeds).cloned().collect());
     Ok(NodeSubsystems {
         checkpoints: device.checkpoints.get_or_init(|| checkpoints).clone(),
+        volumes: device.volumes.get_or_init(|| volumes).clone(),
         software,
         secrets: SecretDistributor::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
         stores: StoreExchange::new(id, blobs.clone(), device.kept.clone(), Arc::clone(&shared)),
@@ -269,7 +275,8 @@ fn build_driver(
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
-    let (capacity, capacity_events) = device.monitor.start(subsystems.blobs.clone(), subsystems.software.offer());
+    let (capacity, capacity_events) =
+        device.monitor.start(subsystems.blobs.clone(), subsystems.volumes.clone(), subsystems.software.offer());
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,

@@ -49,7 +49,9 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             subsystems.downloads.serve(device, Box::new(stream), !only_runs).await;
         }
         Some(StreamKind::Notifications) => node.notifier().serve(&node, device, Box::new(stream)).await,
-        Some(StreamKind::Stores) => subsystems.stores.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Stores) => {
+            subsystems.stores.serve(device, Box::new(stream), !crate::software::peers::trust(&node)(device)).await
+        }
         Some(StreamKind::Membership) => membership::serve(subsystems.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => subsystems.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => subsystems.blobs.serve_arrival(device, Box::new(stream)).await,
@@ -58,6 +60,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::Terminal) => subsystems.commands.terminals.serve(Box::new(stream)).await,
         Some(StreamKind::Checkpoints) => subsystems.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
+        Some(StreamKind::Volumes) => crate::volumes::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Forward) => {
             if node.may_connect(device).await {
                 subsystems.forwarder.serve(device, Box::new(stream)).await;

@@ -23,6 +23,7 @@ use std::sync::Arc;
 pub(crate) struct NodeSubsystems {
     pub(crate) blobs: BlobRepository,
     pub(crate) checkpoints: CheckpointRepository,
+    pub(crate) volumes: rc_node_volumes::VolumeRegistry,
     pub(crate) downloads: UrlDownloader,
     pub(crate) software: Arc<SoftwareProvisioner>,
     pub(crate) secrets: Arc<crate::secrets::SecretDistributor>,

@@ -1,4 +1,4 @@
-//! Keeps a guest from the caches of members. A device tells the two apart by the device that accepted a task, but a member
+//! Keeps a guest from volumes, and from the caches of members. A device tells the two apart by the device that accepted a task, but a member
 //! accepts the tasks of a guest's schedule or large batch.
 
 use super::ClusterOperations;
@@ -7,6 +7,7 @@ use crate::software::peers::trust;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::capabilities::CACHE_CAPABILITY;
 use rc_node_model::problem::ApiProblem;
+use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{NewTask, TaskId};
 
 impl<N: NodeApi> ClusterOperations<N> {
@@ -24,8 +25,12 @@ impl<N: NodeApi> ClusterOperations<N> {
 
 /// Checks the stored work of a guest.
 pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
-    if tasks.iter().any(|task| task.spec.required_permissions.contains(CACHE_CAPABILITY)) {
-        return Err(InvalidRequest::new("payload.cache", "cannot be set in a guest's schedule or large batch"));
+    let refused = [("payload.cache", CACHE_CAPABILITY), ("payload.volume", VOLUME_PREFIX)];
+    let has = |name: &str| {
+        tasks.iter().flat_map(|task| &task.spec.required_permissions).any(|required| required.starts_with(name))
+    };
+    match refused.into_iter().find(|(_, name)| has(name)) {
+        Some((field, _)) => Err(InvalidRequest::new(field, "cannot be set in a guest's schedule or large batch")),
+        None => Ok(()),
     }
-    Ok(())
 }

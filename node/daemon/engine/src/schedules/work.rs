@@ -92,6 +92,8 @@ pub(super) struct CheckedWork {
     pub(super) has_data: bool,
     /// The approvals of its commands with secrets.
     pub(super) approvals: Option<ScheduleApprovals>,
+    /// The tasks of a run.
+    pub(super) tasks: Vec<rc_scheduler::NewTask>,
 }
 
 /// Checks the work of a new schedule.
@@ -137,7 +139,13 @@ pub(super) async fn check<N: NodeApi>(
     let is_recent = |name: &String| is_capability(name) || name == Capacity::SOFTWARE_PERMISSION;
     let has_data = work.flow.as_deref().is_some_and(has_files)
         || tasks.iter().any(|task| task.spec.required_permissions.iter().any(is_recent));
-    Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, has_data, approvals: ScheduleApprovals::of(&tasks) })
+    Ok(CheckedWork {
+        blobs: blobs.into_iter().collect(),
+        what,
+        has_data,
+        approvals: ScheduleApprovals::of(&tasks),
+        tasks,
+    })
 }
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.

@@ -8,13 +8,14 @@ use crate::driver::state::Driver;
 use async_trait::async_trait;
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
-use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceSpec};
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceSpec, UNSAVED_NOTE_PREFIX};
 use rc_node_serve::{ListedReplica, ServiceDirectory};
 use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
 use rc_scheduler::service::{
     DEFINITION_TYPE, KeeperStep, ReplicaStage, ReplicaState, could_run, is_replica, keeper_turn, lacking_devices,
     listed_replicas, may_be_well_elsewhere,
 };
+use rc_scheduler::volume::without_volume;
 use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId, TaskSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,6 +48,13 @@ impl ServiceIndex {
     pub(crate) fn new(view: SchedulerView<'_>, changes: watch::Sender<()>) -> Self {
         let tasks = view.tasks().filter_map(|task| indexed(view, task)).collect();
         Self { tasks, changes, arrived: Arc::default(), latest: BTreeMap::new() }
+    }
+
+    /// The replicas that nobody has cancelled, the latest revision last.
+    pub(crate) fn wanted_replicas<'a>(&self, view: SchedulerView<'a>) -> Vec<&'a TaskSpec> {
+        let mut replicas: Vec<_> = self.tasks.keys().filter_map(|task| ReplicaState::of(view, *task)).collect();
+        replicas.sort_by_key(|replica| replica.id.revision);
+        replicas.iter().filter(|replica| !replica.is_ending).filter_map(|replica| view.spec(replica.task)).collect()
     }
 
     /// A fact is about to be stored.
@@ -113,6 +121,8 @@ pub(crate) struct SeenReplica {
     pub(crate) failure: Option<String>,
     /// The failure from which its program has not recovered.
     pub(crate) trouble: Option<String>,
+    /// A file that its program has written outside of a volume.
+    pub(crate) unsaved_file: Option<String>,
 }
 
 /// The records of this device and of all others that are not lost.
@@ -133,7 +143,9 @@ impl Driver {
                 (Some((name, version)), _) => catalog.add_version(view, name, *version),
                 (None, spec) => {
                     standby.extend(
-                        spec.filter(|spec| could_run(spec, view.own())).into_iter().flat_map(TaskSpec::all_blobs),
+                        spec.filter(|spec| could_run(&without_volume(spec), view.own()))
+                            .into_iter()
+                            .flat_map(TaskSpec::all_blobs),
                     );
                     catalog.add_replica(view, *task);
                 }
@@ -202,7 +214,16 @@ impl Driver {
                 last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
             seen.insert(
                 replica.task,
-                SeenReplica { service, revision, device, phase, stage: replica.stage, failure, trouble },
+                SeenReplica {
+                    service,
+                    revision,
+                    device,
+                    phase,
+                    stage: replica.stage,
+                    failure,
+                    trouble,
+                    unsaved_file: None,
+                },
             );
         }
         for record in records(view) {
@@ -213,9 +234,24 @@ impl Driver {
                 let (service, revision, device) = (id.service.to_owned(), id.revision, Some(record.device));
                 if !view.keeps(task) {
                     let (phase, stage, trouble) = (Some(note.phase), note.stage, note.crash_loop.map(str::to_owned));
-                    seen.insert(task, SeenReplica { service, revision, device, phase, stage, failure: None, trouble });
+                    seen.insert(
+                        task,
+                        SeenReplica {
+                            service,
+                            revision,
+                            device,
+                            phase,
+                            stage,
+                            failure: None,
+                            trouble,
+                            unsaved_file: None,
+                        },
+                    );
                 } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
                     replica.phase.get_or_insert(note.phase);
+                }
+                if let Some(replica) = seen.get_mut(&task) {
+                    replica.unsaved_file = record.capacity.notes.get(&format!("{UNSAVED_NOTE_PREFIX}{id}")).cloned();
                 }
             }
         }

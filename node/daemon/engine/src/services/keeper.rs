@@ -14,6 +14,7 @@ use rc_node_notify::TroubleReport;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::catalog::EntryEdit;
 use rc_scheduler::service::{KeeperStep, ReplicaId};
+use rc_scheduler::volume::volume_permission;
 use rc_scheduler::{BlobRef, Epoch, TaskId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -98,7 +99,7 @@ async fn carry_out(cluster: &ClusterOperations<NodeHandle>, step: KeeperStep) ->
     let node = cluster.node();
     match step {
         KeeperStep::Merge(newest) => merge(cluster, newest).await,
-        KeeperStep::Start(definition, number) => start(node, definition, number).await,
+        KeeperStep::Start(definition, number) => start(cluster, definition, number).await,
         KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
     }
 }
@@ -114,11 +115,15 @@ async fn merge(cluster: &ClusterOperations<NodeHandle>, newest: TaskId) -> Resul
     }
 }
 
-async fn start(node: &NodeHandle, definition: TaskId, number: u32) -> Result<(), ApiProblem> {
+async fn start(cluster: &ClusterOperations<NodeHandle>, definition: TaskId, number: u32) -> Result<(), ApiProblem> {
+    let node = cluster.node();
     let stored = node.task(definition).await?;
     let (service, spec) = stored.spec.as_ref().and_then(ServiceSpec::of).ok_or(DriverError::NotFound)?;
     let id = ReplicaId { service: &service, revision: spec.revision, number };
     let task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
+    if volume_permission(&task.spec).is_some() && cluster.is_of_guest(Some(definition)).await? {
+        return Err(ApiProblem::volume_refused("a guest's service gets no volume".to_owned()));
+    }
     let task = node.submit_replica(task).await?;
     if node.task(task).await?.status.is_terminal() {
         node.reopen(task).await?;

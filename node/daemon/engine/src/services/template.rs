@@ -62,7 +62,7 @@ fn check(task: &TaskRequest, payload: &JsonFields, env: &JsonFields) -> Result<(
         (has_limit, "sandbox.max_execution_time", NO_END),
         (has("timeout"), "payload.timeout", NO_END),
         (has("out"), "payload.out", NO_END),
-        (has("checkpoint"), "payload.checkpoint", "files do not follow a service"),
+        (has("checkpoint"), "payload.checkpoint", "a service keeps its state in a `volume` (--volume NAME:DIR)"),
         (has("cache"), "payload.cache", "a service would keep it from all other commands"),
         (has("terminal"), "payload.terminal", "a service has no terminal"),
         (env.contains_key(WARM_VARIABLE), "payload.env", "a service is not a warm process"),

@@ -7,7 +7,7 @@ use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec};
 use rc_scheduler::service::ReplicaStage;
-use rc_scheduler::{Reason, TaskId, UnmetRequirement};
+use rc_scheduler::{ExplanationRow, Reason, TaskId, UnmetRequirement};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a replica has no device.
@@ -21,11 +21,28 @@ enum ReplicaWait {
     Unfit,
 }
 
-async fn why_waiting<N: NodeApi>(node: &N, task: TaskId) -> Option<(ReplicaWait, String)> {
+async fn why_waiting<N: NodeApi>(
+    node: &N,
+    task: TaskId,
+    names: &(dyn DeviceNames + Sync),
+) -> Option<(ReplicaWait, String)> {
     let explained = node.explain(task).await.ok()?;
     let words = optional_words(explained.cause.as_ref(), explained.detail.as_ref()).unwrap_or_default().to_owned();
     let is_passing = |unmet: &UnmetRequirement| unmet.reason() == Reason::Resources;
     let near: Vec<_> = explained.rows.iter().filter(|row| row.unmet.iter().all(is_passing)).collect();
+    let lacks_only_volume =
+        |row: &&ExplanationRow| row.unmet.iter().all(|unmet| is_passing(unmet) || unmet.missing_volume().is_some());
+    let volume = explained
+        .rows
+        .iter()
+        .filter(lacks_only_volume)
+        .flat_map(|row| &row.unmet)
+        .find_map(UnmetRequirement::missing_volume);
+    if let (Some(volume), Some(node), true) = (volume, node.driver_handle(), near.is_empty()) {
+        let (words, is_passing) = node.volumes().why_unlisted(volume, names);
+        return Some((if is_passing { ReplicaWait::Passing } else { ReplicaWait::Unfit }, words));
+    }
+
     let lacks_network = |unmet: &UnmetRequirement| matches!(unmet, UnmetRequirement::Sandbox { missing, .. } if missing.iter().all(|limit| limit == OWN_NETWORK));
     Some(if near.is_empty() {
         let needs_more = explained.rows.iter().any(|row| !row.unmet.is_empty() && row.unmet.iter().all(lacks_network));
@@ -100,7 +117,7 @@ pub(super) async fn of<N: NodeApi>(
             }
             (None, None, Some(_)) => ReplicaPhase::Starting.word(),
             (None, None, None) => {
-                let wait = why_waiting(cluster.node(), *task).await;
+                let wait = why_waiting(cluster.node(), *task, &names).await;
                 row.detail = wait.as_ref().map(|(_, words)| names.in_text(words));
                 waits.extend(wait.filter(|_| is_new).map(|(wait, _)| (wait, row.detail.clone())));
                 "waiting"
@@ -113,6 +130,7 @@ pub(super) async fn of<N: NodeApi>(
         (row.task_id, row.revision, row.state) = (task.to_string(), seen.revision, state.to_owned());
         row.device = seen.device.map(|device| names.name(device));
         view.ready_replicas += u32::from(is_ready);
+        view.unsaved_file = view.unsaved_file.take().or(seen.unsaved_file.clone());
         ready += usize::from(is_ready && is_new);
         old += usize::from(!is_new && seen.phase != Some(ReplicaPhase::Stopping));
         view.tasks.push(row);

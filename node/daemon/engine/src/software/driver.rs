@@ -130,7 +130,8 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
 
 /// The devices that could run a task if they had its software, the best first.
 fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<FittingDevice> {
-    let mut without = spec.clone();
+    // Each device that may get a service's volume stands by for it.
+    let mut without = if is_replica(spec) { rc_scheduler::volume::without_volume(spec) } else { spec.clone() };
     without.required_permissions.remove(permission);
     let needs_all = spec.requirements.exclusive || spec.requirements.requires_gpu;
     let fits = |row: ExplanationRow| {

@@ -1,7 +1,7 @@
 //! Carries out a request on the store of this device.
 
 use super::{BLOBS_PER_REQUEST, LocalRecords, StoreAnswer, StoreExchange, StoreRequest, TASKS_PER_REQUEST, TaskFiles};
-use rc_node_checkpoint::checkpointed_task;
+use rc_node_checkpoint::SnapshotOwner;
 use rc_node_model::api::{HoldingView, StoreView};
 use rc_node_model::removal::removal_fact;
 use rc_node_model::reports::DriverError;
@@ -123,14 +123,18 @@ impl StoreExchange {
             by_task.extend(self.files(tasks).await.into_iter().flatten().map(|files| (files.task, files)));
         }
         let view = |holding: &BlobHolding| {
-            let saved = holding.tasks.first().copied().and_then(checkpointed_task);
-            let task = saved.as_ref().or(holding.tasks.first());
+            let saved = holding.tasks.first().copied().and_then(SnapshotOwner::of);
+            let task = match &saved {
+                Some(SnapshotOwner::Task(task)) => Some(task),
+                Some(_) => None,
+                None => holding.tasks.first(),
+            };
             let files = task.and_then(|task| by_task.get(task));
             HoldingView {
                 blob: holding.blob.hash.to_string(),
                 bytes: holding.total_bytes,
-                reason: saved.map_or(holding.used_as.word(), |_| "checkpoint").to_owned(),
-                reason_text: saved.map_or(holding.used_as.words(), |_| "checkpoint").to_owned(),
+                reason: saved.map_or(holding.used_as.word(), SnapshotOwner::word).to_owned(),
+                reason_text: saved.map_or(holding.used_as.words(), SnapshotOwner::word).to_owned(),
                 tasks: holding.task_count,
                 task_id: task.map(ToString::to_string),
                 batch_id: files.and_then(|files| files.batch).map(|batch| batch.to_string()),

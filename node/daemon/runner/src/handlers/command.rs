@@ -29,6 +29,7 @@ mod environment;
 mod files;
 mod hardware;
 mod home;
+mod launch;
 mod launch_error;
 mod memory;
 mod missing;
@@ -46,6 +47,9 @@ mod system;
 #[cfg(unix)]
 mod terminal;
 mod trees;
+mod unsaved;
+#[cfg(unix)]
+mod volume;
 #[cfg(unix)]
 mod warm;
 mod watch;
@@ -56,7 +60,6 @@ mod workdir;
 mod tests;
 
 use std::ffi::OsString;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -69,7 +72,8 @@ use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
 use home::TaskDirs;
-use launch_error::{group_failed, not_started};
+use launch::{LaunchedCommand, ProgramAccess};
+use launch_error::group_failed;
 use output::StdinFeed;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::conventions::{LOCAL_MAP_VARIABLE, NOTICE_VARIABLE};
@@ -77,10 +81,10 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
+use rc_node_model::task_types::volume::VOLUME_VARIABLE;
 use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
-    AccessPolicy, GroupLimits, LaunchError, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec,
-    Sandbox, SandboxTier, SandboxedProcess, TaskCgroup,
+    AccessPolicy, GroupLimits, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
@@ -89,18 +93,17 @@ pub use software::is_closed;
 use supervise::supervise;
 #[doc(hidden)]
 pub use warm::WarmPool;
-use watch::UsageLimits;
 use workdir::WorkDir;
 pub use workdir::{AGENTS_DIR, sweep_work_root};
 #[cfg(windows)]
-use {absent as caches, absent as checkpoint, absent as terminal, absent as warm};
+use {absent as caches, absent as checkpoint, absent as terminal, absent as volume, absent as warm};
 #[cfg(unix)]
 use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
 /// The variables of an attempt that are for this handler, and not for its program.
-const UNSEEN_VARIABLES: [&str; 3] = [SCOPE_VARIABLE, LOCAL_MAP_VARIABLE, CACHE_SCOPE_VARIABLE];
+const UNSEEN_VARIABLES: [&str; 4] = [SCOPE_VARIABLE, LOCAL_MAP_VARIABLE, CACHE_SCOPE_VARIABLE, VOLUME_VARIABLE];
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -137,22 +140,8 @@ pub struct CommandHandler {
     warm: Option<warm::WarmSettings>,
     #[cfg(unix)]
     checkpoints: checkpoint::CheckpointSlot,
-}
-
-/// The way in which the node reaches a program.
-#[derive(Clone, Copy)]
-enum ProgramAccess<'a> {
-    Pipes,
-    Terminal(&'a TerminalSession),
-    /// Its pipes, and sockets in its own network.
-    Sockets,
-}
-
-/// A command whose process has started.
-struct LaunchedCommand {
-    process: SandboxedProcess,
-    bounds: UsageLimits,
-    group: Option<TaskCgroup>,
+    #[cfg(unix)]
+    volumes: volume::VolumeSlot,
 }
 
 impl CommandHandler {
@@ -181,6 +170,8 @@ impl CommandHandler {
             replicas: rc_node_serve::ReplicaHub::default(),
             #[cfg(unix)]
             checkpoints: Arc::default(),
+            #[cfg(unix)]
+            volumes: Arc::default(),
             path,
             #[cfg(unix)]
             warm: None,
@@ -369,6 +360,8 @@ impl TaskHandler for CommandHandler {
         let mut inputs =
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
+        let inputs = async { self.add_volume(&ctx, &payload, inputs?).await }.await;
+        let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
@@ -377,6 +370,7 @@ impl TaskHandler for CommandHandler {
             Err(error) => Err(error),
         };
 
+        Box::pin(volume::CommandVolume::give_back(volume)).await;
         caches.keep(&dir.dirs).await;
         borrowed.give_back().await;
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
@@ -386,77 +380,6 @@ impl TaskHandler for CommandHandler {
 }
 
 impl CommandHandler {
-    /// Starts the program in its sandbox. `adjust` has the last word on how.
-    async fn launch(
-        &self,
-        ctx: &TaskContext,
-        payload: &CheckedCommand,
-        inputs: &WorkDirSnapshot,
-        (data, environment): (&TaskData, &EnvironmentGuard),
-        access: ProgramAccess<'_>,
-        adjust: impl FnOnce(&mut ProgramSpec),
-    ) -> Result<LaunchedCommand, TaskError> {
-        let dirs = &inputs.dirs;
-        let seen = self.dirs_seen(dirs);
-        let terminal = if let ProgramAccess::Terminal(it) = access { Some(it) } else { None };
-        let mut hold = self.hold(ctx, dirs)?;
-        hold.read.extend(data.granted().chain(environment.granted()));
-        hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
-        let group = self.group(ctx)?;
-        if let Some(group) = &group {
-            hold.groups = group.procs_fds().map_err(group_failed)?;
-        }
-        let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
-        let mut program = self.program(ctx, payload, &seen, grouped);
-        // Before the payload's variables, which override all others.
-        let at = program.env.len() - payload.env.len();
-        program.env.splice(at..at, environment.variables(&self.path, &seen.home));
-        #[cfg(unix)]
-        if let Some((first, rest)) = environment.launcher(&seen.work).split_first() {
-            let own = std::mem::replace(&mut program.program, first.clone());
-            program.args.splice(..0, rest.iter().cloned().chain([own]));
-        }
-        self.grant_hardware(ctx, &mut hold, &mut program);
-        program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
-        adjust(&mut program);
-        let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
-        let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
-        let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
-        let channels = ProgramChannels {
-            terminal,
-            sockets,
-            is_spared: is_replica,
-            writes_proc,
-            is_nested: dirs.is_nested(),
-            mounts,
-        };
-        let mut process =
-            self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
-        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
-            && let Some(program) = software::through_shell(program)
-        {
-            process = self.shelter.launch_with_channels(program, &hold, inputs.umask, channels).await;
-        }
-        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
-        {
-            ctx.set_device_fault(None);
-        }
-        let process = process.map_err(|error| not_started(error, &payload.software))?;
-        ctx.set_device_fault(None);
-        drop(hold);
-        let bounds = UsageLimits {
-            memory_bytes: ctx.limits().memory_bytes_max,
-            disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
-            files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,
-            sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
-            work: dirs.top.clone(),
-            kept: self.kept.clone(),
-            may_rest: is_replica,
-            memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
-        };
-        Ok(LaunchedCommand { process, bounds, group })
-    }
-
     async fn run(
         &self,
         ctx: &TaskContext,

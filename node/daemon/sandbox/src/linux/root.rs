@@ -155,12 +155,12 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     if launch.writes_proc {
         set_attributes(Path::new("/proc"), 0, ATTR_RDONLY, false)?;
     }
-    mount_in_work(launch)?;
     for path in launch.write.iter().map(path_of).map(mounted_at) {
         if !is_system(&path) {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
+    mount_in_work(launch)?;
     // SAFETY: a text and its length.
     check(unsafe { libc::sethostname(HOST_NAME.as_ptr().cast(), HOST_NAME.len()) })?;
     Ok(())
@@ -206,7 +206,7 @@ pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<
     mount_in_work(launch)
 }
 
-/// Shows granted paths in the work directory, too. The new mounts are read-only like their sources.
+/// Shows granted paths in the work directory, too. The new mounts are writable only if their sources are.
 fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
     for (source, target) in &launch.mounts {
         bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), 0)?;

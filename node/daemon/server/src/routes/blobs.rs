@@ -168,10 +168,11 @@ fn part(text: &str, whole: u64) -> RequestedRange {
 
 /// Adds the reason why each blob is there.
 fn with_reasons(mut list: BlobsView, holdings: &[BlobHolding]) -> BlobsView {
-    let reason = |holding: &BlobHolding| match holding.tasks.first() {
-        Some(task) if rc_node_checkpoint::checkpointed_task(*task).is_some() => ("checkpoint", "checkpoint"),
-        _ => (holding.used_as.word(), holding.used_as.words()),
-    };
+    let reason =
+        |holding: &BlobHolding| match holding.tasks.first().copied().and_then(rc_node_checkpoint::SnapshotOwner::of) {
+            Some(owner) => (owner.word(), owner.word()),
+            None => (holding.used_as.word(), holding.used_as.words()),
+        };
     let uses: HashMap<_, _> = holdings.iter().map(|holding| (holding.blob.hash, reason(holding))).collect();
     for view in &mut list.blobs {
         let used_as = view.blob.parse().ok().and_then(|hash: BlobHash| uses.get(&hash));

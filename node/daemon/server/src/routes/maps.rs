@@ -80,9 +80,10 @@ pub(super) async fn limit_agent<N: NodeApi>(
     };
     for task in tasks {
         let required = capabilities::required(&task.task_type, task.payload.get().as_bytes());
-        let is_personal = [SECRETS_CAPABILITY, CACHE_CAPABILITY, MAP_CAPABILITY].iter().any(|it| required.contains(it));
+        let is_personal = [SECRETS_CAPABILITY, CACHE_CAPABILITY, MAP_CAPABILITY].iter().any(|it| required.contains(it))
+            || !CommandPayload::decode(task.payload.get().as_bytes()).volume.is_unset();
         if task.task_type != CommandPayload::TASK_TYPE || is_personal {
-            let why = "the files of another device can go only to commands without secrets and caches";
+            let why = "the files of another device can go only to commands without secrets, caches and volumes";
             return Err(ApiProblem::new(ErrorCode::InvalidRequest, why));
         }
     }

@@ -1,6 +1,8 @@
 //! Removes the membership of a device that has left its cluster, with everything that it stored there.
 
-use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR};
+use super::{
+    BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR, VOLUMES_DIR,
+};
 use rc_node_store::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
 use std::io;
@@ -50,6 +52,9 @@ fn remove_files(data_dir: &Path) -> Result<(), IdentityError> {
     for file in [CLUSTER_FILE, IDENTITY_FILE, NOTIFICATIONS_FILE] {
         remove(data_dir.join(file), |path| fs::remove_file(path))?;
     }
+    // The files of a volume that no other device has taken stay.
+    let volumes = fs::read_dir(data_dir.join(VOLUMES_DIR)).into_iter().flatten().flatten().map(|entry| entry.path());
+    volumes.filter(|path| path.is_file()).try_for_each(|state| remove(state, |path| fs::remove_file(path)))?;
     [SECRETS_DIR, BLOBS_DIR].iter().try_for_each(|dir| remove(data_dir.join(dir), |path| fs::remove_dir_all(path)))
 }
 

@@ -26,6 +26,7 @@ pub enum TroubleSeverity {
 pub enum TroubleTopic {
     Schedules,
     Services,
+    Volumes,
     Tasks,
     Stores,
     Notifications,
@@ -35,8 +36,15 @@ pub enum TroubleTopic {
 
 impl TroubleTopic {
     /// All topics, in the order in which troubles of one severity are listed.
-    pub const ALL: &[Self] =
-        &[Self::Schedules, Self::Services, Self::Tasks, Self::Stores, Self::Notifications, Self::Devices];
+    pub const ALL: &[Self] = &[
+        Self::Schedules,
+        Self::Services,
+        Self::Volumes,
+        Self::Tasks,
+        Self::Stores,
+        Self::Notifications,
+        Self::Devices,
+    ];
 
     /// The word in queries and answers.
     #[must_use]
@@ -44,6 +52,7 @@ impl TroubleTopic {
         match self {
             Self::Schedules => "schedules",
             Self::Services => "services",
+            Self::Volumes => "volumes",
             Self::Tasks => "tasks",
             Self::Stores => "stores",
             Self::Notifications => "notifications",
@@ -66,6 +75,11 @@ pub enum TroubleKind {
     ServiceWaiting,
     ServiceStarting,
     UpdateWithdrawn,
+    FilesWithoutVolume,
+    VolumeUnavailable,
+    VolumeUncopied,
+    VolumeSetAside,
+    VolumeCannotFailOver,
     TaskFailed,
     TaskStuck,
     CheckpointFailed,
@@ -93,7 +107,7 @@ pub struct TroubleView {
     pub topic: TroubleTopic,
     /// How much it matters.
     pub severity: TroubleSeverity,
-    /// The name of the schedule, service, job, target or device.
+    /// The name of the schedule, service, volume, job, target or device.
     pub name: String,
     /// The trouble in plain words.
     pub title: String,
@@ -104,7 +118,7 @@ pub struct TroubleView {
     /// For a trouble that somebody may put up with: stays the same until it begins anew.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The number of tasks that it is about, or of the replicas that are ready.
+    /// The number of tasks that it is about, of the replicas that are ready, or of a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<usize>,
     /// The number of all tasks of the batch, or of the replicas that should run.

@@ -88,6 +88,9 @@ pub struct ServiceView {
     /// Why the last update was withdrawn, if this device has seen that since it started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn: Option<String>,
+    /// A file that its program has written outside of a volume, and that goes with the replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsaved_file: Option<String>,
     /// The number of replicas that should run.
     pub replicas: u32,
     /// The number of replicas that take connections, of any revision.

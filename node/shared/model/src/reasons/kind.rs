@@ -98,6 +98,8 @@ reasons! {
         format!("needs a newer rc-node for {}", list(features, escaped)),
     LacksSecrets "lacks_secrets" { secrets: Vec<String> } =>
         format!("does not have the secret{} {}", plural(secrets.len()), list(secrets, escaped)),
+    LacksVolume "lacks_volume" { volume: String } => format!("does not have the volume {}", escaped(volume)),
+    VolumeInUse "volume_in_use" { user: String } => format!("the volume is in use by {}", escaped(user)),
     SoftwareNotInstalled "software_not_installed" => "has not installed the software",
     InstallingSoftware "installing_software" { step: String } => format!("is {step}"),
     LacksSoftware "lacks_software" { message: String } => message,
@@ -131,6 +133,7 @@ reasons! {
     WhenQueueHasRoom "when_queue_has_room" => "when its queue has room",
     WhenSlotIsFree "when_slot_is_free" => "when a task there has ended",
     WhenServiceEnds "when_service_ends" => "when a service there has ended",
+    WhenVolumeIsFree "when_volume_is_free" => "when the volume is free",
     WhenPolicyAllows "when_policy_allows" => "when its owner's policy allows work",
     WhenDiskIsHealthy "when_disk_is_healthy" => "when its disk accepts new records",
     WhenInstalled "when_installed" => "when it has installed the software",

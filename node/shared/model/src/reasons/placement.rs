@@ -5,6 +5,7 @@ use crate::capabilities::{SECRETS_CAPABILITY, is_capability};
 use crate::conventions::granted;
 use crate::secrets::SECRET_PREFIX;
 use crate::software_notes::SoftwareNote;
+use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{
     Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
     WhyNot, nearest_row, shell_word,
@@ -55,6 +56,9 @@ impl CodedReason {
                     let is_old = unmet.needs_newer_version() || !capabilities(missing).is_empty();
                     others.extend(is_old.then_some(ReasonKind::OnceUpgraded));
                     let share = |name| format!("rc-node secret share {name} --for {}", shell_word(&row.name));
+                    let bring = |name| format!("rc-node volume move {name} {}", shell_word(&row.name));
+                    let volumes = missing.iter().filter_map(|name| name.strip_prefix(VOLUME_PREFIX));
+                    others.extend(volumes.map(|name| ReasonKind::AfterCommand { command: bring(name) }));
                     others
                         .extend(secrets(missing).iter().map(|name| ReasonKind::AfterCommand { command: share(name) }));
                 }
@@ -90,6 +94,7 @@ fn capabilities(missing: &[String]) -> Vec<String> {
 fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
     match unmet {
         _ if unmet.services_in_the_way().is_some() => ReasonKind::WhenServiceEnds,
+        _ if unmet.volume_user().is_some() => ReasonKind::WhenVolumeIsFree,
         UnmetRequirement::Unreachable => ReasonKind::WhenOnline,
         UnmetRequirement::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
         UnmetRequirement::Blocked { by: Blocked::Draining, .. } => ReasonKind::WhenRestarted,
@@ -127,6 +132,11 @@ fn by_field(unmet: &UnmetRequirement) -> ReasonKind {
 
 impl From<&UnmetRequirement> for CodedReason {
     fn from(unmet: &UnmetRequirement) -> Self {
+        if let Some(user) = unmet.volume_user() {
+            return ReasonKind::VolumeInUse { user: user.to_owned() }.into();
+        } else if let Some(volume) = unmet.missing_volume() {
+            return ReasonKind::LacksVolume { volume: volume.to_owned() }.into();
+        }
         Self::from(match unmet.clone() {
             UnmetRequirement::Unreachable => ReasonKind::Offline,
             UnmetRequirement::Refused => ReasonKind::GaveTaskBack,
@@ -152,7 +162,10 @@ impl From<&UnmetRequirement> for CodedReason {
             UnmetRequirement::Permissions { .. } if unmet.awaited_software().is_some() => {
                 SoftwareNote::reason(SoftwareNote::of(unmet))
             }
-            UnmetRequirement::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
+            UnmetRequirement::Permissions { mut missing } => {
+                missing.retain(|name| !name.starts_with(VOLUME_PREFIX));
+                ReasonKind::LacksPermissions { permissions: missing }
+            }
             UnmetRequirement::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
             UnmetRequirement::ExcludeDevices => ReasonKind::Excluded,
             UnmetRequirement::OnlyDevices => ReasonKind::NotIncluded,

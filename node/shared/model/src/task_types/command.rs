@@ -16,6 +16,7 @@ use super::cache::{CacheUse, caches_of};
 use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
 use super::secrets::secrets_of;
+use super::volume::{VolumeUse, volume_of};
 use crate::inline_files::decoded;
 use crate::map_job::AgentRequest;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
@@ -25,7 +26,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-const FIELDS: [&str; 21] = [
+const FIELDS: [&str; 24] = [
     "command",
     "shell",
     "argv",
@@ -46,6 +47,9 @@ const FIELDS: [&str; 21] = [
     "checkpoint",
     "checkpoint_every",
     "cache",
+    "volume",
+    "failover",
+    "portable",
     "map",
 ];
 
@@ -111,6 +115,8 @@ pub struct CheckedCommand {
     pub checkpoint: Option<CheckpointOptions>,
     /// The directories that the device keeps for later commands.
     pub caches: Vec<CacheUse>,
+    /// The directory that lasts from one command to the next.
+    pub volume: Option<VolumeUse>,
     /// The secrets that it gets.
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
@@ -209,10 +215,11 @@ impl CheckedCommand {
         let stdin = input(&fields, &inline)?;
         let command = Self {
             caches: Vec::new(),
+            volume: None,
             agent: agent(&fields)?,
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, &env, stdin.is_some())?,
-            checkpoint: checkpoint(&fields, &data)?,
+            checkpoint: checkpoint(&fields, &data, payload)?,
             warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
@@ -232,7 +239,8 @@ impl CheckedCommand {
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         };
-        Ok(Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command })
+        let command = Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command };
+        Ok(Self { volume: volume_of(&fields, &command)?, ..command })
     }
 }
 

@@ -90,13 +90,26 @@ enum BlobOrigin {
 pub struct PinGuard {
     store: Arc<BlobStore>,
     blobs: Vec<BlobHash>,
+    is_use: bool,
+}
+
+impl PinGuard {
+    /// Its end counts as no use of the blobs, which the store would write down.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn without_use(mut self) -> Self {
+        self.is_use = false;
+        self
+    }
 }
 
 impl Drop for PinGuard {
     fn drop(&mut self) {
         let mut index = self.store.index();
         for hash in &self.blobs {
-            index.touch(hash);
+            if self.is_use {
+                index.touch(hash);
+            }
             if let Some(count) = index.pins.remove(hash).filter(|count| *count > 1) {
                 index.pins.insert(*hash, count - 1);
             }
@@ -202,7 +215,7 @@ impl BlobStore {
         let mut index = self.index();
         blobs.iter().for_each(|hash| *index.pins.entry(*hash).or_default() += 1);
         drop(index);
-        PinGuard { store: Arc::clone(self), blobs }
+        PinGuard { store: Arc::clone(self), blobs, is_use: true }
     }
 
     /// The file of a blob on this disk.

@@ -324,6 +324,10 @@ impl FileCommand {
             let what = "--data cannot have the current directory, to which the command writes";
             return Err(CliError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
+        if files.volume.is_some() {
+            let hint = "one command at a time has a volume; use `rc-node exec --volume`";
+            return Err(CliError::usage("--volume does not go with `map` and `watch`", hint));
+        }
         let caches = files.caches.iter().filter_map(|entry| Some(here.join(CacheUse::parse(entry).ok()?.dir)));
         let left_out: Vec<_> = file_flags.common_data.iter().map(|data| data.place.clone()).chain(caches).collect();
         for tree in &mut file_flags.common_trees {

@@ -218,7 +218,7 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
         stdin: args.stdin.clone().map(StdinSpec::Text),
         env: args.env.clone(),
         secrets: args.secrets.clone(),
-        checkpoint: args.checkpoint.clone().map(|dir| (dir, None)),
+        checkpoint: args.checkpoint.clone(),
         with: crate::software::with_files(&args.with, Some(&cluster.place), |file| cluster.folders.software_in(file))?,
         cwd: args.cwd.clone(),
         ..CommandSpec::default()

@@ -103,6 +103,8 @@ impl DetailCard for ServiceView {
             ("revision", StyledCell::new(rfc3339(self.revision))),
         ];
         lines.extend(self.withdrawn.iter().map(|why| ("note", StyledCell::new(why))));
+        let unsaved = rc_node_model::health::of_service_files(self);
+        lines.extend(unsaved.map(|it| ("note", StyledCell::new(format!("{}; {}", it.cause, it.advice)))));
         lines.extend(self.tasks.iter().map(|ReplicaView { task_id, revision, state, device, detail, .. }| {
             let device = device.as_ref().map(|device| format!(" on {device}")).unwrap_or_default();
             let earlier = if *revision == self.revision { "" } else { " (earlier revision)" };

@@ -170,6 +170,10 @@ fn data_is_away(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Option<St
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
 pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
     let word = |other| if status == Status::Retrying { status } else { other };
+    if let Some(cause) = volume_wait(rows) {
+        return StatusNow::waits(word(Status::Queued), Reason::Resources, cause);
+    }
+
     let fit = rows.iter().filter(|row| may_wait_there(row)).count();
     if fit > 0 {
         // A device with a free slot may not have been asked yet, may be emptying itself for an exclusive task, or may
@@ -193,6 +197,22 @@ pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
         }
         None => StatusNow::plain(status),
     }
+}
+
+/// The cause if a task waits for its volume: another command has it, it moves, or its device is away.
+fn volume_wait(rows: &[ExplanationRow]) -> Option<ReasonKind> {
+    if let Some(home) = rows.iter().find(|row| may_wait_there(row)) {
+        let user = home.unmet.iter().find_map(UnmetRequirement::volume_user)?;
+        return Some(ReasonKind::VolumeInUse { user: user.to_owned() });
+    }
+
+    let fits_otherwise =
+        |row: &&ExplanationRow| row.unmet.iter().all(|it| is_busy(it) || it.missing_volume().is_some());
+    let name =
+        rows.iter().filter(fits_otherwise).flat_map(|row| &row.unmet).find_map(UnmetRequirement::missing_volume)?;
+    Some(ReasonKind::WaitsForData {
+        message: format!("waits for the volume {name}; `rc-node volume ls` shows where it is"),
+    })
 }
 
 /// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
@@ -219,7 +239,11 @@ fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
 
 /// Whether the only obstacle on this device is its current load, which will end.
 fn may_wait_there(row: &ExplanationRow) -> bool {
-    row.unmet.iter().all(|unmet| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }))
+    row.unmet.iter().all(is_busy)
+}
+
+const fn is_busy(unmet: &UnmetRequirement) -> bool {
+    matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. })
 }
 
 /// Returns whether no attempt follows the failed one. The task counts as failed only once that has been recorded.

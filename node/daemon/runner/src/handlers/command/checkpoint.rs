@@ -60,7 +60,8 @@ impl CommandHandler {
         let Some((service, task)) = self.checkpoints.get().zip(ctx.task().parse().ok()) else {
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, "this task runs without checkpoints"));
         };
-        let dir = StateDirectory::new(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
+        let place = if options.is_file { StateDirectory::of_file } else { StateDirectory::new };
+        let dir = place(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
         let mut attempt = service.begin(task, ctx.epoch(), dir, options.every);
         if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.repository())) {
             // The copy fails if that was not enough.

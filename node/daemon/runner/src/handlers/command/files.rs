@@ -80,6 +80,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) secret_files: BTreeSet<PathBuf>,
     /// The caches, whose files are outputs only for a pattern that begins with their path.
     pub(super) cache_dirs: Vec<PathBuf>,
+    /// Its path is among the `data_paths`.
+    pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
@@ -233,6 +235,7 @@ impl WorkDirSnapshot {
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
             cache_dirs: Vec::new(),
+            volume: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),
             bytes: 0,

@@ -2,6 +2,7 @@
 //! happens too often. `rc_node_serve` watches the program's port.
 
 use std::ffi::OsString;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_base::units::show_duration;
@@ -38,7 +39,7 @@ pub(super) fn key_of(ctx: &TaskContext) -> Option<&str> {
 struct ReplicaRun<'a> {
     ctx: &'a TaskContext,
     payload: CheckedCommand,
-    inputs: WorkDirSnapshot,
+    inputs: Arc<WorkDirSnapshot>,
     given: (&'a TaskData, &'a EnvironmentGuard),
     replica: LocalReplica,
     port: Option<u16>,
@@ -64,10 +65,18 @@ impl CommandHandler {
         let options = payload.env.extract_if(.., |(name, _)| name == OPTIONS_VARIABLE).last();
         let options: ServeOptions = options.and_then(|(_, json)| serde_json::from_str(&json).ok()).unwrap_or_default();
         let (port, replica) = (options.port, self.replicas.register(key, ctx.task(), options));
-        let (run, mut ends) = (ReplicaRun { ctx, payload, inputs, given, replica, port }, 0);
+        let run = ReplicaRun { ctx, payload, inputs: Arc::new(inputs), given, replica, port };
+        tokio::select! {
+            ended = self.keep_running(&run) => ended,
+            never = super::unsaved::watch(ctx, &run.inputs, &run.replica) => never,
+        }
+    }
+
+    async fn keep_running(&self, run: &ReplicaRun<'_>) -> Result<Value, TaskError> {
+        let (ctx, mut ends) = (run.ctx, 0);
         while !ctx.is_cancelled() {
             let begun = Instant::now();
-            let (end, stop) = self.run_once(&run).await?;
+            let (end, stop) = self.run_once(run).await?;
             let failed = |why| {
                 let result = CommandResult::new(end.exit.code(), String::new(), String::new());
                 Err(TaskError::task(why).with_result(result.to_value()))

@@ -48,6 +48,8 @@ pub(super) async fn supervise(
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
 
     let is_replica = bounds.may_rest;
+    let volume = bounds.volume.clone();
+    volume.iter().for_each(|volume| volume.resume_snapshots(&processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
     let output = match &checkpoints {
         _ if is_replica => OutputSpill::unstored(),
@@ -77,6 +79,9 @@ pub(super) async fn supervise(
         () = suspensions => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
+    if let Some(volume) = &volume {
+        volume.pause_snapshots().await;
+    }
     let why = match why {
         Ok(why) => why,
         Err(error) => {
@@ -116,6 +121,9 @@ pub(super) async fn supervise(
     };
 
     let exit = process.wait().await.map_err(wait_failed)?;
+    if let Some(volume) = &volume {
+        volume.processes_ended().await?;
+    }
     // The kernel reports the largest single process, sampling the largest total of all processes.
     let most = |exact: Option<u64>, seen: u64| Some(exact.unwrap_or(0).max(seen)).filter(|most| *most > 0);
     ctx.add_usage(ResourceUsage {

@@ -35,6 +35,7 @@ pub(super) struct UsageLimits {
     /// The measured processes that are not the program's.
     pub(super) sandbox_processes: u32,
     pub(super) work: PathBuf,
+    pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,
     /// The program is that of a service, which mostly waits.

@@ -55,6 +55,7 @@ fn both_forms_are_read() {
         software: SoftwareRequest::default(),
         warm: None,
         caches: Vec::new(),
+        volume: None,
         secrets: Vec::new(),
         terminal: None,
         checkpoint: None,

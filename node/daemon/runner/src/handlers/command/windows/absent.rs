@@ -30,8 +30,12 @@ pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCom
     let payload = CheckedCommand::read(json)?;
     let why = if is_shell_or_script(&payload.argv[0]) {
         "the device runs Windows, and has no POSIX shell; start the program itself, or use `cmd /c` or `powershell`"
-    } else if payload.checkpoint.is_some() || payload.terminal.is_some() || !payload.software.is_empty() {
-        "the device runs Windows, where commands have neither checkpoints nor terminals nor --with"
+    } else if payload.checkpoint.is_some()
+        || payload.volume.is_some()
+        || payload.terminal.is_some()
+        || !payload.software.is_empty()
+    {
+        "the device runs Windows, where commands have neither checkpoints, volumes, terminals nor --with"
     } else {
         ctx.set_device_fault(None);
         return Ok(payload);
@@ -57,6 +61,26 @@ impl CommandCaches {
     }
 
     pub(super) async fn keep(self, _: &super::TaskDirs) {}
+}
+
+/// Never exists.
+#[derive(Debug)]
+pub(super) enum CommandVolume {}
+
+impl CommandVolume {
+    pub(super) fn granted(&self) -> PathBuf {
+        match *self {}
+    }
+
+    pub(super) async fn pause_snapshots(&self) {}
+
+    pub(super) const fn resume_snapshots(&self, _: &TaskProcesses) {}
+
+    pub(super) async fn processes_ended(&self) -> Result<(), TaskError> {
+        Ok(())
+    }
+
+    pub(super) async fn give_back(_: Option<Arc<Self>>) {}
 }
 
 /// The pool that stays empty.
@@ -93,6 +117,10 @@ impl CommandHandler {
 
     pub(super) async fn blame_environment<T>(&self, _: &TaskContext, _: &EnvironmentGuard, done: T) -> T {
         done
+    }
+
+    pub(super) async fn add_volume<T>(&self, _: &TaskContext, _: &CheckedCommand, inputs: T) -> Result<T, TaskError> {
+        Ok(inputs)
     }
 
     pub(super) async fn accept_terminal(

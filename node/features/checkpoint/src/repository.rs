@@ -1,13 +1,13 @@
 //! Keeps the checkpoints of this device and of others, answers questions about them, and removes those of tasks that
 //! will not run again.
 
-use crate::locked;
 use crate::notes::TaskNotes;
 use crate::resume::ResumePoint;
 use crate::shelf::NoteShelf;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use rc_node_base::boxed;
+use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_node_store::blobs::BlobRepository;
@@ -32,13 +32,15 @@ const SWEEP_PERIOD: Duration = Duration::from_secs(600);
 /// The first search waits for the other devices to connect.
 const SWEEP_FIRST: Duration = Duration::from_secs(20);
 
-/// The service's questions to the rest of the node.
+/// The repository's questions to the rest of the node.
 #[async_trait]
 pub trait ClusterKnowledge: Send + Sync {
     /// Whether a device may store the tasks of others, as guests may not.
     fn is_trusted(&self, device: DeviceId) -> bool;
     /// The other devices that store copies for a task now, the best first; `None` while the node stops.
     async fn keepers(&self, task: TaskId) -> Option<Vec<DeviceId>>;
+    /// Whether all devices that know checkpoints can read files in pieces; `None` while the node stops.
+    async fn all_read_pieces(&self) -> Option<bool>;
     /// Whether a device has had a lease of a task.
     async fn has_run(&self, device: DeviceId, task: TaskId) -> bool;
     /// The time in which the owner lets a command save when it is stopped; `None` while the node stops.
@@ -72,7 +74,7 @@ pub(crate) struct HeldNotes {
     pub(crate) is_saving: bool,
 }
 
-pub(crate) struct ServiceState {
+pub(crate) struct RepositoryState {
     pub(crate) me: DeviceId,
     pub(crate) blobs: BlobRepository,
     pub(crate) network: Arc<dyn PeerNetwork>,
@@ -90,7 +92,7 @@ pub(crate) struct ServiceState {
 
 /// The checkpoints of a node; a cheap clone.
 #[derive(Clone)]
-pub struct CheckpointRepository(pub(crate) Arc<ServiceState>);
+pub struct CheckpointRepository(pub(crate) Arc<RepositoryState>);
 
 impl std::fmt::Debug for CheckpointRepository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -103,7 +105,7 @@ impl CheckpointRepository {
     #[must_use]
     pub fn new(me: DeviceId, shelf: NoteShelf, blobs: BlobRepository, network: Arc<dyn PeerNetwork>) -> Self {
         let (prepared, saving, cluster, listener, grace, is_sweeping) = Default::default();
-        Self(Arc::new(ServiceState {
+        Self(Arc::new(RepositoryState {
             me,
             blobs,
             network,
@@ -117,7 +119,7 @@ impl CheckpointRepository {
         }))
     }
 
-    /// Connects the service to its node, once.
+    /// Connects the repository to its node, once.
     pub fn set_cluster(&self, cluster: Box<dyn ClusterKnowledge>) {
         drop(self.0.cluster.set(cluster));
         self.sweep_later(SWEEP_FIRST);

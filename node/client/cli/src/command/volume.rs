@@ -1,0 +1,248 @@
+//! `volume`: lists, fetches, moves and removes the volumes that commands name with `--volume`.
+
+use super::breakage;
+use crate::args::OutputArgs;
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::fetched;
+use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::progress::ProgressReporter;
+use crate::session::{CommandPermission, NodePaths, NodeSession};
+use crate::stored::fetch_directory;
+use clap::{Args, Subcommand};
+use rc_node_base::suggest::nearest;
+use rc_node_base::units::{show_duration, show_size};
+use rc_node_model::api::{SnapshotView, VolumeMoveRequest, VolumeStatus, VolumeView};
+use rc_node_model::health::of_volume;
+use rc_node_model::routes::{MOVE_VOLUME, REMOVE_VOLUME, SNAPSHOT_VOLUME, VOLUME, VOLUMES, VolumeRemovalQuery};
+use rc_node_model::task_types::volume::VolumeUse;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
+  rc-node volume ls
+  rc-node volume get notes saved/
+A volume is created by the first command that names it. `rc-node help volumes` says more.")]
+pub(crate) struct VolumeArgs {
+    #[command(subcommand)]
+    verb: VolumeVerb,
+}
+
+#[derive(Subcommand, Debug)]
+enum VolumeVerb {
+    /// List the volumes with their devices and copies, or the snapshots of one
+    #[command(visible_alias = "list", after_help = "Examples:\n  rc-node volume ls\n  rc-node volume ls notes")]
+    Ls {
+        /// List the snapshots of this volume
+        volume: Option<String>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Copy the files of a volume into a new directory, also while its command runs
+    #[command(
+        after_help = "Examples:\n  rc-node volume get notes saved/\n  rc-node volume get notes before/ --snapshot 12"
+    )]
+    Get {
+        /// The volume's name
+        volume: String,
+        /// The directory, which must be new or empty
+        dir: PathBuf,
+        /// Fetch this snapshot of `volume ls NAME` [default: the files as they are now]
+        #[arg(long, value_name = "N")]
+        snapshot: Option<u64>,
+    },
+    /// Move a volume and its command to another device, without losing a write
+    #[command(after_help = "Example:\n  rc-node volume move notes nas")]
+    Move {
+        /// The volume's name
+        volume: String,
+        /// The device's name or id
+        device: String,
+        /// If the volume's device is gone, continue from the newest snapshot; later writes are set aside if they turn up
+        #[arg(long)]
+        force: bool,
+    },
+    /// Delete a volume with all its snapshots, or a snapshot that was set aside
+    #[command(after_help = "Examples:\n  rc-node volume rm notes\n  rc-node volume rm notes --snapshot 31")]
+    Rm {
+        /// The volume's name
+        volume: String,
+        /// Delete only this snapshot
+        #[arg(long, value_name = "N")]
+        snapshot: Option<u64>,
+    },
+}
+
+pub(super) async fn volume(paths: &NodePaths, VolumeArgs { verb }: VolumeArgs) -> Result<u8, CliError> {
+    // A device on which `exec` runs without a node has volumes, too.
+    let mut session = NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await?;
+    let done = match verb {
+        VolumeVerb::Ls { volume, output } => list(&mut session, volume, output.output).await,
+        VolumeVerb::Get { volume, dir, snapshot } => get(paths, &mut session, &volume, &dir, snapshot).await,
+        VolumeVerb::Move { volume, device, force } => move_to(&mut session, &volume, device, force).await,
+        VolumeVerb::Rm { volume, snapshot } => remove(&mut session, &volume, snapshot).await,
+    };
+    session.close();
+    done.map(|()| ExitKind::Ok.code())
+}
+
+/// Warns before a command gets a new volume whose name may be mistyped, or before a `service` gives up the volume that it has.
+/// Asks at a terminal; a script goes on.
+pub(super) async fn confirm_choice(
+    session: &mut NodeSession,
+    entry: Option<&str>,
+    service: Option<&str>,
+) -> Result<(), CliError> {
+    let wanted = entry.and_then(|entry| VolumeUse::parse(entry).ok()).map(|volume| volume.name);
+    if wanted.is_none() && service.is_none() {
+        return Ok(());
+    }
+    // A node that cannot tell has no volumes, or refuses the command.
+    let mut others = session.client.call(VOLUMES.call()).await.unwrap_or_default();
+    let is_known = others.extract_if(.., |volume| Some(&volume.name) == wanted.as_ref()).count() > 0;
+
+    let user = service.map(|name| format!("service {name}"));
+    let warning = if let Some(left) = others.iter().find(|volume| user.is_some() && volume.used_by == user) {
+        format!("the service will no longer get the volume {}, which has its files", left.name)
+    } else if let Some(new) = wanted.filter(|_| !is_known)
+        && let Some(near) = nearest(&new, others.iter().map(|volume| volume.name.as_str()))
+    {
+        format!("the volume {new} is new and empty; there is one named {near}")
+    } else {
+        return Ok(());
+    };
+    notice(&format!("rc-node: {warning}"));
+    breakage::ask()
+}
+
+fn notice(text: &str) {
+    ProgressReporter::stderr().notice(text);
+}
+
+/// The time since a snapshot was made.
+fn age(snapshot: &SnapshotView) -> String {
+    OutputStyle::of_stdout().age(snapshot.made_at.as_ref()).text
+}
+
+async fn list(session: &mut NodeSession, name: Option<String>, format: OutputFormat) -> Result<(), CliError> {
+    let volumes = match &name {
+        Some(name) => vec![session.client.call(VOLUME.of(name)).await?],
+        None => session.client.call(VOLUMES.call()).await?,
+    };
+    match name {
+        Some(_) => FormatPrinter::stdout(format).list(&volumes[0].snapshots)?,
+        None => FormatPrinter::stdout(format).list(&volumes)?,
+    }
+    volumes.iter().flat_map(of_volume).for_each(|trouble| notice(&format!("{}; {}", trouble.text(), trouble.advice)));
+    Ok(())
+}
+
+async fn get(
+    paths: &NodePaths,
+    session: &mut NodeSession,
+    name: &str,
+    dir: &Path,
+    number: Option<u64>,
+) -> Result<(), CliError> {
+    let made = if number.is_none() { session.client.call(SNAPSHOT_VOLUME.of(name)).await.err() } else { None };
+    let view = session.client.call(VOLUME.of(name)).await?;
+    // Without its device, only a snapshot that others have can be fetched.
+    let is_reachable = |it: &SnapshotView| {
+        view.status != VolumeStatus::Offline || it.devices.iter().any(|device| *device != view.device)
+    };
+    let is_meant = |it: &&SnapshotView| number.map_or(!it.set_aside && is_reachable(it), |number| it.number == number);
+    let Some(snapshot) = view.snapshots.iter().find(is_meant) else {
+        let what = format!(
+            "the volume {name} has no {}",
+            number.map_or("snapshot".to_owned(), |number| format!("snapshot {number}"))
+        );
+        let why = made.map(|error| error.to_string()).unwrap_or_default();
+        return Err(CliError::new(ExitKind::NotFound, what, why, format!("`rc-node volume ls {name}` lists them")));
+    };
+
+    fetched(fetch_directory(paths, &snapshot.blob, dir)).await?;
+    if let Some(error) = made {
+        let why = CliError::from(error).why;
+        notice(&format!(
+            "rc-node: these are the files of snapshot {}, made {} ago: {why}",
+            snapshot.number,
+            age(snapshot)
+        ));
+    }
+    Ok(())
+}
+
+async fn move_to(session: &mut NodeSession, name: &str, device: String, force: bool) -> Result<(), CliError> {
+    let before = session.client.call(VOLUME.of(name)).await?;
+    if let Some(task) = before.used_by.as_ref().filter(|user| user.starts_with("task")) {
+        notice(&format!("waiting for {task} to end"));
+    }
+
+    let mut request = VolumeMoveRequest::default();
+    (request.device, request.force) = (device, force);
+    let view = session.client.call(MOVE_VOLUME.of(name).body(serde_json::to_vec(&request).unwrap_or_default())).await?;
+
+    let is_taken_over = matches!(before.status, VolumeStatus::Offline | VolumeStatus::Unavailable) && force;
+    let is_start = |it: &&SnapshotView| !it.set_aside && before.snapshots.iter().any(|known| known.blob == it.blob);
+    let from = view.snapshots.iter().find(is_start).filter(|_| is_taken_over);
+    let from = from.map(|it| format!(", from snapshot {} of {} ago", it.number, age(it))).unwrap_or_default();
+    notice(&format!("{} is on {}{from}", view.name, view.device));
+    Ok(())
+}
+
+async fn remove(session: &mut NodeSession, name: &str, snapshot: Option<u64>) -> Result<(), CliError> {
+    let view = session.client.call(VOLUME.of(name)).await?;
+    if snapshot.is_none() && view.used_by.is_none() && ProgressReporter::stderr().is_terminal() {
+        notice(&format!("this deletes {} with all its snapshots", view.name));
+        breakage::ask()?;
+    }
+    session.client.call(REMOVE_VOLUME.of(name).query(&VolumeRemovalQuery { snapshot })).await?;
+    Ok(())
+}
+
+impl TableRow for VolumeView {
+    const HEAD: (&'static [&'static str], &'static [&'static str]) =
+        (&["VOLUME", "STATUS", "SIZE", "DEVICE", "COPIED", "TO", "USED BY"], &["FAILOVER"]);
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
+        let mut status = StyledCell::new(serde_json::json!(self.status).as_str().unwrap_or_default().replace('_', " "));
+        if matches!(self.status, VolumeStatus::Offline | VolumeStatus::Unavailable) {
+            status.paint = ColourRole::Bad;
+        }
+        let failover = self.failover.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        vec![
+            StyledCell::new(&self.name),
+            status,
+            StyledCell::some(self.bytes.map(show_size)),
+            StyledCell::new(&self.device),
+            StyledCell::some(self.copied_at.as_ref().map(|at| format!("{} ago", style.age(Some(at)).text))),
+            StyledCell::some(Some(self.copies.join(", ")).filter(|names| !names.is_empty())),
+            StyledCell::some(self.used_by.as_ref()),
+            StyledCell::some(failover.map(show_duration)),
+        ]
+    }
+}
+
+impl TableRow for SnapshotView {
+    const HEAD: (&'static [&'static str], &'static [&'static str]) =
+        (&["SNAPSHOT", "AGE", "SIZE", "MADE ON", "DEVICES", "NOTE"], &["BLOB"]);
+    fn id(&self) -> String {
+        self.number.to_string()
+    }
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
+        let note = if self.set_aside { Some("set aside") } else { self.before_update.then_some("before an update") };
+        vec![
+            StyledCell::new(self.id()),
+            style.age(self.made_at.as_ref()),
+            StyledCell::new(show_size(self.bytes)),
+            StyledCell::new(&self.made_on),
+            StyledCell::new(self.devices.join(", ")),
+            StyledCell::some(note),
+            StyledCell::new(&self.blob),
+        ]
+    }
+}

@@ -1,0 +1,108 @@
+//! Starts the program of a command in its sandbox.
+
+use std::io::ErrorKind;
+
+use rc_node_handler::TaskContext;
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_sandbox::{LaunchError, ProgramChannels, ProgramSpec, SandboxTier, SandboxedProcess, TaskCgroup};
+
+use super::data::TaskData;
+use super::files::WorkDirSnapshot;
+use super::launch_error::{group_failed, not_started};
+use super::watch::UsageLimits;
+use super::{AGENTS_DIR, CommandHandler, EnvironmentGuard, TerminalSession, replica, software, system};
+
+/// The way in which the node reaches a program.
+#[derive(Clone, Copy)]
+pub(super) enum ProgramAccess<'a> {
+    Pipes,
+    Terminal(&'a TerminalSession),
+    /// Its pipes, and sockets in its own network.
+    Sockets,
+}
+
+/// A command whose process has started.
+pub(super) struct LaunchedCommand {
+    pub(super) process: SandboxedProcess,
+    pub(super) bounds: UsageLimits,
+    pub(super) group: Option<TaskCgroup>,
+}
+
+impl CommandHandler {
+    /// Starts the program in its sandbox. `adjust` has the last word on how.
+    pub(super) async fn launch(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        inputs: &WorkDirSnapshot,
+        (data, environment): (&TaskData, &EnvironmentGuard),
+        access: ProgramAccess<'_>,
+        adjust: impl FnOnce(&mut ProgramSpec),
+    ) -> Result<LaunchedCommand, TaskError> {
+        let dirs = &inputs.dirs;
+        let seen = self.dirs_seen(dirs);
+        let terminal = if let ProgramAccess::Terminal(it) = access { Some(it) } else { None };
+        let mut hold = self.hold(ctx, dirs)?;
+        hold.read.extend(data.granted().chain(environment.granted()));
+        hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
+        if let Some(volume) = &inputs.volume {
+            hold.write.push(volume.granted());
+            volume.pause_snapshots().await;
+        }
+        let group = self.group(ctx)?;
+        if let Some(group) = &group {
+            hold.groups = group.procs_fds().map_err(group_failed)?;
+        }
+        let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
+        let mut program = self.program(ctx, payload, &seen, grouped);
+        // Before the payload's variables, which override all others.
+        let at = program.env.len() - payload.env.len();
+        program.env.splice(at..at, environment.variables(&self.path, &seen.home));
+        #[cfg(unix)]
+        if let Some((first, rest)) = environment.launcher(&seen.work).split_first() {
+            let own = std::mem::replace(&mut program.program, first.clone());
+            program.args.splice(..0, rest.iter().cloned().chain([own]));
+        }
+        self.grant_hardware(ctx, &mut hold, &mut program);
+        program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
+        adjust(&mut program);
+        let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
+        let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
+        let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
+        let channels = ProgramChannels {
+            terminal,
+            sockets,
+            is_spared: is_replica,
+            writes_proc,
+            is_nested: dirs.is_nested(),
+            mounts,
+        };
+        let mut process =
+            self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
+        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
+            && let Some(program) = software::through_shell(program)
+        {
+            process = self.shelter.launch_with_channels(program, &hold, inputs.umask, channels).await;
+        }
+        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
+        {
+            ctx.set_device_fault(None);
+        }
+        let process = process.map_err(|error| not_started(error, &payload.software))?;
+        ctx.set_device_fault(None);
+        drop(hold);
+        let bounds = UsageLimits {
+            memory_bytes: ctx.limits().memory_bytes_max,
+            disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
+            files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,
+            sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
+            work: dirs.top.clone(),
+            volume: inputs.volume.clone(),
+            kept: self.kept.clone(),
+            may_rest: is_replica,
+            memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
+        };
+        Ok(LaunchedCommand { process, bounds, group })
+    }
+}

@@ -1,0 +1,118 @@
+//! Lends the directory of a volume to one command, and tells the snapshots when its processes may write.
+
+use crate::directory::{give_to, on_disk};
+use crate::registry::VolumeRegistry;
+use crate::snapshot::RunningCommand;
+use crate::steps::until;
+use crate::volume::{ActiveUser, ChangeOrigin, Volume};
+use rc_node_base::locks::locked;
+use rc_node_sandbox::{TaskProcesses, TaskUser};
+use rc_scheduler::service::ReplicaId;
+use rc_scheduler::volume::{DeviceCondition, VolumePlan, VolumeStep, VolumeUser};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
+
+/// The time for which the end of a command waits for its snapshot and a copy of that.
+const COPY_PATIENCE: Duration = Duration::from_secs(45);
+
+/// The directory of a volume, for as long as a command has it.
+#[derive(Debug)]
+pub struct VolumeLease {
+    volume: Arc<Volume>,
+    dir: PathBuf,
+    /// Keeps snapshots away while processes start or end.
+    pause: Mutex<Option<OwnedMutexGuard<()>>>,
+}
+
+impl VolumeRegistry {
+    /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task.
+    ///
+    /// # Errors
+    /// The volume is unknown, or the disk fails.
+    pub async fn lend(&self, name: &str, label: &str, owner: Option<TaskUser>) -> Result<VolumeLease, String> {
+        let volume = self.get(name).ok_or("it was removed")?;
+        let kind = ReplicaId::parse(label).map_or(VolumeUser::Task, |replica| VolumeUser::Replica(replica.revision));
+        // The last command's snapshot comes first: this one may be an update that changes the files for good.
+        let is_free = |plan: &VolumePlan| {
+            plan.may_start && !plan.due.contains(&VolumeStep::Snapshot) && volume.data().user.is_none()
+        };
+        let (_files, id) = loop {
+            until(&volume, is_free).await;
+            let files = volume.files.lock().await;
+            drop(volume.check_directory().await);
+            let current = volume.data().state.current().map(|directory| directory.id);
+            if let Some(id) = current.filter(|_| is_free(&volume.replan())) {
+                break (files, id);
+            }
+        };
+
+        let lease = VolumeLease { dir: volume.path(id).await?, volume: Arc::clone(&volume), pause: Mutex::default() };
+        volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: None });
+        volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
+        volume.node.offer_changed.notify_one();
+        volume.change(ChangeOrigin::Own, move |state, _| state.begin_use(kind)).await?;
+        if volume.data().state.current().is_none() {
+            return Err("another device has it now".to_owned());
+        }
+        let dir = lease.dir.clone();
+        on_disk("give its files to the user of commands", move || give_to(&dir, owner)).await?;
+        volume.replan();
+        Ok(lease)
+    }
+}
+
+impl VolumeLease {
+    /// The directory.
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Waits for a snapshot under way, and lets none begin: processes are about to start, or to be stopped.
+    pub async fn pause_snapshots(&self) {
+        if locked(&self.pause).is_none() {
+            let guard = Arc::clone(&self.volume.files).lock_owned().await;
+            *locked(&self.pause) = Some(guard);
+        }
+    }
+
+    /// Lets snapshots go on. `running` has the processes, if there are any, and the path under which they see the directory.
+    pub fn resume_snapshots(&self, running: Option<(TaskProcesses, PathBuf)>) {
+        if let Some(user) = &mut self.volume.data().user {
+            user.running = running.map(|(processes, seen)| RunningCommand { processes, seen });
+        }
+        *locked(&self.pause) = None;
+    }
+
+    /// Gives the directory back after the last process has ended, and waits until another device has what they wrote.
+    /// A replica that is only replaced does not wait, because its service is down meanwhile.
+    pub async fn give_back(self) {
+        let volume = Arc::clone(&self.volume);
+        let here = volume.situation();
+        drop(self);
+        if here.user != Some(VolumeUser::Task) && here.me.condition != DeviceCondition::Stopping {
+            return;
+        }
+
+        let is_saved = |plan: &VolumePlan| {
+            let has_copy =
+                volume.data().state.ledger.history().next().is_some_and(|newest| newest.holders().count() > 1);
+            let is_needed =
+                |step: &VolumeStep| *step == VolumeStep::Snapshot || !has_copy && matches!(step, VolumeStep::Copy(..));
+            !plan.due.iter().any(is_needed)
+        };
+        drop(tokio::time::timeout(COPY_PATIENCE, until(&volume, is_saved)).await);
+    }
+}
+
+impl Drop for VolumeLease {
+    fn drop(&mut self) {
+        self.volume.data().user = None;
+        self.volume.node.offer_changed.notify_one();
+        self.volume.replan();
+        // The plan may be the same, and the next command waits.
+        self.volume.plan.send_modify(|_| {});
+    }
+}

@@ -1,0 +1,114 @@
+//! Makes a snapshot of a volume's directory: what a power cut would leave of it, if the disk had all that was written.
+
+use crate::directory::on_disk;
+use crate::volume::{ChangeOrigin, Volume};
+use rc_node_checkpoint::{SnapshotError, StateDirectory};
+use rc_node_sandbox::{FreezeGuard, TaskProcesses, WriteAccess};
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The time in which a moment is sought when no file is being saved, and the pause between two looks.
+const QUIET_PATIENCE: Duration = Duration::from_secs(2);
+const LOOK_PAUSE: Duration = Duration::from_millis(20);
+/// Snapshots that hold a command still for longer than this take at most one part in so many of its time.
+const SLOW_PAUSE: Duration = Duration::from_secs(2);
+const FROZEN_SHARE: u32 = 20;
+
+/// A command, and the path under which it sees the directory.
+#[derive(Clone)]
+pub(crate) struct RunningCommand {
+    pub(crate) processes: TaskProcesses,
+    pub(crate) seen: PathBuf,
+}
+
+impl std::fmt::Debug for RunningCommand {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.seen.fmt(f)
+    }
+}
+
+/// A command that stands still.
+struct FrozenCommand {
+    _guard: FreezeGuard,
+    since: Instant,
+    /// The files that it has mapped, whose dates do not follow their changes; `None` if the system does not tell.
+    mapped: Option<BTreeSet<PathBuf>>,
+}
+
+impl RunningCommand {
+    /// Whether it has a file open that it neither appends to nor updates in place. Blocks.
+    fn is_saving(&self) -> bool {
+        self.processes
+            .written_files(&self.seen)
+            .is_some_and(|files| files.iter().any(|it| it.access == WriteAccess::Write))
+    }
+
+    /// Freezes it, if possible while it saves no file. Blocks.
+    fn freeze(&self) -> io::Result<FrozenCommand> {
+        let until = Instant::now() + QUIET_PATIENCE;
+        loop {
+            let is_late = Instant::now() >= until;
+            if is_late || !self.is_saving() {
+                let since = Instant::now();
+                let guard = self.processes.freeze().ok_or_else(|| io::Error::other("a process does not stop"))?;
+                if is_late || !self.is_saving() {
+                    return Ok(FrozenCommand { _guard: guard, since, mapped: self.mapped() });
+                }
+            }
+            std::thread::sleep(LOOK_PAUSE);
+        }
+    }
+
+    fn mapped(&self) -> Option<BTreeSet<PathBuf>> {
+        let files = self.processes.written_files(&self.seen)?.into_iter().filter(|it| it.access == WriteAccess::Mapped);
+        Some(files.filter_map(|file| file.path.strip_prefix(&self.seen).map(Path::to_owned).ok()).collect())
+    }
+}
+
+impl Volume {
+    /// Stores the directory with this id. The caller holds [`Volume::files`]. `mapped` has the files that were mapped at
+    /// the last snapshot; without it, no hash from then counts.
+    pub(crate) async fn snapshot(
+        self: &Arc<Self>,
+        id: u64,
+        mapped: &mut Option<BTreeSet<PathBuf>>,
+    ) -> Result<(), String> {
+        let (dir, hashes) = (StateDirectory::of_volume(&self.path(id).await?), self.hashes_dir());
+        let (is_final, running) = {
+            let user = &self.data().user;
+            (user.is_none(), user.as_ref().and_then(|user| user.running.clone()))
+        };
+        if mapped.is_none() {
+            drop(tokio::fs::remove_dir_all(&hashes).await);
+        }
+
+        let frozen = match running {
+            Some(running) => Some(on_disk("hold the command still", move || running.freeze()).await?),
+            None => None,
+        };
+        let mapped_now = frozen.as_ref().map_or(Some(BTreeSet::new()), |frozen| frozen.mapped.clone());
+        let unsure = mapped.iter().chain(&mapped_now).flatten().cloned().collect();
+        let read = dir.read(&self.node.blobs, self.claims(), &hashes, &unsure).await;
+        if let Some(frozen) = frozen {
+            self.note_pause(frozen.since.elapsed());
+        }
+
+        let failed = |error: SnapshotError| format!("no snapshot is made: {error}");
+        let snapshot = read.map_err(failed)?;
+        *mapped = mapped_now;
+        snapshot.store().await.map_err(failed)?;
+        let content = (snapshot.root, snapshot.bytes);
+        self.change(ChangeOrigin::Own, move |state, here| state.snapshot_made(content, is_final, here)).await
+    }
+
+    fn note_pause(&self, pause: Duration) {
+        let mut data = self.data();
+        let earlier = data.pause_ms.replace(pause.as_millis() as u64).map_or(Duration::ZERO, Duration::from_millis);
+        // One slow snapshot says little: the first one has all files.
+        let usual = pause.min(earlier);
+        data.keeper.every_min_ms = if usual >= SLOW_PAUSE { (usual * FROZEN_SHARE).as_millis() as u64 } else { 0 };
+    }
+}
