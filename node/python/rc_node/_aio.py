@@ -191,6 +191,7 @@ class AsyncClient:
         on_log: Callable[[LogLine], object] | None = None,
         checkpoint: str | None = None,
         checkpoint_every: float | str | None = None,
+        volume: str | None = None,
         **fields: Any,
     ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
@@ -207,12 +208,12 @@ class AsyncClient:
         has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the wait is interrupted
         or cancelled, so is the command.
 
-        ``checkpoint`` names a directory with the command's state, which is there again when it starts anew; it is
-        copied every ``checkpoint_every`` seconds.
+        ``checkpoint`` names a directory or a file with the command's state, which is there again when it starts anew.
+        ``volume`` is ``--volume``: ``"notes:data"``. Either is copied every ``checkpoint_every`` seconds.
         """
         payload = _command.payload(argv, env, cwd, out, software, secrets, cache)
         fields = _command.fields(fields, timeout)
-        payload.update(_command.checkpoint(checkpoint, checkpoint_every))
+        payload.update(given(checkpoint=checkpoint, checkpoint_every=checkpoint_every, volume=volume))
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes), project)
         return await _command.run(self, payload, inputs, Path(out_dir), backup, on_log, fields)
 
@@ -298,14 +299,17 @@ class AsyncClient:
         ready: str | None = None,
         idle: float | str | None = None,
         start_timeout: float | str | None = None,
+        volume: str | None = None,
+        failover: float | str | None = None,
         **fields: Any,
     ) -> Json:
         """Keeps a command running: a line for the shell, a list of words, or the payload of a ``command`` task.
-        Replaces the service of this name, and does not wait for its replicas."""
+        Replaces the service of this name, and does not wait for its replicas. ``volume`` and ``failover`` are
+        ``--volume`` and ``--failover``."""
         if isinstance(command, str):
             command = {"command": command, "shell": True}
         payload = dict(command) if isinstance(command, Mapping) else {"argv": list(command)}
-        task = _calls.task("command", payload, **fields)
+        task = _calls.task("command", {**payload, **given(volume=volume, failover=failover)}, **fields)
         terms = given(port=port, replicas=replicas, ready=ready, idle=idle, start_timeout=start_timeout)
         return await self._post("/v1/services", {"name": name, "task": task, **terms})
 
@@ -324,6 +328,18 @@ class AsyncClient:
     async def remove_service(self, name: str) -> Json:
         """Deletes a service, and stops its replicas."""
         return await self._delete(f"/v1/services/{part(name)}")
+
+    async def volumes(self) -> list[Json]:
+        """The cluster's volumes, with the device, the copies and the snapshots of each."""
+        return list(await self.get("/v1/volumes"))
+
+    async def move_volume(self, name: str, device: str, *, force: bool = False) -> Json:
+        """Moves a volume, and waits until it has arrived. With ``force``, a lost device is not waited for."""
+        return await self._post(f"/v1/volumes/{part(name)}/move", {"device": device, "force": force})
+
+    async def remove_volume(self, name: str, *, snapshot: int | None = None) -> Json:
+        """Deletes a volume, or one of its snapshots that was set aside."""
+        return await self._delete(f"/v1/volumes/{part(name)}{query(snapshot=snapshot)}")
 
     # Large data
 

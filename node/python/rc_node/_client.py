@@ -123,6 +123,9 @@ class Client:
     scale_service = _blocking(AsyncClient.scale_service)
     restart_service = _blocking(AsyncClient.restart_service)
     remove_service = _blocking(AsyncClient.remove_service)
+    volumes = _blocking(AsyncClient.volumes)
+    move_volume = _blocking(AsyncClient.move_volume)
+    remove_volume = _blocking(AsyncClient.remove_volume)
 
     stores = _blocking(AsyncClient.stores)
     prune_stores = _blocking(AsyncClient.prune_stores)

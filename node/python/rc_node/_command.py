@@ -102,7 +102,8 @@ async def _send(
             raise ValueError(f"{source} is a URL; pass it in `data`")
         path = source if isinstance(source, Path) else None
         if path and path.is_dir():
-            others = [*dict(data), *(cache.partition(":")[2] for cache in payload.get("cache", []))]
+            kept = filter(None, [*payload.get("cache", []), payload.get("volume")])
+            others = [*dict(data), *(entry.partition(":")[2] for entry in kept)]
             left_out = tuple(Path(other).relative_to(name) for other in others if Path(other).is_relative_to(name))
             entry, inside = await _inputs.store(api, path, name, replace(options, left_out=left_out))
             directories.append(entry)
@@ -318,11 +319,6 @@ def payload(
     more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, listed(out)))}
     more.update({"with": listed(software), "secrets": listed(secrets), "cache": listed(cache)})
     return {**fields, **{name: value for name, value in more.items() if value}}
-
-
-def checkpoint(directory: str | None, every: float | str | None) -> Json:
-    """The fields of a payload that ask for checkpoints."""
-    return _calls.given(checkpoint=directory, checkpoint_every=every)
 
 
 def fields(given: Mapping[str, Any], timeout: float | None) -> Json:

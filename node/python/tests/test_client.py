@@ -320,6 +320,26 @@ class Services(NodeCase):
 
         asyncio.run(with_client())
 
+    def test_a_volume_passes_from_a_command_to_a_service_and_back(self):
+        self.client.run("echo first > data/log", volume="notes:data")
+        self.client.add_service(
+            "notes", "echo second >> state/log; exec sleep 600", volume="notes:state", failover="5m"
+        )
+        deadline = time.monotonic() + PATIENCE
+        while [row["status"] for row in self.client.services()] != ["ready"]:
+            self.assertLess(time.monotonic(), deadline, self.client.services())
+            time.sleep(0.05)
+        (volume,) = self.client.volumes()
+        self.assertEqual((volume["used_by"], volume["failover"]), ("service notes", 300))
+        self.assertEqual(self.client.move_volume("notes", volume["device"])["device"], volume["device"])
+        with self.assertRaisesRegex(rc_node.Error, "the service notes uses the volume"):
+            self.client.remove_volume("notes")
+
+        self.client.remove_service("notes")
+        self.assertEqual(self.client.run("cat data/log", volume="notes:data").text, "first\nsecond\n")
+        self.client.remove_volume("notes")
+        self.assertEqual(self.client.volumes(), [])
+
 
 class Asyncio(NodeCase):
     def check(self, what):
@@ -371,6 +391,17 @@ class Asyncio(NodeCase):
                 with self.assertRaises(rc_node.RequestRefused) as caught:
                     await stranger.put_blob(bytes(30_000_000))
             self.assertEqual(caught.exception.code, "unauthorized")
+
+        self.check(what)
+
+    def test_an_answer_is_read_after_a_failed_write(self):
+        async def what(_):
+            ours, theirs = socket.socketpair()
+            _, connection = await asyncio.get_running_loop().create_connection(_aio_wire.LoopConnection, sock=ours)
+            with theirs:
+                theirs.send(b"refused")
+            await connection.send(memoryview(b"more"))
+            self.assertEqual(await connection.receive(), b"refused")
 
         self.check(what)
 

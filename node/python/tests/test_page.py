@@ -513,6 +513,18 @@ class OverviewTest(PageCase):
             page.get_by_role("button", name=f"Remove for good: {name}").click()
             expect(page.get_by_role("heading", name=name)).to_have_count(0)
 
+        self.client.run("true", volume="notes:data")
+        self.go(page, "overview")
+        page.reload()
+        page.locator(".trouble").filter(has_text="The volume notes has no recent second copy").get_by_role(
+            "link"
+        ).click()
+        expect(page.get_by_role("row", name="notes")).to_contain_text("no other device that stores volumes is online")
+        self.assertEqual(self.findings(page), [])
+        page.get_by_label("Remove: notes").click()
+        page.get_by_role("button", name="Remove for good: notes").click()
+        expect(page.get_by_role("heading", name="Volumes")).to_be_hidden()
+
         self.go(page, "overview")
         expect(page.locator(".trouble h2")).to_have_text([*titles[2:5], titles[6]])
         for title in (*titles[2:5], titles[6]):

@@ -42,6 +42,26 @@ function words(trouble) {
     service_waiting: [ofService(trouble), t("Switch on a device that can run it and has `--allow serve`.")],
     service_starting: [ofService(trouble), t("It is starting. If that takes long, read its output.")],
     update_withdrawn: [t("The service {0} runs its earlier revision", name), t("Mend the cause, and add it again.")],
+    files_without_volume: [
+      t("The service {0} has files outside of a volume", name),
+      t("To keep its files, add it with `--volume NAME:DIR`."),
+    ],
+    volume_unavailable: [
+      t("The volume {0} is not available", name),
+      t("Bring its device back, or run `rc-node volume move {0} DEVICE --force`.", quoted(name)),
+    ],
+    volume_uncopied: [
+      t("The volume {0} has no recent second copy", name),
+      t("Start another device, or free some space."),
+    ],
+    volume_cannot_fail_over: [
+      t("The volume {0} has no device to fail over to", name),
+      t("Start a device of its architecture that can run its command."),
+    ],
+    volume_set_aside: [
+      t("Writes to the volume {0} were set aside", name),
+      t("`rc-node volume get {0} DIR --snapshot {1}` fetches them.", quoted(name), count),
+    ],
     task_failed: [ofFailed(trouble), t("Read its output, mend the cause, and retry."), retry(trouble)],
     task_stuck: [
       count > 1 ? t("No device can run {0} tasks", count) : t("No device can run {0}", name),
@@ -75,6 +95,7 @@ function words(trouble) {
 }
 
 function destination({ topic, count, task_id: task, batch_id: batch, device_id: device }) {
+  if (topic === "volumes") return [t("Volumes"), { view: "services" }]
   if (batch) return [t("Open the batch"), { view: "batch", id: batch }]
   if (topic === "tasks" && count > 1) return [t("Tasks"), { view: "tasks" }]
   if (task) return [t("Open the task"), { view: "task", id: task }]
@@ -97,7 +118,11 @@ export async function troubles({ pauseMs, isUrgent }, signal) {
       // A check that fails must not pass for "all right".
       return [{ kind: "unchecked", severity: "note", name: topics, cause: error.message }]
     })
-  const asked = [ask("schedules,services,tasks,notifications", isUrgent ? 0 : 12), ask("stores", 30), ask("devices", 0)]
+  const asked = [
+    ask("schedules,services,volumes,tasks,notifications", isUrgent ? 0 : 12),
+    ask("stores", 30),
+    ask("devices", 0),
+  ]
   const rank = ({ severity }) => SEVERITIES.indexOf(severity)
   return (await Promise.all(asked))
     .flat()

@@ -260,6 +260,7 @@ const WORDS = {
   suspect: "not responding",
   dead: "offline",
   timeout: "timed out",
+  in_use: "in use",
 }
 
 // A state with a sign of its own: nobody has to tell colours apart.
@@ -271,6 +272,9 @@ export function state(word, count) {
     cancelled: "⊘",
     running: "▶",
     working: "▶",
+    in_use: "▶",
+    offline: "○",
+    unavailable: "✕",
     idle: "●",
     ready: "●",
     failing: "✕",

@@ -1,4 +1,4 @@
-// The cluster's services, its software, and the names of its secrets.
+// The cluster's services and volumes, its software, and the names of its secrets.
 
 import {
   ago,
@@ -11,6 +11,7 @@ import {
   link,
   order,
   part,
+  prose,
   quoted,
   removal,
   size,
@@ -20,7 +21,17 @@ import {
 } from "./base.js"
 import { t } from "./words.js"
 
-function service({ name, status, command, detail, port, replicas, ready_replicas: ready, tasks }) {
+function service({
+  name,
+  status,
+  command,
+  detail,
+  port,
+  replicas,
+  ready_replicas: ready,
+  tasks,
+  unsaved_file: unsaved,
+}) {
   const path = `/v1/services/${part(name)}`
   const scale = (label, count) => order(label, name, "POST", `${path}/scale`, { replicas: count })
   const replica = (task) =>
@@ -31,6 +42,7 @@ function service({ name, status, command, detail, port, replicas, ready_replicas
     el("h2", {}, name, " ", state(status)),
     el("pre", { tabindex: 0 }, command),
     detail && el("p", { class: status === "failing" ? "alert bad" : "alert" }, detail),
+    unsaved && el("p", { class: "alert" }, prose(t("{0} goes at a restart. `--volume` keeps a directory.", unsaved))),
     facts([
       [t("Ready"), t("{0} of {1}", ready, replicas)],
       [t("Replicas"), tasks.length && el("ul", {}, tasks.map(replica))],
@@ -48,14 +60,48 @@ function service({ name, status, command, detail, port, replicas, ready_replicas
   )
 }
 
+function volumeTable() {
+  const remove = (warning, label, { name }, query = "") =>
+    removal(warning, label, "DELETE", `/v1/volumes/${part(name)}${query}`)
+  const setAside = (volume) =>
+    volume.snapshots
+      .filter((snapshot) => snapshot.set_aside)
+      .map(({ number }) => [
+        el("small", {}, t("Snapshot {0} was set aside", number)),
+        remove(t("The writes that only it has are lost."), `${volume.name} ${number}`, volume, `?snapshot=${number}`),
+      ])
+  return table([
+    [t("Name"), (volume) => volume.name],
+    [t("State"), (volume) => [state(volume.status), volume.problem && el("small", {}, volume.problem)]],
+    [t("Device"), (volume) => volume.device],
+    [t("Size"), (volume) => size(volume.bytes ?? 0)],
+    [t("Copies"), (volume) => (volume.copied_at ? [volume.copies.join(", "), " · ", ago(volume.copied_at)] : "–")],
+    [
+      t("Actions"),
+      (volume) => [
+        !volume.used_by && remove(t("It is deleted with all its snapshots."), volume.name, volume),
+        ...setAside(volume).flat(),
+      ],
+    ],
+  ])
+}
+
 export function services(body, _query, signal) {
-  const [cards, none] = [el("ul", { class: "cards large" }), el("div")]
-  body.append(el("h1", {}, t("Services")), cards, none)
+  const [cards, none, rows] = [el("ul", { class: "cards large" }), el("div"), volumeTable()]
+  const title = el("h2", { hidden: true }, t("Volumes"))
+  body.append(el("h1", {}, t("Services")), cards, none, title, rows)
   let found = []
   const update = async () => {
     found = await get("/v1/services", signal)
     keep(cards, found, service)
     fill(none, !found.length && empty(t("No services yet. `rc-node serve add` keeps a program running.")))
+
+    // A guest is told of no volumes.
+    const volumes = await get("/v1/volumes", signal).catch((error) =>
+      error.status === 409 ? [] : Promise.reject(error),
+    )
+    title.hidden = !volumes.length
+    rows.show(volumes)
   }
   return { title: t("Services"), update, rows: () => 10 * found.length }
 }
