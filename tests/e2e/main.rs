@@ -84,6 +84,7 @@ mod trio;
 mod types;
 mod unchanged_bytes;
 mod urgent;
+mod volumes;
 mod warm;
 mod watch;
 mod with;

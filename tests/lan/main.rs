@@ -39,3 +39,4 @@ mod split;
 mod stolen;
 mod transfer;
 mod user_files;
+mod volumes;

@@ -3,7 +3,7 @@
 
 use super::release;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software};
+use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software, volumes};
 use rc_rig::channel::TestChannel;
 use rc_rig::device::{Device, tested_program};
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on};
@@ -35,6 +35,29 @@ fn upgrade(trio: &mut Trio, names: &[&str]) {
 #[ignore = "needs the program of a release"]
 fn a_copy_that_an_old_device_passes_on_unchecked_has_a_notice() {
     crate::downloads::through_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release"]
+fn old_devices_neither_get_a_volume_nor_run_its_commands() {
+    let mut trio = old_cluster(&SERVING);
+    upgrade(&mut trio, &["barn"]);
+    let [attic, barn] = [&trio.nodes[0], &trio.nodes[1]];
+    volumes::add_notes(barn, "one", &[]);
+    must(attic, &["serve", "restart", "notes"]);
+    volumes::log_is(barn, "", "one end one");
+    assert!(must(barn, &["volume", "ls"]).contains("no recent second copy"));
+    assert!(barn.say(&["volume", "move", "notes", "attic"]).err.contains("older rc-node"));
+
+    // An old device cannot read the task, and leaves its due times to the others.
+    must(barn, &["serve", "rm", "notes"]);
+    must(barn, &["schedule", "add", "s", "every 10s", "--volume", "notes:data", "--", "test", "-s", "data/log"]);
+    until("four runs in a row", PATIENCE, || {
+        let history = barn.json(&["schedule", "history", "s"]);
+        let runs = history.as_array().expect("a list");
+        let is_well = runs.len() > 4 && runs[1..].iter().all(|run| run["status"] == "completed");
+        if is_well { Ok(()) } else { Err(format!("{history:#}")) }
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! as a multiple of its files' size. The tests set limits to these figures, and `rc-bench data` prints them.
 
 use crate::lan::{Lan, PATIENCE};
+use rc_rig::served::OpenForward;
 use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::fs;
@@ -179,4 +180,62 @@ pub fn checkpoint_after_a_change(lan: &Lan, files: usize, file_bytes: u64) -> f6
         has_copies(2);
     };
     growth(lan, file_bytes, sent, change).iter().sum()
+}
+
+/// A service on the first of three hosts, with a SQLite database in the volume `rows`.
+pub struct ServedDatabase<'a> {
+    lan: &'a Lan,
+    forward: OpenForward,
+}
+
+impl<'a> ServedDatabase<'a> {
+    /// Changes the row whose number a client sends.
+    const PROGRAM: &'static str = "import socket, sqlite3, sys
+rows = sqlite3.connect('data/rows.db', isolation_level=None)
+rows.execute('create table rows as with recursive n(i) as (select 1 union all select i + 1 from n where i < ?) '
+             'select randomblob(1000) as value from n', [int(sys.argv[2]) * 1024])
+server = socket.create_server(('127.0.0.1', int(sys.argv[1])))
+while client := server.accept()[0]:
+    if row := client.recv(20):
+        rows.execute('update rows set value = randomblob(1000) where rowid = ?', [int(row)])
+    client.close()";
+
+    /// Waits until all hosts have the database. The interval of its snapshots is a second.
+    pub fn start(lan: &'a Lan, mib: u64) -> Self {
+        lan.hosts[0].write("rows.py", Self::PROGRAM);
+        let network = if lan.devices[0].sandbox_level() == 2 { "" } else { "--allow-network" };
+        lan.hosts[0].run(&format!(
+            "rc-node serve add web {HERE} {network} --port 8000 --volume rows:data --checkpoint-every 1s --in rows.py \
+             -- python3 rows.py '{{port}}' {mib}"
+        ));
+        let served = Self { lan, forward: OpenForward::on(&lan.devices[0]) };
+        served.change_row(1);
+        served
+    }
+
+    /// Returns the bytes that all hosts send until they have the change, and the milliseconds for which its snapshot has
+    /// held the program still.
+    pub fn change_row(&self, row: u64) -> (f64, f64) {
+        let (host, mut pause_ms) = (&self.lan.hosts[0], None);
+        let port = self.forward.address.rsplit(':').next().expect("a port");
+        let client =
+            format!("s = __import__('socket').create_connection(('127.0.0.1', {port})); s.send(b'{row}'); s.recv(1)");
+        let change = || {
+            host.run(&format!("python3 -c \"{client}\""));
+            let made = self.lan.api(0).call("POST", "/v1/volumes/rows/snapshot", "", 5 * PATIENCE).expect("it answers");
+            pause_ms = made.json()["pause_ms"].as_f64();
+            until("three devices have the snapshot", 5 * PATIENCE, || {
+                let view = self.lan.devices[0].get("/v1/volumes/rows")?;
+                let is_copied = view["snapshots"][0]["devices"].as_array().is_some_and(|devices| devices.len() == 3);
+                if is_copied { Ok(()) } else { Err(format!("{view:#}")) }
+            });
+        };
+        let bytes = growth(self.lan, 1, sent, change).iter().sum();
+        (bytes, pause_ms.expect("a pause"))
+    }
+}
+
+/// The bytes that all hosts send, and those that they write, while nothing happens for some seconds.
+pub fn at_rest(lan: &Lan, seconds: u64) -> [f64; 2] {
+    [sent, written].map(|counter| growth(lan, 1, counter, || sleep(Duration::from_secs(seconds))).iter().sum())
 }
