@@ -27,6 +27,7 @@ mod speedup;
 mod state;
 mod swarm;
 mod sweep;
+mod volumes;
 mod watch;
 mod workers;
 
@@ -62,13 +63,14 @@ fn main() -> ExitCode {
         forward::SERVER => forward::serve(),
         "round-trips" => round_trips::run(args),
         "swarm" => swarm::run(args),
+        "volumes" => volumes::run(args),
         "workers" => workers::run(),
         "sandbox" => sandbox::run(args),
         // A node starts its workers and the spawner as `PROGRAM __worker KIND`.
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };

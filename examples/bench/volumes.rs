@@ -1,0 +1,51 @@
+//! Measures what the snapshots of a volume cost, on three hosts. Needs root and rsync.
+//!
+//! `volumes [--quick]`: a service has a SQLite database of 100 MiB, of which five single rows change; rsync then brings one
+//! copy up to date with one such change. With `--quick`: 10 MiB.
+
+use super::lan::Lan;
+use super::rig::movement::{ServedDatabase, at_rest};
+use super::{BenchArgs, BenchResult, figure, ms};
+use rc_rig::served::SERVING;
+use std::time::Instant;
+
+const MIB: f64 = (1 << 20) as f64;
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let (mib, seconds) = match args.next().as_deref() {
+        // Stores write their notes of uses up to a minute late.
+        None => (100, 65),
+        Some("--quick") => (10, 2),
+        Some(other) => return Err(format!("{other}: unknown; --quick").into()),
+    };
+    let lan = Lan::cluster(3, &SERVING).ok_or("this machine cannot make a LAN")?;
+    let rest = |name: &str| {
+        let [sent, written] = at_rest(&lan, seconds);
+        figure(&format!("{name}_sent_kib"), sent / 1024.0);
+        figure(&format!("{name}_written_kib"), written / 1024.0);
+        written
+    };
+    let written_without = rest("without_volume");
+
+    let database = ServedDatabase::start(&lan, mib);
+    let (sent, mut pauses): (Vec<_>, Vec<_>) = (1..=5).map(|part| database.change_row(part * mib * 200)).unzip();
+    pauses.sort_by(f64::total_cmp);
+    figure("volume_mib", mib as f64);
+    figure("row_sent_to_two_devices_mib", sent.into_iter().fold(0.0, f64::max) / MIB);
+    figure("pause_ms", pauses[pauses.len() / 2]);
+    if rest("unchanged") > written_without && seconds > 60 {
+        return Err("an unchanged volume writes to the disk".into());
+    }
+
+    let host = &lan.hosts[0];
+    host.run("rc-node volume get rows before");
+    database.change_row(mib * 500);
+    host.run("rc-node volume get rows after");
+    let began = Instant::now();
+    let told = host.run("rsync -r --no-whole-file --inplace --ignore-times --stats --no-human-readable after/ before/");
+    figure("rsync_ms", ms(began.elapsed()));
+    let bytes =
+        told.lines().filter_map(|line| line.strip_prefix("Total bytes ")?.rsplit(' ').next()?.parse::<f64>().ok());
+    figure("rsync_sent_to_one_device_mib", bytes.sum::<f64>() / MIB);
+    Ok(())
+}
