@@ -140,7 +140,7 @@ impl StoreExchange {
         let answer = |request| async move {
             let mut answer = self.answer(request).await;
             if let (Ok(answer), true) = (&mut answer, is_guest) {
-                // Whoever knows the hash of a volume's snapshot can fetch it.
+                // The hash of a volume's snapshot would let the guest read it.
                 answer.store.blobs.retain(|holding| holding.task_id.is_some());
             }
             Ok(answer)
