@@ -4,7 +4,7 @@ use super::map::remote::RemoteMap;
 use super::map::typed_line;
 use super::{flow, submit, template};
 use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs, TaskFlags};
-use crate::command_files::CommandFiles;
+use crate::command_files::{CommandFiles, warn_ahead};
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
 use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
@@ -20,6 +20,7 @@ use rc_node_base::units::show_duration;
 use rc_node_model::api::{InvalidRequest, NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::reasons::optional_words;
+use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{
     ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, RunScheduleQuery, SCHEDULE,
     SCHEDULE_HISTORY, SCHEDULES,
@@ -193,17 +194,66 @@ async fn work(
         return Ok((Some(request::to_raw(&task.into())), None));
     }
 
-    let (tasks, mut files, _) = listed(place, args).await?;
-    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
-    files.upload(place).await?;
-
-    let Some(mut task) = tasks.with_files(&files)?.single().cloned() else {
-        return Err(CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"));
+    let mut task = if args.argv.is_empty() {
+        written_task(place, session, args).await?
+    } else {
+        let mut files = listed_command(place, args)?;
+        warn_ahead(&files.spec, &files.stager, &command(args, &files));
+        store_files(place, session, &mut files).await?;
+        command_task(args, &files)?.into()
     };
     if args.all {
         task.set("each_device", true);
     }
     Ok((Some(request::to_raw(&task)), None))
+}
+
+async fn store_files(place: &NodePaths, session: &NodeSession, files: &mut CommandFiles) -> Result<(), CliError> {
+    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
+    files.upload(place).await
+}
+
+/// Checks the command after `--`, and lists its files.
+fn listed_command(place: &NodePaths, args: &ScheduleAddArgs) -> Result<CommandFiles, CliError> {
+    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
+    request::check(command_task(args, &files)?)?;
+    files.list(place)?;
+    Ok(files)
+}
+
+fn command(args: &ScheduleAddArgs, files: &CommandFiles) -> CommandPayload<'static> {
+    let mut payload = CommandPayload::of_argv(args.argv.clone());
+    files.fill(&mut payload, false);
+    payload
+}
+
+fn command_task(args: &ScheduleAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliError> {
+    let mut task = TaskRequest::command(&command(args, files));
+    request::apply_flags(&mut task, &args.task)?;
+    Ok(task)
+}
+
+/// The task of `--type` or `--file`, as `submit` would send it.
+async fn written_task(place: &NodePaths, session: &NodeSession, args: &ScheduleAddArgs) -> Result<RawObject, CliError> {
+    let submit = SubmitArgs {
+        task_type: args.task_type.clone(),
+        payload: args.payload.clone(),
+        param: args.param.clone(),
+        file: args.file.clone(),
+        task: args.task.clone(),
+        files: args.files.clone(),
+        ..SubmitArgs::default()
+    };
+    let (tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
+    let draft = tasks.checked_draft(&files)?;
+
+    files.list(place)?;
+    if let Some(payload) = draft.command() {
+        warn_ahead(&files.spec, &files.stager, &payload);
+    }
+    store_files(place, session, &mut files).await?;
+    let task = tasks.with_files(&files)?.single().cloned();
+    task.ok_or_else(|| CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"))
 }
 
 /// The command, if it is `rc-node map`. As an ordinary command it could not reach the node.
@@ -236,17 +286,6 @@ async fn scheduled_map(place: &NodePaths, args: &ScheduleAddArgs) -> Result<Opti
         .ok_or_else(|| CliError::usage("a schedule reaches only files that a device's owner has granted", hint))
 }
 
-/// Checks a task and lists its files. Returns them with the text of `--dry-run`.
-async fn listed(place: &NodePaths, args: &ScheduleAddArgs) -> Result<(SubmitTasks, CommandFiles, String), CliError> {
-    let submit = as_submit(args);
-    let (tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
-    let draft = tasks.checked_draft(&files)?;
-
-    files.list(place)?;
-    let text = draft.preview(&files);
-    Ok((tasks, files, text))
-}
-
 /// The command or the flow with its files, if the schedule has one.
 async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
     if let Some(file) = &args.flow {
@@ -256,27 +295,13 @@ async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, Cl
     if args.argv.is_empty() || scheduled_map(place, args).await?.is_some() {
         return Ok(String::new());
     }
-    listed(place, args).await.map(|(.., text)| text)
+    let files = listed_command(place, args)?;
+    Ok(files.preview(&command(args, &files)))
 }
 
 fn raw(json: Vec<u8>) -> Result<Box<RawValue>, CliError> {
     let text = String::from_utf8(json).map_err(|error| CliError::usage(error.to_string(), ""))?;
     RawValue::from_string(text).map_err(|error| CliError::usage(error.to_string(), ""))
-}
-
-/// The same work for `submit`.
-fn as_submit(args: &ScheduleAddArgs) -> SubmitArgs {
-    let is_command = !args.argv.is_empty();
-    let command = || CommandPayload::of_argv(args.argv.clone()).encode().to_string();
-    SubmitArgs {
-        task_type: if is_command { Some(CommandPayload::TASK_TYPE.to_owned()) } else { args.task_type.clone() },
-        payload: if is_command { Some(command()) } else { args.payload.clone() },
-        param: args.param.clone(),
-        file: args.file.clone(),
-        task: args.task.clone(),
-        files: args.files.clone(),
-        ..SubmitArgs::default()
-    }
 }
 
 /// A due time in the schedule's own time zone.
