@@ -33,13 +33,13 @@ async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &s
     let dir = tempfile::tempdir().expect("a temporary directory");
     let blobs =
         BlobRepository::open(&dir.path().join("blobs"), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
-    let service = CheckpointRepository::new(
+    let repository = CheckpointRepository::new(
         DeviceId::default(),
         NoteShelf::open(&dir.path().join("notes")),
         blobs,
         Arc::new(NoPeers),
     );
-    rig.handler = rig.handler.with_checkpoints(Arc::new(service.clone().into()));
+    rig.handler = rig.handler.with_checkpoints(Arc::new(repository.clone().into()));
     let attempt = |epoch| {
         let env = vec![("RC_TASK_ID".to_owned(), token())];
         let info = TaskInfo { task: TASK.to_string().into(), attempt: 1, epoch, traceparent: None, env };
@@ -51,7 +51,7 @@ async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &s
         eventually("it is time to end it", async || match ending {
             AttemptEnding::StopAfter(text) => printed().contains(text),
             AttemptEnding::CrashAfter(count) => {
-                let (surveys, _) = service.survey(&[TASK], Duration::ZERO).await;
+                let (surveys, _) = repository.survey(&[TASK], Duration::ZERO).await;
                 surveys.get(&TASK).and_then(|it| it.newest()).is_some_and(|note| note.number >= count)
             }
         })
@@ -62,7 +62,7 @@ async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &s
     let payload = json!({ "command": line, "checkpoint": "state", "checkpoint_every": every });
     let (done, ()) = tokio::join!(rig.handler.execute(ctx.clone(), payload), end);
     assert!(done.is_err());
-    service.prepare(TASK, 2, false, &watch::Sender::new(None)).await.map_err(|it| it.error).expect("room");
+    repository.prepare(TASK, 2, false, &watch::Sender::new(None)).await.map_err(|it| it.error).expect("room");
     let checked = rig.handler.execute(attempt(2), json!({ "command": check, "checkpoint": "state" })).await;
     let checked = checked.unwrap_or_else(|error| panic!("{tier:?}: {error} {:?}", error.result));
     Some((printed(), checked["stdout"].as_str().expect("text").to_owned()))

@@ -57,12 +57,12 @@ impl CommandHandler {
         inputs: &WorkDirSnapshot,
     ) -> Result<Option<Box<CommandCheckpoints>>, TaskError> {
         let Some(options) = &payload.checkpoint else { return Ok(None) };
-        let Some((service, task)) = self.checkpoints.get().zip(ctx.task().parse().ok()) else {
+        let Some((repository, task)) = self.checkpoints.get().zip(ctx.task().parse().ok()) else {
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, "this task runs without checkpoints"));
         };
         let place = if options.is_file { StateDirectory::of_file } else { StateDirectory::new };
         let dir = place(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
-        let mut attempt = service.begin(task, ctx.epoch(), dir, options.every);
+        let mut attempt = repository.begin(task, ctx.epoch(), dir, options.every);
         if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.repository())) {
             // The copy fails if that was not enough.
             blobs.make_disk_room(note.bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
