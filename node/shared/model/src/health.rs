@@ -194,7 +194,7 @@ pub fn of_volume(volume: &VolumeView) -> Vec<TroubleView> {
             found.push(away.saying(format!("the volume {name} is not available"), &cause, advice));
         }
         (_, Some(problem)) => {
-            let advice = format!("mend that; until then, its latest writes are only on {device}");
+            let advice = format!("until that is fixed, its latest writes are only on {device}");
             let uncopied = TroubleView {
                 at: volume.copied_at.clone(),
                 ..about(TroubleKind::VolumeUncopied, TroubleSeverity::Warning)
