@@ -78,6 +78,7 @@ fn namespace(net: &Net, host: usize) -> String {
 }
 
 /// Starts all devices by unlocking the file `gate`.
+#[expect(clippy::disallowed_methods, reason = "no phone runs the benchmarks")]
 fn measure(net: &Net, devices: &mut [Device], gate: &Path, name: &str) -> BenchResult<()> {
     let (lock, count) = (File::create(gate)?, devices.len());
     lock.lock()?;

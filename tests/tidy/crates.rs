@@ -25,7 +25,7 @@ const ALLOWED: &str = "
     handler:    base model scheduler store
     manual:
     map:        base model tree
-    mcp:
+    mcp:        base
     model:      axum base p2p scheduler
     notify:     base model scheduler
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal

@@ -5,6 +5,7 @@
 
 use crate::lines::{InputLine, read_line};
 use crate::message::{Incoming, LINE_BYTES_MAX, error_answer, parse_line};
+use rc_node_base::locks::{locked, unpoisoned};
 use rmcp::RoleServer;
 use rmcp::model::{ClientJsonRpcMessage, ErrorData, RequestId, ServerJsonRpcMessage};
 use rmcp::transport::Transport;
@@ -13,7 +14,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::future::ready;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio::time::Instant;
@@ -33,13 +34,13 @@ struct LineReply {
 
 impl LineReply {
     fn add(&self, answer: Value) {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner).push(answer);
+        locked(&self.answers).push(answer);
     }
 }
 
 impl Drop for LineReply {
     fn drop(&mut self) {
-        let mut answers = std::mem::take(self.answers.get_mut().unwrap_or_else(PoisonError::into_inner));
+        let mut answers = std::mem::take(unpoisoned(self.answers.get_mut()));
         let line = if self.is_batch && !answers.is_empty() { Some(answers.into()) } else { answers.pop() };
         if let (Some(line), Some(room)) = (line, self.room.take()) {
             room.send(line);

@@ -11,6 +11,7 @@ pub mod clock;
 pub mod disk_space;
 pub mod durable;
 pub mod file_details;
+pub mod file_lock;
 pub mod file_system;
 pub mod isolation;
 pub mod local;

@@ -24,7 +24,7 @@ fn is_locked(file: &File) -> bool {
 
 #[cfg(windows)]
 fn is_locked(file: &File) -> bool {
-    file.try_lock().is_err()
+    rc_node_base::file_lock::FileLock::try_lock(file).is_err()
 }
 
 /// Whether a result has just what a database and its log have together.

@@ -3,8 +3,8 @@
 use super::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use crate::error::MapError;
 use rc_node_base::durable::{self, PRIVATE, Survives};
+use rc_node_base::file_lock::{FileLock, TryLockError};
 use std::collections::BTreeMap;
-use std::fs::TryLockError;
 use std::path::{Path, PathBuf};
 
 fn is_in_subdirectory(file: &Path) -> bool {
@@ -47,7 +47,7 @@ impl MapJournal {
             // With only some of them, the others would be new.
             durable::replace(&journal.path, &lines, PRIVATE, Survives::PowerCut).map_err(journal.unwritten())?;
         }
-        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
+        if let Err(TryLockError::WouldBlock) = FileLock::try_lock(journal.writer()?) {
             let what = "this command watches this directory already".to_owned();
             return Err(MapError::Usage {
                 what,
@@ -58,10 +58,10 @@ impl MapJournal {
         if !is_first {
             // On Windows, a lock also keeps this process from reading.
             #[cfg(windows)]
-            journal.writer()?.unlock().map_err(journal.unwritten())?;
+            FileLock::unlock(journal.writer()?).map_err(journal.unwritten())?;
             journal.load(false)?;
             #[cfg(windows)]
-            journal.writer()?.lock().map_err(journal.unwritten())?;
+            FileLock::lock(journal.writer()?).map_err(journal.unwritten())?;
         }
         Ok(journal)
     }

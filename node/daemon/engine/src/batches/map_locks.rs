@@ -3,6 +3,7 @@
 use super::state::BatchState;
 use crate::driver::NodeHandle;
 use crate::operations::ClusterOperations;
+use rc_node_base::file_lock::FileLock;
 use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION};
 use rc_scheduler::BatchId;
 use std::fs::{self, File};
@@ -26,7 +27,7 @@ impl ClusterOperations<NodeHandle> {
         let Ok(file) = File::options().write(true).open(&path) else { return };
         let (tell, unlocked) = tokio::sync::oneshot::channel();
         // The runtime would wait for one of its own threads when it stops.
-        let waiting = std::thread::Builder::new().spawn(move || tell.send(file.lock().is_ok()));
+        let waiting = std::thread::Builder::new().spawn(move || tell.send(FileLock::lock(&file).is_ok()));
 
         if waiting.is_ok() && unlocked.await == Ok(true) && path.exists() {
             let head = BatchState::first_task(&self, job).await;

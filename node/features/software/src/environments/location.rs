@@ -1,5 +1,6 @@
 //! Chooses the directory of the environments: in the data directory, unless commands cannot use software there.
 
+use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::{directory_builder, set_mode};
 use std::fs::{self, File};
 use std::io;
@@ -8,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use rc_node_sandbox::removal::remove_path;
 use rc_node_sandbox::{SOFTWARE_DIR, Sandbox, SandboxTier};
-use rustix::fs::FlockOperation;
 
 /// Directories outside the data directory that survive a restart, the best first. Only root can write to the first.
 const SHARED: [&str; 2] = ["/var/cache", "/var/tmp"];
@@ -99,6 +99,6 @@ pub(super) fn make_own(path: &Path, has_other_user: bool) -> io::Result<File> {
     }
     let open = File::open(path)?;
     // Some file systems have no locks.
-    let _ = rustix::fs::flock(&open, FlockOperation::NonBlockingLockShared);
+    let _ = FileLock::try_lock_shared(&open);
     Ok(open)
 }

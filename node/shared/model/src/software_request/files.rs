@@ -3,6 +3,7 @@
 use super::project::{self, ProjectChoice};
 use super::{BYTES_MAX, InvalidSoftware, PIP, PIP_FILES, environment, metadata, requirements};
 use rc_node_base::durable::{self, PRIVATE, Survives};
+use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
@@ -172,7 +173,7 @@ impl ListedSoftware {
         if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == json) {
             // Another command may store the same files at this moment.
             let turn = File::create(dir.join("lock"))?;
-            turn.lock()?;
+            FileLock::lock(&turn)?;
             durable::replace(&dir.join(&hash), &json, PRIVATE, Survives::PowerCut)?;
         }
         self.entries.push([PIP_FILES, &hash].concat());

@@ -1,7 +1,8 @@
 //! Allows one process per data directory, with an advisory lock that the system releases when the process ends.
 
+use rc_node_base::file_lock::{FileLock, TryLockError};
 use std::{
-    fs::{self, File, OpenOptions, TryLockError},
+    fs::{self, File, OpenOptions},
     io::Write,
     path::Path,
 };
@@ -20,7 +21,7 @@ impl DirectoryLock {
         let io = |source| StorageOpenError::Io { what: "lock", path: path.clone(), source };
         let mut file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path).map_err(io)?;
-        match try_lock(&file) {
+        match FileLock::try_lock(&file) {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 // The pid only makes the error message clearer; on some systems a locked file cannot be read.
@@ -43,24 +44,6 @@ impl DirectoryLock {
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Closing the file is not enough: a child between fork and exec shares the descriptor and would keep the lock.
-        #[cfg(unix)]
-        let _ = rustix::fs::flock(&self.file, rustix::fs::FlockOperation::Unlock);
-        #[cfg(not(unix))]
-        let _ = self.file.unlock();
+        let _ = FileLock::unlock(&self.file);
     }
-}
-
-/// Asks the system itself, because the standard library never supports locks on Android before Rust 1.98.
-#[cfg(unix)]
-fn try_lock(file: &File) -> Result<(), TryLockError> {
-    use rustix::{fs::FlockOperation, io::Errno};
-    rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive).map_err(|error| match error {
-        Errno::WOULDBLOCK => TryLockError::WouldBlock,
-        error => TryLockError::Error(error.into()),
-    })
-}
-
-#[cfg(not(unix))]
-fn try_lock(file: &File) -> Result<(), TryLockError> {
-    file.try_lock()
 }

@@ -5,6 +5,7 @@ use crate::client::ApiClient;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::watch::end_of;
+use rc_node_base::file_lock::FileLock;
 use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress, REPORTS_MAX};
 use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, REPORT_MAP_JOB};
 use rc_scheduler::{BatchId, shell_word};
@@ -56,7 +57,7 @@ pub(super) fn json(value: &impl serde::Serialize) -> Vec<u8> {
 fn locked_file(place: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
     let path = super::sent::jobs_dir(place)?.join(format!("{job}.{LOCK_EXTENSION}"));
     let file = File::create(&path)?;
-    file.lock().map(|()| (file, path))
+    FileLock::lock(&file).map(|()| (file, path))
 }
 
 /// The state of a job in the cluster.

@@ -13,6 +13,7 @@ use crate::session::NodePaths;
 use crate::system::{create_private, path_bytes};
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
+use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_map::layout::StoredLayout;
 use rc_node_model::map_job::JOBS_DIR;
 use rc_scheduler::BatchId;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -111,7 +112,7 @@ impl JobFile {
                 lines = [super::record::json(&self.header), b"\n".to_vec()].concat();
                 let file = jobs_dir(&self.place).and_then(|_| create_private(&self.path)).map_err(&unwritten)?;
                 // `attach` leaves the job alone while this process has it.
-                drop(file.try_lock());
+                drop(FileLock::try_lock(&file));
                 none.insert(file)
             }
         };
@@ -144,7 +145,7 @@ impl StoredJob {
         };
         let open = || {
             let file = File::open(&path)?;
-            if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+            if matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
                 return Ok(None);
             }
             let (mut lines, mut header) = (BufReader::new(file), Vec::new());
