@@ -261,10 +261,11 @@ impl VolumeKeeper {
             steps.push((VolumeStep::SetAside(newest.number, newest.term), wait_ms));
         }
 
+        let has_grown = |for_ms| here.company(for_ms).len() > note.company.len();
         if let Some(failover_ms) = settings.failover_ms.filter(|_| note.takeovers > 0)
-            && here.company(0) > note.company
+            && has_grown(0)
         {
-            steps.push((VolumeStep::Renew, if here.company(failover_ms) > note.company { 0 } else { failover_ms }));
+            steps.push((VolumeStep::Renew, if has_grown(failover_ms) { 0 } else { failover_ms }));
         }
     }
 

@@ -39,7 +39,7 @@ pub struct HomeNote {
     /// The device that has the directory.
     pub home: DeviceId,
     /// The other devices that the note's author had been hearing for the failover time.
-    pub company: usize,
+    pub company: BTreeSet<DeviceId>,
     /// The architecture for which the files were written.
     pub arch: String,
     /// Earlier terms, the latest first, each with the number of its last snapshot that this one continues.

@@ -3,6 +3,7 @@
 use super::ledger::VolumeSnapshot;
 use crate::id::DeviceId;
 use crate::schedule::SETTLE_MS;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -94,9 +95,9 @@ impl VolumeSituation {
         self.me.online_ms.unwrap_or(0)
     }
 
-    /// The number of other devices that have been online for this long.
-    pub(super) fn company(&self, for_ms: u64) -> usize {
-        self.peers.iter().filter(|peer| peer.online_ms.is_some_and(|online_ms| online_ms >= for_ms)).count()
+    /// The other devices that have been online for this long.
+    pub(super) fn company(&self, for_ms: u64) -> BTreeSet<DeviceId> {
+        self.online().filter(|peer| peer.online_ms >= Some(for_ms)).map(|peer| peer.device).collect()
     }
 
     /// Whether this device has learned what the others did while it was away, as far as it can.

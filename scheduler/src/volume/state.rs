@@ -138,10 +138,15 @@ impl VolumeState {
             return false;
         }
 
-        let company = here.company(failover_ms);
+        // A note that counts this device, whose home has been away from it since, does not know of the split.
+        let with_me = here.company(failover_ms);
+        let is_before_split = rival.company.contains(&here.me.device) && !with_me.contains(&rival.home);
+        let has_left_rival = |device: &DeviceId| *device == here.me.device || with_me.contains(device);
+        let rival_company = rival.company.iter().filter(|device| !(is_before_split && has_left_rival(device))).count();
+
         let has_written = directory.last.as_ref().is_some_and(|last| !rival.continues(last));
         let wins_tie = has_written && own.takeovers < rival.takeovers;
-        let has_stayed = company > rival.company || company == rival.company && wins_tie;
+        let has_stayed = with_me.len() > rival_company || with_me.len() == rival_company && wins_tie;
         self.ledger.revives(rival, own) || here.awake_ms() >= failover_ms && has_stayed
     }
 

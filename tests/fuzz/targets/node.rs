@@ -283,7 +283,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "volume_stream" => || {
             let (device, blob) = (json!(rc_scheduler::DeviceId::default()), "0b".repeat(32));
             let note = json!({"term": 7, "born": 1, "generation": 2, "takeovers": 1, "forced": 0, "home": device,
-                "company": 2, "arch": "x86_64", "ancestors": [[6, 3]], "forgotten": 0});
+                "company": [], "arch": "x86_64", "ancestors": [[6, 3]], "forgotten": 0});
             let snapshot = json!({"number": 3, "term": 6, "born": 1, "by": device, "made_ms": 4, "bytes": 5,
                 "root": {"blob": blob, "bytes": 5}, "holdings": {}, "is_before_update": false, "fate": "usual"});
             let request = json!({"ledgers": {"notes": {"note": note, "snapshots": [snapshot]}}, "wants_all": true});

@@ -15,6 +15,8 @@ use scenes::{VolumeFault, VolumeScript};
 use std::collections::{BTreeMap, BTreeSet};
 
 const TICK_MS: u64 = 500;
+/// The time for which devices that were split take each other for online.
+const NOTICE_MS: u64 = 5_000;
 /// The time after healing in which everything must settle.
 const SETTLE_MS: u64 = 300_000;
 
@@ -131,8 +133,11 @@ impl VolumeWorld {
         let count = self.devices.len();
         for (one, other) in (0..count).flat_map(|one| (0..count).map(move |other| (one, other))) {
             let is_linked = self.are_linked(one, other);
+            let pair = [&self.devices[one], &self.devices[other]];
+            let is_unnoticed = pair.iter().all(|it| it.is_awake()) && pair.iter().any(|it| self.now_ms < it.noticed_ms);
+
             let (now_ms, link) = (self.now_ms, &mut self.devices[one].links[other]);
-            *link = is_linked.then(|| link.unwrap_or((now_ms, false)));
+            *link = if is_linked { link.or(Some((now_ms, false))) } else { link.filter(|_| is_unnoticed) };
             let is_unasked = link.is_some_and(|(_, is_asked)| !is_asked);
             if is_linked && (is_unasked || self.unsent.contains(&(one, other))) && self.rng.chance(600_000) {
                 self.exchange(one, other);
@@ -190,7 +195,7 @@ impl VolumeWorld {
             VolumeFault::Off(_) => device.stop(),
             VolumeFault::Sleep(_) => device.sleep(),
             VolumeFault::On(_) => device.awake_since = device.awake_since.or(Some(now_ms)),
-            VolumeFault::Side(_, side) => device.side = side,
+            VolumeFault::Side(_, side) => (device.side, device.noticed_ms) = (side, now_ms + NOTICE_MS),
             VolumeFault::Becomes(_, condition) => device.condition = condition,
             VolumeFault::FullDisk(_, is_full) => device.is_full = is_full,
             VolumeFault::Force(_) => device.keeper.ask(VolumeWish::TakeOver),

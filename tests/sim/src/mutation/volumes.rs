@@ -47,7 +47,7 @@ mutations! {
     }
 
     "a volume goes to the laptop that was away" breaks "35e" in Volume("volume-commuting-laptop") => {
-        "volume/state.rs": "company > rival.company" => "company > rival.company && !MUTANT";
+        "volume/state.rs": "with_me.len() > rival_company" => "with_me.len() > rival_company && !MUTANT";
         "volume/state.rs": "let wins_tie = has_written" => "let wins_tie = !MUTANT && has_written";
     }
 
@@ -57,6 +57,10 @@ mutations! {
 
     "the note of a volume keeps the company of its takeover" breaks "35e" in Volume("volume-home-goes-away") => {
         "volume/keeper.rs": "note.takeovers > 0" => "note.takeovers > 0 && !MUTANT";
+    }
+
+    "the note of a volume counts the company that its home has lost" breaks "35e" in Volume("volume-cut-off-unawares") => {
+        "volume/state.rs": "let is_before_split = " => "let is_before_split = !MUTANT && ";
     }
 
     "a term of a volume brings back what was set aside" breaks "35e" in Volume("volume-two-takeovers") => {

@@ -25,6 +25,8 @@ pub(crate) struct VolumeDevice {
     pub(super) awake_since: Option<u64>,
     /// Only devices on the same side hear each other.
     pub(super) side: usize,
+    /// Until then, nobody notices that it has changed sides.
+    pub(super) noticed_ms: u64,
     /// It stores no more blobs.
     pub(super) is_full: bool,
     /// Since when each other device is online, and whether it was asked.
@@ -92,7 +94,7 @@ impl VolumeWorld {
         own.state.note_holdings(here.me.device, |root| own.blobs.contains(&root));
         own.blobs.retain(|root| own.state.kept_roots().any(|kept| kept == *root));
         if news(&own.state) != before {
-            let text = own.state.ledger.note.as_ref().map(|it| (it.generation, index_of(it.home), it.company));
+            let text = own.state.ledger.note.as_ref().map(|it| (it.generation, index_of(it.home), it.company.len()));
             let aside = Vec::from_iter(own.state.ledger.set_aside().map(|it| it.number));
             self.note(device, format!("knows (generation, home, company) {text:?}, set aside {aside:?}"));
             self.unsent.extend((0..self.devices.len()).map(|other| (device, other)));

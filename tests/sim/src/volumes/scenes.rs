@@ -45,11 +45,12 @@ pub(crate) struct VolumeScript {
 
 type DrawScene = fn(&mut VolumeScript, &mut SimRng);
 
-const SCENES: [(&str, DrawScene); 10] = [
+const SCENES: [(&str, DrawScene); 11] = [
     ("volume-moves", moves),
     ("volume-failover", failover),
     ("volume-commuting-laptop", commuting_laptop),
     ("volume-home-goes-away", home_goes_away),
+    ("volume-cut-off-unawares", cut_off_unawares),
     ("volume-stale-device-boots-first", stale_device_boots_first),
     ("volume-old-home-boots-first", old_home_boots_first),
     ("volume-two-takeovers", two_takeovers),
@@ -145,6 +146,22 @@ fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
         script.at(390, [On(1)]);
     }
     script.at(400, [Side(0, 0), On(0)]);
+}
+
+/// The laptop comes back after a takeover, and gets the volume. It is cut off just as the others become its company.
+fn cut_off_unawares(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.devices = script.devices.max(3);
+    let laptop = script.devices - 1;
+    (script.has_tasks, script.stayed) = (false, (0..laptop, 0));
+    script.at(20, [MoveTo(laptop)]);
+    script.at(70, [Off(laptop)]);
+    script.at(200, [On(laptop)]);
+    script.at(210, [MoveTo(laptop)]);
+    script.at(200 + FAILOVER / SECOND - rng.between(0, 5), [Side(laptop, 1)]);
+    if rng.chance(500_000) {
+        script.at(rng.between(243, 300), [Sleep(laptop)]);
+    }
+    script.at(400, [Side(laptop, 0), On(laptop)]);
 }
 
 /// A device has been off for long. After a power cut it boots first, and the others before its failover time is over.
