@@ -59,8 +59,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
         drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
     ("database_log", rc_node_client::files::fuzz_database_log),
-    ("requirements_file", rc_node_model::software_request::fuzz_requirements),
-    ("script_header", rc_node_model::software_request::fuzz_script),
+    ("requirements_file", rc_node_client::software_lists::fuzz_requirements),
+    ("script_header", rc_node_client::software_lists::fuzz_script),
 ];
 
 /// Size limit for blobs in this target.

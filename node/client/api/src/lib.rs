@@ -7,6 +7,7 @@ pub mod client;
 mod error;
 pub mod files;
 pub mod notices;
+pub mod software_lists;
 pub mod stored;
 pub mod system;
 

@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
-use std::fs::{File, Metadata};
-use std::io::{self, Read};
 
 /// Most bytes of files in a payload, and in a result. As base64 they leave a third of a fact for everything else.
 pub const INLINE_BYTES_MAX: u64 = 32 * 1024;
@@ -148,7 +146,8 @@ impl InlineInputs {
         self.left = self.left.map(|left| left.saturating_sub(bytes));
     }
 
-    fn fits(&self, bytes: u64) -> bool {
+    /// Whether there is room for content of this length.
+    pub fn fits(&self, bytes: u64) -> bool {
         self.left.is_some_and(|left| bytes <= left)
     }
 
@@ -158,24 +157,6 @@ impl InlineInputs {
             self.reserve(content.len() as u64);
             self.files.add(content).to_string()
         })
-    }
-
-    /// The same for a regular file, which was `about` when it was opened. A file that does not fit is not read. Bytes
-    /// that were appended since the opening are left out.
-    ///
-    /// # Errors
-    /// The file cannot be read, or has changed in another way: the old content would be mixed with the new one.
-    pub fn read(&mut self, file: &File, about: &Metadata) -> io::Result<Option<String>> {
-        if !self.fits(about.len()) {
-            return Ok(None);
-        }
-        let mut content = Vec::with_capacity(usize::try_from(about.len()).unwrap_or(0));
-        let (length, now) = (file.take(about.len()).read_to_end(&mut content)? as u64, file.metadata()?);
-        let is_rewritten = now.len() == about.len() && now.modified().ok() != about.modified().ok();
-        if length.min(now.len()) < about.len() || is_rewritten {
-            return Err(io::Error::other("it was changed while it was read; try again"));
-        }
-        Ok(self.add(&content))
     }
 
     /// Adds the files to a payload that has its `out`. With `results`, small files also come back inside the result:
@@ -195,7 +176,6 @@ impl InlineInputs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Write;
 
     #[test]
     fn files_go_inline_until_the_room_is_used() {
@@ -232,21 +212,5 @@ mod tests {
         let hash = hash_of(b"abc").to_string();
         let table = |base64: &str| InlineFiles([(hash.clone(), base64.to_owned())].into()).get(&hash);
         assert_eq!([table("YWJj"), table("YWJk"), table("!")], [Some(b"abc".to_vec()), None, None]);
-    }
-
-    #[test]
-    fn a_file_may_grow_while_it_is_read_and_change_in_no_other_way() {
-        let path = std::env::temp_dir().join(format!("rc-inline-{}", std::process::id()));
-        let read = |change: fn(&mut File) -> io::Result<()>| {
-            std::fs::write(&path, "abc").unwrap();
-            let file = File::open(&path).unwrap();
-            let about = file.metadata().unwrap();
-            change(&mut File::options().append(true).open(&path).unwrap()).unwrap();
-            InlineInputs::new(InlineRoom::WHOLE).read(&file, &about).ok()
-        };
-        assert_eq!(read(|file| file.write_all(b"d")), Some(Some(hash_of(b"abc").to_string())));
-        assert_eq!(read(|file| file.set_len(2)), None);
-        assert_eq!(read(|file| file.set_modified(std::time::UNIX_EPOCH)), None);
-        std::fs::remove_file(path).unwrap();
     }
 }

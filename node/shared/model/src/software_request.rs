@@ -4,21 +4,12 @@
 //! Entries become arguments of package tools, so none can name a host, a path, another channel or an option.
 
 mod advice;
-mod conda;
-mod environment;
-#[cfg(test)]
-mod file_tests;
-mod files;
-mod metadata;
-mod pip;
-mod project;
-mod requirements;
+pub mod conda;
+pub mod pip;
 #[cfg(test)]
 mod tests;
 
 pub use advice::{MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
-pub use files::{ListedSoftware, fuzz_requirements, fuzz_script};
-pub use project::ProjectChoice;
 
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
@@ -26,9 +17,9 @@ use serde_json::value::RawValue;
 use std::fmt;
 
 /// The start of an entry that names a wheel.
-const PIP: &str = "pip:";
+pub const PIP: &str = "pip:";
 /// The start of an entry that limits the versions of a wheel, in case another one depends on it.
-const CONSTRAINT: &str = "pip-constraint:";
+pub const CONSTRAINT: &str = "pip-constraint:";
 /// The start of an entry with the hash of [`PipFiles`](rc_node_base::pip_files::PipFiles).
 pub const PIP_FILES: &str = "pip-files:";
 /// The entry that asks for builds with CUDA.
@@ -39,7 +30,7 @@ const ENTRIES_MAX: usize = 1000;
 /// Longest entry, in bytes.
 const ENTRY_BYTES_MAX: usize = 1024;
 /// Most bytes of all entries: half of what a payload may have without becoming a blob.
-const BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX / 2;
+pub const BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX / 2;
 
 /// A checked request for software. Order, repetition, spaces and the spelling of names make no difference.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,10 +46,11 @@ pub struct SoftwareRequest {
 /// A request for software that is not valid. The message names the entry or the line, and the cause.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidSoftware(String);
+pub struct InvalidSoftware(pub String);
 
 impl InvalidSoftware {
-    fn of_entry(entry: &str, why: &str) -> Self {
+    /// Names the entry, and the cause.
+    pub fn of_entry(entry: &str, why: &str) -> Self {
         let shown: String = entry.chars().take(80).collect();
         Self(format!("{shown:?}: {why}"))
     }
@@ -202,12 +194,12 @@ impl From<SoftwareRequest> for Vec<String> {
 }
 
 /// Splits a text after the name of a package.
-fn split_name(text: &str) -> (&str, &str) {
+pub fn split_name(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c)).unwrap_or(text.len()))
 }
 
 /// Whether package tools would take a name for that of a file.
-fn is_file_name(name: &str) -> bool {
+pub fn is_file_name(name: &str) -> bool {
     const ENDINGS: [&str; 13] =
         ["bz2", "conda", "gz", "json", "lock", "tar", "tgz", "toml", "txt", "whl", "yaml", "yml", "zip"];
     // These are packages.
@@ -216,5 +208,5 @@ fn is_file_name(name: &str) -> bool {
 }
 
 /// The reason for refusing a URL or a path.
-const NAMES_ONLY: &str =
+pub const NAMES_ONLY: &str =
     "packages are named, not given by URL or path; a mirror is a setting of the device that downloads";

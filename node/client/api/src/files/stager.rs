@@ -129,7 +129,8 @@ impl StagedInput {
             }
             (InputSource::Path(path), TreeSelection::Sources(_)) if self.file.tree_bytes.is_none() => {
                 let LocalSource::File(_, file, metadata) = self.open(path)? else { return Ok(None) };
-                self.inline.read(&file, &metadata).map_err(|error| FilesError::file("read", path.display(), &error))
+                super::read_inline(&mut self.inline, &file, &metadata)
+                    .map_err(|error| FilesError::file("read", path.display(), &error))
             }
             _ => Ok(None),
         }

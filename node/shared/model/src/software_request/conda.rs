@@ -6,7 +6,7 @@ use super::{NAMES_ONLY, is_file_name, split_name};
 const OPERATORS: [char; 5] = ['=', '<', '>', '!', '~'];
 
 /// The entry in lower case and without spaces.
-pub(super) fn normalised(entry: &str) -> Result<String, String> {
+pub fn normalised(entry: &str) -> Result<String, String> {
     let entry = entry.strip_prefix("conda-forge::").unwrap_or(entry);
     let (name, rest) = split_name(entry);
     let rest = rest.trim_start();

@@ -27,7 +27,7 @@ const VARIABLES: [&str; 12] = [
 const DEPTH_MAX: usize = 16;
 
 /// The requirement with the names of PEP 503, sorted extras and versions, and spaces only in its marker.
-pub(super) fn normalised(text: &str) -> Result<String, String> {
+pub fn normalised(text: &str) -> Result<String, String> {
     let (text, marker) = text.split_once(';').map_or((text, None), |(text, marker)| (text, Some(marker)));
     let (name, rest) = split_name(text.trim());
     if text.contains(['/', '\\', '@']) || name.starts_with('.') || is_file_name(name) {
@@ -53,7 +53,7 @@ pub(super) fn normalised(text: &str) -> Result<String, String> {
 }
 
 /// As [`normalised`], for a line of a constraints file.
-pub(super) fn constraint(text: &str) -> Result<String, String> {
+pub fn constraint(text: &str) -> Result<String, String> {
     let written = normalised(text)?;
     if split_name(&written).1.starts_with('[') {
         return Err("a constraint cannot have extras".to_owned());
@@ -61,19 +61,20 @@ pub(super) fn constraint(text: &str) -> Result<String, String> {
     Ok(written)
 }
 
-pub(super) fn canonical(name: &str) -> Option<String> {
+/// The one spelling of a name; `None` if it is not valid.
+pub fn canonical(name: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric();
     (name.starts_with(is_plain) && name.ends_with(is_plain) && split_name(name).1.is_empty())
         .then(|| normalised_name(name))
 }
 
 /// Whether an index is the usual one, for which the owner's mirror stands.
-pub(super) fn is_pypi(url: &str) -> bool {
+pub fn is_pypi(url: &str) -> bool {
     ["https://pypi.org/simple", "https://pypi.python.org/simple"].contains(&url.trim_end_matches('/'))
 }
 
 /// Checks and sorts comparisons such as `>=1.2, <2`.
-pub(super) fn versions(text: &str) -> Result<String, String> {
+pub fn versions(text: &str) -> Result<String, String> {
     let mut comparisons = BTreeSet::new();
     let text = text.trim();
     for part in text.split_terminator(',').map(str::trim) {

@@ -2,7 +2,8 @@
 //! user named, and nowhere without any.
 
 use crate::error::{CliError, ExitKind};
-use rc_node_model::software_request::{InvalidSoftware, ListedSoftware};
+use rc_node_client::software_lists::ListedSoftware;
+use rc_node_model::software_request::InvalidSoftware;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -181,7 +181,7 @@ impl MapJob<'_> {
         let unread =
             |error| Ok(Err(format!("cannot read {}: {}", self.layout.shown(source).display(), reason(&error))));
         if !is_common || about.len() <= COMMON_INLINE_BYTES_MAX {
-            match inline.read(file, about) {
+            match crate::files::read_inline(inline, file, about) {
                 Ok(Some(hash)) => return Ok(Ok(hash)),
                 Ok(None) => {}
                 Err(error) => return unread(error),

@@ -1,7 +1,7 @@
 //! Tests the files that list packages, against pip and the reference implementation of PEP 723.
 
-use super::files::{FileAccess, ListedSoftware};
 use super::metadata;
+use super::{FileAccess, ListedSoftware};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

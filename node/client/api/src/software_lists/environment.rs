@@ -1,8 +1,8 @@
 //! Reads the `environment.yml` of conda.
 
-use super::files::{FileAccess, ListedSoftware};
-use super::{InvalidSoftware, conda, requirements};
-use crate::flow::tree::{DocumentNode, FlowFormat};
+use super::{FileAccess, ListedSoftware, requirements};
+use rc_node_model::flow::tree::{DocumentNode, FlowFormat};
+use rc_node_model::software_request::{InvalidSoftware, conda};
 use serde_json::Value;
 use std::path::Path;
 

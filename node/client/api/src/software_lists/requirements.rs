@@ -1,8 +1,8 @@
 //! Reads a requirements file as pip does (`pip/_internal/req/req_file.py`). Refuses the lines that choose a source of
 //! packages, because the owner of the device that downloads decides that.
 
-use super::files::{FileAccess, ListedSoftware};
-use super::{CONSTRAINT, NAMES_ONLY, PIP, pip, split_name};
+use super::{FileAccess, ListedSoftware};
+use rc_node_model::software_request::{CONSTRAINT, NAMES_ONLY, PIP, is_file_name, pip, split_name};
 use std::path::{Path, PathBuf};
 
 /// Most files that one file may include, directly or not.
@@ -199,7 +199,7 @@ fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
 fn project(word: &str) -> Result<RequirementLine, String> {
     let (path, extras) = word.strip_suffix(']').and_then(|word| word.rsplit_once('[')).unwrap_or((word, ""));
     let path = path.strip_prefix("file:").unwrap_or(path);
-    if path.contains(':') || super::is_file_name(path) {
+    if path.contains(':') || is_file_name(path) {
         return Err(NAMES_ONLY.to_owned());
     }
     let extras = extras.split_terminator(',').map(|extra| extra.trim().to_owned()).collect();

@@ -1,12 +1,20 @@
 //! Reads the packages that a file lists: tells the kinds of files apart, and leaves their bulk for the node.
 
-use super::project::{self, ProjectChoice};
-use super::{BYTES_MAX, InvalidSoftware, PIP, PIP_FILES, environment, metadata, requirements};
+mod environment;
+mod metadata;
+mod project;
+mod requirements;
+#[cfg(test)]
+mod tests;
+
+pub use project::ProjectChoice;
+
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
+use rc_node_model::software_request::{BYTES_MAX, CONSTRAINT, InvalidSoftware, PIP, PIP_FILES, SoftwareRequest};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -24,15 +32,15 @@ pub struct ListedSoftware {
     pub entries: Vec<String>,
     /// Parts of the file that have no effect here, for the user.
     pub notices: Vec<String>,
-    pub(super) files: PipFiles,
+    files: PipFiles,
 }
 
 /// The files and variables of this device.
-pub(super) struct FileAccess<'a> {
-    pub(super) read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
-    pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
+struct FileAccess<'a> {
+    read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
+    variable: &'a dyn Fn(&str) -> Option<String>,
     /// The sorted names in a directory.
-    pub(super) names: &'a dyn Fn(&Path) -> Vec<String>,
+    names: &'a dyn Fn(&Path) -> Vec<String>,
 }
 
 const LOCAL: FileAccess<'static> =
@@ -46,7 +54,7 @@ fn names_in(dir: &Path) -> Vec<String> {
 }
 
 /// Says how to make a requirements file from the file of another tool.
-pub(super) fn export_advice(path: &Path) -> String {
+fn export_advice(path: &Path) -> String {
     let command = match &*path.file_stem().unwrap_or_default().to_string_lossy() {
         "poetry" => "poetry export",
         "Pipfile" => "pipenv requirements --hash",
@@ -66,12 +74,12 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 impl FileAccess<'_> {
-    pub(super) fn has(&self, path: &Path) -> bool {
+    fn has(&self, path: &Path) -> bool {
         (self.names)(path.parent().unwrap_or(path)).iter().any(|name| path.ends_with(name))
     }
 
     /// The text of a file, with `\n` at the ends of its lines.
-    pub(super) fn text(&self, path: &Path) -> Result<String, String> {
+    fn text(&self, path: &Path) -> Result<String, String> {
         let unread = |why: String| format!("cannot read {}: {why}", path.display());
         let bytes = (self.read)(path).map_err(|error| unread(strip_os_error_code(&error).to_lowercase()))?;
         let text = match text::decode(bytes.clone()) {
@@ -180,7 +188,7 @@ impl ListedSoftware {
         Ok(self.entries)
     }
 
-    pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<Self, InvalidSoftware> {
+    fn read(path: &Path, access: &FileAccess<'_>) -> Result<Self, InvalidSoftware> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let refused = |kind: &str, advice: &str| Err(format!("{} is {kind}; {advice}", path.display()));
         Self::checked(match name.rsplit('.').next().unwrap_or_default() {
@@ -199,7 +207,7 @@ impl ListedSoftware {
 
     fn checked(listed: Result<Self, String>) -> Result<Self, InvalidSoftware> {
         let mut listed = listed.map_err(InvalidSoftware)?;
-        if listed.entries.iter().all(|entry| entry.starts_with(super::CONSTRAINT)) {
+        if listed.entries.iter().all(|entry| entry.starts_with(CONSTRAINT)) {
             listed.entries.push("python".to_owned());
         }
         Ok(listed)
@@ -212,12 +220,12 @@ pub fn fuzz_requirements(bytes: &[u8]) {
         FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| Some("1".to_owned()), names: &|_| Vec::new() };
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
-    for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(super::SoftwareRequest::parse) {
+    for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(SoftwareRequest::parse) {
         let entries = request.entries();
         let is_plain =
             |entry: &String| !entry.starts_with('-') && !entry.contains(['\n', '\r', '/', '\\', '#', '@', '$']);
         assert!(entries.iter().all(is_plain), "{entries:?}");
-        assert_eq!(super::SoftwareRequest::parse(entries), Ok(request));
+        assert_eq!(SoftwareRequest::parse(entries), Ok(request));
     }
 }
 

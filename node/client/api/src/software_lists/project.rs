@@ -1,10 +1,10 @@
 //! Reads a Python project as `uv run` does: its extras and dependency groups, the projects beside it that it uses, and its
 //! version of Python. Passes its lock file on unread.
 
-use super::files::{FileAccess, ListedSoftware};
 use super::metadata::{self, find, requirements_at, texts_at};
-use super::{conda, pip, split_name};
+use super::{FileAccess, ListedSoftware};
 use rc_node_base::pip_files::{LocalProject, PipLockFile, ProjectBuild};
+use rc_node_model::software_request::{PIP, conda, pip, split_name};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use toml::{Table, Value};
@@ -338,7 +338,7 @@ pub(super) fn of_project(
         // A workspace without a project of its own stands for all members.
         listed.files.projects.iter_mut().for_each(|member| _ = member.requested.get_or_insert_default());
     }
-    listed.entries.extend(requirements.iter().map(|requirement| [super::PIP, requirement].concat()));
+    listed.entries.extend(requirements.iter().map(|requirement| [PIP, requirement].concat()));
 
     let found = |names: &[&str]| names.iter().map(|name| file.dir.join(name)).find(|path| access.has(path));
     if let Some(path) = found(&["uv.lock", "pylock.toml"]) {
@@ -348,7 +348,7 @@ pub(super) fn of_project(
         listed.notices.push(format!(
             "{} is ignored; for its versions, {}",
             path.display(),
-            super::files::export_advice(&path)
+            super::export_advice(&path)
         ));
     }
     if choice.is_whole && file.get("tool.poetry.group").or(file.get("tool.poetry.dev-dependencies")).is_some() {
