@@ -438,6 +438,7 @@ fn new_device(id: DeviceId, known: &[ClusterMember], clock: DeviceClock, rng: &m
         tick_stamp: 0,
         doom: None,
         unfinished: Vec::new(),
+        stepped_at: 0,
         waking: false,
         effects: 0,
         config: SchedulerConfig::default(),

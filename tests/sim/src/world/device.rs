@@ -49,6 +49,8 @@ pub struct SimDevice {
     pub doom: Option<PlannedFault>,
     /// Effects that it had not yet carried out when it was suspended.
     pub unfinished: Vec<Effect>,
+    /// When its core made the latest effects; a freeze may delay them.
+    pub stepped_at: TrueMicros,
     /// It is carrying out effects decided before it was suspended.
     pub waking: bool,
     /// Number of effects carried out in all incarnations.

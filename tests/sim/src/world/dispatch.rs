@@ -100,6 +100,7 @@ impl SimWorld {
             return;
         }
         let life = self.devices[device].life;
+        self.devices[device].stepped_at = self.now;
         let mut effects = self.in_some_order(effects).into_iter();
         while let Some(effect) = effects.next() {
             if self.is_doomed_now(device) {

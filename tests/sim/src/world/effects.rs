@@ -157,7 +157,7 @@ impl SimWorld {
                 if let LeaseEnd::Finished(outcome) = &f.close {
                     self.oracle.ends.entry(device).or_default().push(self.now);
                     if !outcome.is_ok() {
-                        self.oracle.failed(task, f.epoch, self.now);
+                        self.oracle.failed(task, f.epoch, self.devices[device].stepped_at);
                     }
                 }
             }
