@@ -249,7 +249,10 @@ rule sleeps:
             send(process.pid, signal.SIGINT)
             self.finish(process, 1)
             tasks = [task for task in self.client.tasks(limit=1000) if task.get("name") == "sleeps"]
-            self.assertEqual([task["status"] for task in tasks], ["cancelled"] * count)
+            # A task is `cancelling` until its device has confirmed the stop.
+            self.assertLessEqual({task["status"] for task in tasks}, {"cancelling", "cancelled"})
+            ends = [self.client.wait(task["task_id"], PATIENCE).status for task in tasks]
+            self.assertEqual(ends, ["cancelled"] * count)
 
     def test_resources_become_requirements(self):
         snakefile = """
