@@ -30,6 +30,12 @@ pub fn sync(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Waits until the names in one of the node's own directories are on the disk. Unlike [`sync`], it reports every
+/// error. Only Unix can sync directories.
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+}
+
 /// Syncs files and directories as a group.
 pub fn sync_group(paths: &BTreeSet<PathBuf>) -> io::Result<()> {
     if paths.len() >= MANY_PATHS {

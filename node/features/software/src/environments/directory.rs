@@ -8,6 +8,7 @@
 //!
 //! Everything else is left over from an interrupted installation or removal.
 
+use rc_node_base::durable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -141,7 +142,7 @@ impl StoredEnvironment {
         file.write_all(&serde_json::to_vec(&self.record)?)?;
         file.set_permissions(fs::Permissions::from_mode(0o600))?;
         file.sync_all()?;
-        File::open(self.dir.path().parent().unwrap_or(self.dir.path()))?.sync_all()
+        durable::sync_dir(self.dir.path().parent().unwrap_or(self.dir.path()))
     }
 
     /// Notes that a lock uses this environment. If the note is lost, the lock's next task finds the environment again.

@@ -30,6 +30,7 @@ use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::blobs::BlobError;
 use rc_node_base::disk_space::file_system_space;
+use rc_node_base::durable::sync_dir;
 use rc_node_base::locks::{locked, unpoisoned};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use room::SpaceReservation;
@@ -319,11 +320,6 @@ impl BlobStore {
 /// The members of the list in a file; `None` if it is no list.
 fn read_members(path: &Path) -> io::Result<Option<Vec<BlobRef>>> {
     read_list(&mut io::BufReader::new(File::open(path)?))
-}
-
-/// Makes renames within a directory durable. Only Unix can sync directories.
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
 
 /// Moves a finished file and its list into place: the list first, so that a blob always has one.

@@ -7,6 +7,8 @@
 
 use std::{fs, fs::File};
 
+use rc_node_base::durable;
+
 use super::batch::TaskKey;
 use super::error::CommitError;
 use super::{
@@ -154,7 +156,7 @@ impl LogStore {
             return;
         }
         // If a crash undoes the removal, the segment is removed again later.
-        let _ = segment::sync_dir(&self.dir);
+        let _ = durable::sync_dir(&self.dir);
         self.segments.remove(&number);
     }
 

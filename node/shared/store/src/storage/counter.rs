@@ -9,14 +9,15 @@
 //! ```
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io,
+    fs::{File, OpenOptions},
     path::{Path, PathBuf},
 };
 
+use rc_node_base::durable::{self, Survives};
+
 use super::{
     error::{CommitError, StorageOpenError, is_full},
-    segment::{read_at, sync_dir, write_at},
+    segment::{read_at, write_at},
 };
 
 /// The format version this code writes. Later versions keep the first 32 bytes of a slot, so that this code can name
@@ -63,7 +64,9 @@ impl DurableCounter {
             move |source| StorageOpenError::Io { what, path, source }
         };
         if !path.try_exists().map_err(error("open"))? {
-            create(dir, &path).map_err(error("create"))?;
+            let mut block = [0; BLOCK_LEN];
+            block[..SLOT_LEN].copy_from_slice(&encode(0));
+            durable::replace(&path, &block.repeat(2), durable::PRIVATE, Survives::PowerCut).map_err(error("create"))?;
         }
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(error("open"))?;
         let mut slots = [None; 2];
@@ -110,22 +113,4 @@ impl DurableCounter {
         self.slots[at] = Some(value);
         Ok(())
     }
-}
-
-/// Creates the file under a temporary name and renames it once its content is on disk.
-fn create(dir: &Path, path: &Path) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut bytes = [0; 2 * BLOCK_LEN];
-    for block in bytes.chunks_exact_mut(BLOCK_LEN) {
-        block[..SLOT_LEN].copy_from_slice(&encode(0));
-    }
-    let created = File::create(&temporary)
-        .and_then(|file| write_at(&file, &bytes, 0).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&temporary, path));
-    if created.is_err() {
-        // Fails if the file was never created, which does no harm.
-        let _ = fs::remove_file(&temporary);
-    }
-    created?;
-    sync_dir(dir)
 }

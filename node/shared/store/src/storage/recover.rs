@@ -9,6 +9,8 @@ use std::{
     path::Path,
 };
 
+use rc_node_base::durable;
+
 use super::error::StorageOpenError;
 use super::index::LogIndex;
 use super::{
@@ -65,7 +67,7 @@ pub(super) fn recover(dir: &Path) -> Result<RecoveredLog, StorageOpenError> {
     .map_err(io_error("write to", dir))?;
     // Data that the last process wrote but never synced may have been read from the page cache, so it is synced before
     // it is relied on.
-    segment::sync_dir(dir).map_err(io_error("sync", dir))?;
+    durable::sync_dir(dir).map_err(io_error("sync", dir))?;
     recovery.segments.insert(active.number, SegmentInfo { salt: active.salt, bytes: active.end });
     let LogRecovery { index, segments, mut report, .. } = recovery;
     report.tasks = index.task_count() as u64;

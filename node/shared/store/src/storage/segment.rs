@@ -11,6 +11,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use rc_node_base::durable;
+
 use super::frame::{HEADER_LEN, encode_header};
 
 /// Preallocation step in bytes.
@@ -28,11 +30,6 @@ pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
 pub(super) fn number_of(name: &str) -> Option<u32> {
     let digits = name.strip_suffix(".log")?;
     (digits.len() == 10).then(|| digits.parse().ok()).flatten()
-}
-
-/// Makes a created, renamed or removed file name durable. Only Unix can sync directories.
-pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
 
 /// The segment that commits are appended to.
@@ -63,7 +60,7 @@ impl ActiveSegment {
             let _ = fs::remove_file(&temporary);
         }
         let active = created?;
-        sync_dir(dir)?;
+        durable::sync_dir(dir)?;
         Ok(active)
     }
 

@@ -1,7 +1,7 @@
 //! Blobs that are not synced, because a power cut also ends the one client that needs them. A marker on the disk makes
 //! the next start check such a blob, and any second user syncs it.
 
-use super::{BlobError, BlobStore, LIST_ENDING, sync_dir};
+use super::{BlobError, BlobStore, LIST_ENDING};
 use crate::blobs::tree::GROUP_BYTES;
 use rc_node_base::durable;
 use rc_node_base::locks::locked;
@@ -47,7 +47,7 @@ impl BlobStore {
         }
         fs::create_dir_all(self.dir.join(MARKERS_DIR))?;
         File::create(self.marker(&blob.hash))?;
-        sync_dir(&self.dir.join(MARKERS_DIR))?;
+        durable::sync_dir(&self.dir.join(MARKERS_DIR))?;
         Ok(true)
     }
 
