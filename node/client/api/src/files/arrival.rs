@@ -3,12 +3,12 @@
 
 use super::SentFile;
 use super::database::{has_same_rows, open_database};
-use super::writer::{FileAttributes, TempDownload, WriteMethod, is_stream, resolved};
+use super::writer::{FileAttributes, TempDownload, WriteMethod, leads_into_system};
 use super::{database_log, hash_of, move_to_backup};
 use crate::error::FilesError;
 use crate::system;
-use rc_node_base::file_details::{BytePath, MODE_BITS, is_system_path};
-use std::path::{Path, PathBuf};
+use rc_node_base::file_details::{BytePath, MODE_BITS};
+use std::path::PathBuf;
 use std::{fs, io};
 
 /// The content of a fetched file.
@@ -56,12 +56,6 @@ pub enum OverwriteBasis<'a> {
     Appended,
     /// None.
     Unseen,
-}
-
-/// Whether a path is a link to a program or library of the system, from outside of these.
-fn leads_into_system(path: &Path) -> bool {
-    let is_inside = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
-    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_inside()
 }
 
 impl FetchedFile {

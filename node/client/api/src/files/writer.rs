@@ -6,6 +6,7 @@ use crate::client::TransferError;
 use crate::error::FilesError;
 use crate::system;
 use rc_node_base::durable;
+use rc_node_base::file_details::is_system_path;
 use rc_node_tree::BACKUP_DIR;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -70,6 +71,12 @@ impl Drop for TempDownload {
 pub(super) fn resolved(path: &Path) -> PathBuf {
     let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
+}
+
+/// Whether a path is a link to a program or library of the system, from outside of these. A result replaces such a link.
+pub(super) fn leads_into_system(path: &Path) -> bool {
+    let is_inside = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
+    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_inside()
 }
 
 fn directory_of(path: &Path) -> &Path {
@@ -148,12 +155,13 @@ impl TempDownload {
 
     /// Creates the file for `path`; if possible on the same file system, so that it need not be copied.
     fn create_for(path: &Path) -> io::Result<(Self, File)> {
-        let target = resolved(path);
+        let target = if leads_into_system(path) { path.to_owned() } else { resolved(path) };
         let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
         let beside = if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
+        let closed = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
         match beside {
-            // A file can be writable although its directory is not.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.exists() => {
+            // A file can be writable although its directory is not, and a link may be replaced instead.
+            Err(error) if closed.contains(&error.kind()) && path.symlink_metadata().is_ok() => {
                 Self::create_in(&std::env::temp_dir())
             }
             beside => beside,
@@ -299,4 +307,26 @@ fn append(source: &mut File, file: &mut File) -> io::Result<()> {
     let before = file.metadata()?;
     let undo = |file: &File| file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?));
     io::copy(source, file).map(drop).inspect_err(|_| drop(undo(file)))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_is_replaced_without_writing_where_it_leads() {
+        let dir = tempfile::tempdir().unwrap();
+        // Not even root can create a file in `/sys`.
+        for (name, target, draft_dir) in
+            [("a", "/usr/rc-node-absent", dir.path()), ("b", "/sys/rc-node-absent", &std::env::temp_dir())]
+        {
+            let link = dir.path().join(name);
+            std::os::unix::fs::symlink(target, &link).unwrap();
+            let draft = TempDownload::write(&link, b"new").unwrap();
+            assert_eq!(directory_of(&draft.0), draft_dir);
+
+            draft.place(&link, WriteMethod::Rename, FileAttributes::default()).unwrap();
+            assert_eq!((link.is_symlink(), fs::read(&link).unwrap()), (false, b"new".to_vec()));
+        }
+    }
 }
