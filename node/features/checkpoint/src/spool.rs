@@ -3,7 +3,7 @@
 
 use crate::claims::SnapshotClaims;
 use crate::state_dir::SnapshotError;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use futures_util::future::join_all;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::locks::locked;
 use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 const BLOB_BYTES_MAX: u64 = 8 << 20;
 const SPOOL_BYTES_MAX: u64 = 256 << 20;
 /// Blobs that are stored at once, so that they share the syncs of the file system.
-const BLOBS_AHEAD: usize = 8;
+const BLOBS_AT_ONCE: usize = 8;
 
 #[derive(Default)]
 struct SpoolState {
@@ -130,9 +130,13 @@ impl SpooledSnapshot {
         let blobs = &self.spool.blobs;
         waiting.retain(|(blob, _)| !blobs.is_whole(&blob.hash));
 
-        let store = |(blob, offset): (BlobRef, u64)| store_part(blobs, Arc::clone(&file), offset, blob.bytes);
-        let stored = stream::iter(waiting).map(store).buffered(BLOBS_AHEAD).try_collect::<()>().await;
-        stored.map_err(|error| TreeFailure::Blobs(error).into())
+        // All of a group end before an error is returned. A blob that arrived after the spool's end would not give way
+        // to the next snapshot.
+        for group in waiting.chunks(BLOBS_AT_ONCE) {
+            let parts = group.iter().map(|(blob, offset)| store_part(blobs, Arc::clone(&file), *offset, blob.bytes));
+            join_all(parts).await.into_iter().collect::<Result<(), _>>().map_err(TreeFailure::Blobs)?;
+        }
+        Ok(())
     }
 }
 
