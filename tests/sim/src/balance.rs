@@ -175,7 +175,7 @@ pub fn print() -> Result<(), String> {
         println!("| {} ms | {at} | {waited} | {most} | {} |", length / MS, found.overtook);
     }
     println!(
-        "\ntwo submitters with 3,000 and 100 tasks: tasks of the first\
+        "\ntwo submitters with 3,000 and 100 tasks: tasks of the first \
          started between the first and last of the second\n"
     );
     for same in [true, false] {
@@ -194,7 +194,7 @@ fn spread(mut all: Vec<f64>) -> String {
 
 fn print_mixed() -> Result<(), String> {
     println!(
-        "\ntasks of different length on eight devices of different speed, ten seeds: best, median and worst\
+        "\ntasks of different length on eight devices of different speed, ten seeds: best, median and worst \
          makespan / lower bound\n"
     );
     println!(
