@@ -9,9 +9,9 @@ use std::ops::Sub;
 /// Totals of several processes, including counters that the nodes report.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ResourceCost {
-    /// CPU seconds, user and system (`/proc/PID/task/*/schedstat`).
+    /// CPU seconds, user and system, also of threads that have ended (`/proc/PID/stat`).
     pub(crate) cpu_s: f64,
-    /// How often a thread slept and was woken (`voluntary_ctxt_switches` of `/proc/PID/task/*/status`).
+    /// How often a living thread slept and was woken (`voluntary_ctxt_switches` of `/proc/PID/task/*/status`).
     pub(crate) wakes: f64,
     /// Bytes of pages marked to be written to disk (`write_bytes` of `/proc/PID/io`); 0 on a file system in memory.
     pub(crate) disk_bytes: f64,
@@ -33,14 +33,11 @@ impl ResourceCost {
         let mut cost = Self::default();
         for pid in pids {
             for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-                let thread = thread?.path();
                 // A thread may end while its directory is read.
-                let Ok(status) = fs::read_to_string(thread.join("status")) else { continue };
+                let Ok(status) = fs::read_to_string(thread?.path().join("status")) else { continue };
                 cost.wakes += number(&status, "voluntary_ctxt_switches:").unwrap_or(0.0);
-                let on_cpu = fs::read_to_string(thread.join("schedstat")).unwrap_or_default();
-                let on_cpu: f64 = on_cpu.split(' ').next().and_then(|ns| ns.parse().ok()).unwrap_or(0.0);
-                cost.cpu_s += on_cpu / 1e9;
             }
+            cost.cpu_s += cpu_s(*pid)?;
             let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
             cost.disk_bytes += number(&io, "write_bytes:").ok_or("no write_bytes")?;
         }
@@ -79,6 +76,14 @@ impl Sub for ResourceCost {
             packets: self.packets - before.packets,
         }
     }
+}
+
+/// Linux counts it in hundredths of a second.
+fn cpu_s(pid: u32) -> BenchResult<f64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let (_, after_name) = stat.rsplit_once(')').ok_or("no name of the process")?;
+    let user_and_system = after_name.split_whitespace().skip(11).take(2);
+    Ok(user_and_system.map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
 }
 
 /// Current memory of a process in MB (`VmRSS`).
