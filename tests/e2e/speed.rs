@@ -67,8 +67,9 @@ pub fn overtakes(release: Option<&Path>) {
     if device != "cellar\n" {
         // A task waits 100 ms for the best device to say that it has room. A busy machine may delay that answer.
         let task = attic.json(&["show", "last"]);
-        let ms = |key: &str| task[key].as_str()?.parse().ok().map(jiff::Timestamp::as_millisecond);
-        let has_waited = ms("submitted_at").zip(ms("started_at")).is_some_and(|(from, to)| to - from >= 100);
+        let ms = |time: &Value| time.as_str()?.parse().ok().map(jiff::Timestamp::as_millisecond);
+        let (submitted, started) = (ms(&task["submitted_at"]), ms(&task["attempts"][0]["started_at"]));
+        let has_waited = submitted.zip(started).is_some_and(|(from, to)| to - from >= 100);
         assert!(device == "attic\n" && has_waited, "{task:#}");
     }
     // No other device runs a copy.
