@@ -52,6 +52,11 @@ fn old_devices_neither_get_a_volume_nor_run_its_commands() {
     // An old device cannot read the task, and leaves its due times to the others.
     must(barn, &["serve", "rm", "notes"]);
     must(barn, &["schedule", "add", "s", "every 10s", "--volume", "notes:data", "--", "test", "-s", "data/log"]);
+    // The first turn is a matter of chance, so the runs alone would not always show a missing mark.
+    until("the old device has the schedule", PATIENCE, || match attic.json(&["schedule", "ls"]).to_string() {
+        listed if listed.contains("(needs 0.3.0)") => Ok(()),
+        listed => Err(listed),
+    });
     until("four runs in a row", PATIENCE, || {
         let history = barn.json(&["schedule", "history", "s"]);
         let runs = history.as_array().expect("a list");

@@ -69,6 +69,13 @@ pub fn is_capability(permission: &str) -> bool {
     all().any(|capability| capability == permission)
 }
 
+/// Whether a permission is a capability that 0.2.0 lacks.
+#[must_use]
+pub fn is_since_0_3(permission: &str) -> bool {
+    [CACHE_CAPABILITY, MAP_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY, Capacity::LANES_CAPABILITY]
+        .contains(&permission)
+}
+
 /// The capabilities that a task requires.
 #[must_use]
 pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `RCNODE_FILES`, `RCNODE_WARM` and `RCNODE_SERVE` in a command's `env` | 0.1.0 refuses unknown fields; 0.2.0 reads these |
 //! | ` (with data)` after the zone of a schedule | 0.1.0+b447ad51 leaves such a schedule to other devices |
+//! | ` (needs 0.3.0)` in the same place | 0.2.0 does so, too; it would refuse each run |
 //! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
 
 use crate::command_result::MissingSoftware;

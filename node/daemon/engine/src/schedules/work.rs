@@ -11,8 +11,8 @@ use rc_node_model::api::{
     BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
     shorten,
 };
-use rc_node_model::capabilities::is_capability;
-use rc_node_model::catalog::ScheduleRun;
+use rc_node_model::capabilities::{is_capability, is_since_0_3};
+use rc_node_model::catalog::{ScheduleRun, ScheduleSpec};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
 use rc_node_model::flow::plan::FILES_FIELD;
@@ -89,11 +89,23 @@ pub(super) struct CheckedWork {
     /// A short text for people.
     pub(super) what: String,
     /// Versions without directories, `data` and `with` cannot read it.
-    pub(super) has_data: bool,
+    has_data: bool,
     /// The approvals of its commands with secrets.
     pub(super) approvals: Option<ScheduleApprovals>,
     /// The tasks of a run.
     pub(super) tasks: Vec<rc_scheduler::NewTask>,
+}
+
+impl CheckedWork {
+    /// The zone with the mark that makes devices which cannot read this work leave it to the others.
+    pub(super) fn stored_zone(&self, zone: String) -> String {
+        let mut permissions = self.tasks.iter().flat_map(|task| &task.spec.required_permissions);
+        if permissions.any(|name| is_since_0_3(name)) {
+            ScheduleSpec::stored_zone_since_0_3(zone)
+        } else {
+            ScheduleSpec::stored_zone(zone, self.has_data)
+        }
+    }
 }
 
 /// Checks the work of a new schedule.

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 /// Follows the zone of a schedule whose work older versions would refuse, and then count its due time as done. They leave
 /// a schedule with an unknown zone to the other devices.
 const WITH_DATA: &str = " (with data)";
+/// The same for work that 0.2.0 would refuse, too.
+const NEEDS_0_3: &str = " (needs 0.3.0)";
 
 /// A schedule without its work.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -17,7 +19,7 @@ pub struct ScheduleSpec {
     pub id: String,
     /// The due times.
     pub when: String,
-    /// The time zone, as [`Self::stored_zone`] writes it.
+    /// The time zone, as [`Self::stored_zone`] or [`Self::stored_zone_since_0_3`] writes it.
     pub zone: String,
     /// The word for the treatment of missed due times.
     pub missed: String,
@@ -49,9 +51,14 @@ impl ScheduleSpec {
         if has_data { name + WITH_DATA } else { name }
     }
 
+    /// The field `zone` of a schedule whose work needs a capability that 0.2.0 lacks.
+    pub fn stored_zone_since_0_3(name: String) -> String {
+        name + NEEDS_0_3
+    }
+
     /// The name of the time zone.
     pub fn zone_name(&self) -> &str {
-        self.zone.strip_suffix(WITH_DATA).unwrap_or(&self.zone)
+        [WITH_DATA, NEEDS_0_3].into_iter().find_map(|mark| self.zone.strip_suffix(mark)).unwrap_or(&self.zone)
     }
 
     /// Pauses the schedule or ends its pause, at a time in milliseconds since 1970.
