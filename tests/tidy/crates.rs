@@ -95,12 +95,12 @@ fn crates_depend_only_on_those_they_may() {
 #[test]
 fn only_the_sandbox_may_have_unsafe_code() {
     let may_have = |(name, text): &(String, String)| {
-        let is_library = name.ends_with("/lib.rs") && name != "node/daemon/sandbox/src/lib.rs";
+        let is_library = name.ends_with("/lib.rs") && name != "node/shared/sandbox/src/lib.rs";
         (is_library && !text.contains("#![forbid(unsafe_code)]")).then(|| name.clone())
     };
     complain("without `#![forbid(unsafe_code)]`", sources().iter().filter_map(may_have).collect());
     let has = |(name, text): &(String, String)| {
-        let there = name.starts_with("node/daemon/sandbox/") || name == "tests/tidy/crates.rs";
+        let there = name.starts_with("node/shared/sandbox/") || name == "tests/tidy/crates.rs";
         (!there && ["unsafe {", "unsafe fn", "unsafe impl"].iter().any(|code| text.contains(code)))
             .then(|| name.clone())
     };
