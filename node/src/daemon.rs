@@ -1,24 +1,18 @@
 //! Joins the parts of the program: runs a node together with its unix socket and HTTP port, for the command line.
 
 use futures_util::future::LocalBoxFuture;
-use rc_node_base::text::strip_os_error_code;
 use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
-use rc_node_config::{DaemonConfig, HttpSetting, LogFormat, paths};
+use rc_node_config::{DaemonConfig, LogFormat, paths};
 use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
-use rc_node_server::{
-    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, agent_frontend, serve_https, serve_socket,
-    serve_tunnels, socket_frontend, tcp_frontend,
-};
+use rc_node_server::{HttpServer, NodeServers, ServerStartError};
 use rc_p2p::StartError;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 /// Time limit for announcing the shutdown to the other devices.
 const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
@@ -72,12 +66,7 @@ impl NodeLauncher for DaemonLauncher {
 /// A running node and its servers.
 struct NodeDaemon {
     handle: NodeHandle,
-    stopped: watch::Receiver<bool>,
-    http: Option<HttpServer>,
-    notices: Vec<String>,
-    socket: Option<SocketServer>,
-    /// The server for agents, which stops when this is dropped.
-    _tunnels: JoinSet<()>,
+    servers: NodeServers,
 }
 
 impl NodeDaemon {
@@ -91,55 +80,14 @@ impl NodeDaemon {
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
         }
-        let (app, stopped) = AppState::new(handle.clone());
-        tokio::spawn(app.clone().record_series());
-        let mut tunnels = JoinSet::new();
-        tunnels.spawn(serve_tunnels(handle.tunnels().clone(), agent_frontend(app.clone()), stopped.clone()));
-        let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: None, _tunnels: tunnels };
-        // The socket comes last, so that a node that answers has started for good.
-        let opened = async {
-            daemon.open_http(settings, app.clone()).await?;
-            serve_socket(socket, socket_frontend(app), daemon.stopped.clone())
-                .await
-                .map_err(|error| socket_error(socket, error))
-        };
-        let opened = opened.await;
-        match opened {
-            Ok(server) => daemon.socket = Some(server),
-            Err(error) => {
-                Box::new(daemon).stop().await;
-                return Err(error);
-            }
-        }
-        Ok(daemon)
-    }
 
-    async fn open_http(&mut self, settings: &DaemonConfig, app: AppState<NodeHandle>) -> Result<(), NodeLaunchError> {
-        let HttpSetting::On { address, chosen } = settings.http else {
-            return Ok(());
-        };
-        let token = ApiToken::load_or_create(&settings.node.data_dir);
-        let token = token.map_err(|error| NodeLaunchError::HttpPort(error.to_string()))?;
-        let token = token.open_tasks(settings.tasks_without_token);
-        let certificate = match &settings.page_cert[..] {
-            [] => None,
-            files => Some(TlsCertificate::read(files).map_err(NodeLaunchError::Certificate)?),
-        };
-        let is_encrypted = certificate.is_some();
-        match serve_https(address, tcp_frontend(app.clone(), token), self.stopped.clone(), certificate).await {
-            Ok(server) => {
-                app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
-                self.http = Some(server);
-            }
-            Err(error) if chosen => return Err(NodeLaunchError::HttpPort(format!("{address}: {error}"))),
-            // The default port is optional: the command line uses the socket.
+        match NodeServers::start(handle.clone(), settings, socket).await {
+            Ok(servers) => Ok(Self { handle, servers }),
             Err(error) => {
-                let why = strip_os_error_code(&error);
-                let notice = format!("cannot open the HTTP port {address}: {why}; choose another with --http ADDR");
-                self.notices.push(notice);
+                shut_down(&handle).await;
+                Err(server_error(socket, error))
             }
         }
-        Ok(())
     }
 }
 
@@ -149,11 +97,11 @@ impl RunningNode for NodeDaemon {
     }
 
     fn http_address(&self) -> Option<SocketAddr> {
-        self.http.as_ref().map(HttpServer::address)
+        self.servers.http.as_ref().map(HttpServer::address)
     }
 
     fn notices(&self) -> &[String] {
-        &self.notices
+        &self.servers.notices
     }
 
     fn is_certified(&self) -> bool {
@@ -167,29 +115,36 @@ impl RunningNode for NodeDaemon {
     fn stop_requested(&mut self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async {
             // An error means that the servers are gone.
-            let _ = self.stopped.changed().await;
+            let _ = self.servers.stopped.changed().await;
         })
     }
 
     /// Stops the HTTP port first, then the node itself, then the socket.
-    fn stop(self: Box<Self>) -> LocalBoxFuture<'static, ()> {
+    fn stop(mut self: Box<Self>) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
-            drop(self.http);
-            let goodbye = tokio::time::timeout(GOODBYE_TIME_MAX, self.handle.shutdown());
-            if goodbye.await.is_err() {
-                tracing::warn!("the node took too long to stop");
-            }
-            drop(self.socket);
+            drop(self.servers.http.take());
+            shut_down(&self.handle).await;
+            drop(self.servers);
         })
     }
 }
 
-fn socket_error(socket: &Path, error: std::io::Error) -> NodeLaunchError {
-    // Windows denies access to a pipe that another process has created.
-    if error.kind() == std::io::ErrorKind::AddrInUse || cfg!(windows) {
-        return NodeLaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display())));
+async fn shut_down(node: &NodeHandle) {
+    if tokio::time::timeout(GOODBYE_TIME_MAX, node.shutdown()).await.is_err() {
+        tracing::warn!("the node took too long to stop");
     }
-    NodeLaunchError::Socket(error)
+}
+
+fn server_error(socket: &Path, error: ServerStartError) -> NodeLaunchError {
+    match error {
+        // Windows denies access to a pipe that another process has created.
+        ServerStartError::Socket(error) if error.kind() == std::io::ErrorKind::AddrInUse || cfg!(windows) => {
+            NodeLaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display())))
+        }
+        ServerStartError::Socket(error) => NodeLaunchError::Socket(error),
+        ServerStartError::HttpPort(why) => NodeLaunchError::HttpPort(why),
+        ServerStartError::Certificate(why) => NodeLaunchError::Certificate(why),
+    }
 }
 
 fn launch_error(error: NodeError) -> NodeLaunchError {

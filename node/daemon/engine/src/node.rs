@@ -21,6 +21,7 @@ use crate::driver::NodeHandle;
 pub use crate::operations::ClusterOperations;
 pub use allowed::check_allowed;
 pub use error::NodeError;
+use futures_util::future::BoxFuture;
 use rc_node_base::boxed;
 use rc_node_config::NodeConfig;
 use rc_p2p::Multiaddr;
@@ -46,7 +47,17 @@ impl Node {
     ///
     /// # Errors
     /// See [`NodeError`]; nothing is left running then.
-    pub async fn start(mut config: NodeConfig) -> Result<Self, NodeError> {
+    pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
+        Self::start_boxed(config).await
+    }
+
+    /// Each crate that awaits an `async fn` compiles its body, which here is the whole node. The box prevents that.
+    #[inline(never)]
+    fn start_boxed(config: NodeConfig) -> BoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::assemble_and_spawn(config))
+    }
+
+    async fn assemble_and_spawn(mut config: NodeConfig) -> Result<Self, NodeError> {
         let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
         let runners = crate::operations::spawn_runners(&handle, std::mem::take(&mut config.forward));

@@ -9,6 +9,7 @@ mod guard;
 mod hints;
 mod large;
 mod middleware;
+mod node_servers;
 mod page;
 mod recorder;
 mod route_table;
@@ -19,7 +20,8 @@ mod state;
 mod token;
 
 pub use middleware::ApiFrontend;
-pub use routes::{agent_frontend, socket_frontend, tcp_frontend};
-pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket, serve_tunnels};
+pub use node_servers::{NodeServers, ServerStartError};
+pub use routes::{socket_frontend, tcp_frontend};
+pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
 pub use state::AppState;
 pub use token::{ApiToken, TokenError};
