@@ -6,16 +6,26 @@ pub use rc_node_engine::node::api::NodeApi;
 pub use rc_node_model::problem::{ApiProblem, ErrorCode};
 pub use rc_node_server::{
     ApiFrontend, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, serve_http, serve_https,
-    serve_socket, socket_frontend, tcp_frontend,
+    serve_socket,
 };
 
+/// All routes, for the unix socket.
+pub fn socket_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
+    rc_node_server::socket_frontend(app, &rc_node_pages::BuiltInManual)
+}
+
+/// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
+pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiFrontend<N> {
+    rc_node_server::tcp_frontend(app, token, &rc_node_pages::BuiltInManual)
+}
+
 // The names of earlier releases.
-pub use rc_node_model::problem::{ApiProblem as Problem, ErrorCode as Code};
-pub use rc_node_server::{
-    ApiFrontend as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate,
+pub use self::{
     socket_frontend as door_socket, socket_frontend as socket_service, tcp_frontend as door_http,
     tcp_frontend as tcp_service,
 };
+pub use rc_node_model::problem::{ApiProblem as Problem, ErrorCode as Code};
+pub use rc_node_server::{ApiFrontend as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate};
 /// The earlier name of [`ApiFrontend`].
 #[deprecated(since = "0.3.0", note = "use `ApiFrontend`")]
 pub type ApiService<N> = ApiFrontend<N>;

@@ -6,6 +6,7 @@ use rc_node_config::{DaemonConfig, LogFormat, paths};
 use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
+use rc_node_pages::BuiltInManual;
 use rc_node_server::{HttpServer, NodeServers, ServerStartError};
 use rc_p2p::StartError;
 use std::io::Read;
@@ -20,7 +21,7 @@ const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
 /// Runs the program with the process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    let main = || rc_node_cli::run_with(&DaemonLauncher);
+    let main = || rc_node_cli::run_with(&DaemonLauncher, &BuiltInManual);
     #[cfg(windows)]
     let main = || rc_node_sandbox::windows::run_main(main);
     main()
@@ -81,7 +82,7 @@ impl NodeDaemon {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
         }
 
-        match NodeServers::start(handle.clone(), settings, socket).await {
+        match NodeServers::start(handle.clone(), settings, socket, &BuiltInManual).await {
             Ok(servers) => Ok(Self { handle, servers }),
             Err(error) => {
                 shut_down(&handle).await;

@@ -9,8 +9,8 @@ use std::process::Command;
 /// `node/docs/architecture.md` gives the reasons.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli client config device engine handler mcp model notify p2p runner sandbox scheduler
-                serve server software store sweep terminal tree volumes workdirs
+    node:       base checkpoint cli client config device engine handler mcp model notify p2p pages runner sandbox
+                scheduler serve server software store sweep terminal tree volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
@@ -28,6 +28,7 @@ const ALLOWED: &str = "
     mcp:        base
     model:      axum base p2p scheduler
     notify:     base model scheduler
+    pages:      manual
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
                 tree volumes wasmi workdirs
     sandbox:    base

@@ -75,6 +75,7 @@ use super::session::NodePaths;
 use clap::{Parser, Subcommand};
 use futures_util::FutureExt;
 use rc_node_config::SettingsLayer;
+use rc_node_manual::ManualText;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -294,7 +295,11 @@ Example:
 }
 
 /// Runs the verb and returns the exit code.
-pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
+pub(super) fn dispatch(
+    cli: CliArgs,
+    launcher: &'static dyn NodeLauncher,
+    pages: &dyn ManualText,
+) -> Result<u8, CliError> {
     let CliArgs { global, run, mut verb } = cli;
     if run != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
         return Err(CliError::usage(
@@ -369,7 +374,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
         Some(CliVerb::StoreInput(args)) => block(store_input::store_input(&place?, args)),
         Some(CliVerb::Completions { shell }) => completions::completions(shell),
-        Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir),
+        Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir, pages),
     }
 }
 

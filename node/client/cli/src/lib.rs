@@ -35,13 +35,14 @@ use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use launcher::NodeLauncher;
 use rc_node_client::{client, files, notices, stored, system};
+use rc_node_manual::ManualText;
 use rc_node_map::replacement;
 use std::io::Write;
 use std::process::ExitCode;
 
 /// Runs the command line with the process's arguments.
 #[must_use]
-pub fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
+pub fn run_with(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> ExitCode {
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();
     #[cfg(windows)]
@@ -49,8 +50,8 @@ pub fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
         return code;
     }
     let done = match manual::asked_for(std::env::args_os().skip(1)) {
-        Some(page) => manual::print(page),
-        None => parse().and_then(|cli| command::dispatch(cli, launcher)),
+        Some(page) => manual::print(page, pages),
+        None => parse(pages).and_then(|cli| command::dispatch(cli, launcher, pages)),
     };
     exit_code(done)
 }
@@ -74,11 +75,11 @@ fn exit_code(done: Result<u8, CliError>) -> ExitCode {
 }
 
 /// Reads the command line. Prints help and mistakes, and ends the program after them.
-fn parse() -> Result<command::CliArgs, CliError> {
+fn parse(pages: &dyn ManualText) -> Result<command::CliArgs, CliError> {
     if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
         return Ok(frequent.into());
     }
-    let parsed = manual::with_overview(grammar()).try_get_matches();
+    let parsed = manual::with_overview(grammar(), pages).try_get_matches();
     match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),
         Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),

@@ -7,7 +7,7 @@ use super::error::{CliError, ExitKind};
 use super::output::{FormatPrinter, OutputFormat, OutputStyle};
 use super::width::prose;
 use clap::Command;
-use rc_node_manual::{ManualPage, PAGES, sections, to_terminal};
+use rc_node_manual::{ManualPage, ManualText, PAGES, sections, to_terminal};
 use std::ffi::OsString;
 
 /// Longer lines are hard to read.
@@ -42,10 +42,10 @@ pub(super) fn topics() -> impl Iterator<Item = &'static str> {
 }
 
 /// Prints a page: rendered on a terminal, and as Markdown for other programs.
-pub(super) fn print(page: &ManualPage) -> Result<u8, CliError> {
+pub(super) fn print(page: &ManualPage, text: &dyn ManualText) -> Result<u8, CliError> {
     let style = OutputStyle::of_stdout();
-    let rendered = style.columns.map(|columns| to_terminal(&page.html(), columns.min(COLUMNS_MAX), style.colour));
-    FormatPrinter::stdout(OutputFormat::Table).text(rendered.as_deref().unwrap_or(page.markdown))?;
+    let rendered = style.columns.map(|columns| to_terminal(&text.html(page), columns.min(COLUMNS_MAX), style.colour));
+    FormatPrinter::stdout(OutputFormat::Table).text(rendered.as_deref().unwrap_or(text.markdown(page)))?;
     Ok(ExitKind::Ok.code())
 }
 
@@ -61,7 +61,7 @@ fn verbs_by_purpose(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
 
 /// The command line with its overview: the verbs by purpose, and the manual's topics in the long help. The options of a
 /// node are left to the help of `run`.
-pub(super) fn with_overview(command: Command) -> Command {
+pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command {
     let columns = OutputStyle::of_stdout().columns.unwrap_or(HELP_COLUMNS_MAX).min(HELP_COLUMNS_MAX);
     let mut verbs = String::new();
     for (purpose, group) in verbs_by_purpose(&command) {
@@ -79,7 +79,7 @@ pub(super) fn with_overview(command: Command) -> Command {
     let width = topics().map(str::len).max().unwrap_or(0);
     for (section, pages) in sections() {
         long += &format!("\n\n{section}:");
-        long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, page.title())));
+        long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, text.title(page))));
     }
     let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
     command.help_template(template).after_help(short).after_long_help(long)

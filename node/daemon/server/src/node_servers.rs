@@ -11,6 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_config::{DaemonConfig, HttpSetting};
 use rc_node_engine::driver::NodeHandle;
+use rc_node_manual::ManualText;
 use std::path::Path;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -45,6 +46,7 @@ impl NodeServers {
         node: NodeHandle,
         settings: &'a DaemonConfig,
         socket: &'a Path,
+        manual: &'static dyn ManualText,
     ) -> LocalBoxFuture<'a, Result<Self, ServerStartError>> {
         Box::pin(async move {
             let (app, stopped) = AppState::new(node.clone());
@@ -53,10 +55,10 @@ impl NodeServers {
             tunnels.spawn(serve_tunnels(node.tunnels().clone(), agent_frontend(app.clone()), stopped.clone()));
 
             let mut notices = Vec::new();
-            let http = open_http(settings, &app, stopped.clone(), &mut notices).await?;
+            let http = open_http(settings, &app, manual, stopped.clone(), &mut notices).await?;
 
             // The socket comes last, so that a node that answers has started for good.
-            let socket = serve_socket(socket, socket_frontend(app), stopped.clone()).await;
+            let socket = serve_socket(socket, socket_frontend(app, manual), stopped.clone()).await;
             let socket = socket.map_err(ServerStartError::Socket)?;
             Ok(Self { stopped, http, notices, _socket: socket, _tunnels: tunnels })
         })
@@ -66,6 +68,7 @@ impl NodeServers {
 async fn open_http(
     settings: &DaemonConfig,
     app: &AppState<NodeHandle>,
+    manual: &'static dyn ManualText,
     stopped: watch::Receiver<bool>,
     notices: &mut Vec<String>,
 ) -> Result<Option<HttpServer>, ServerStartError> {
@@ -82,7 +85,7 @@ async fn open_http(
     };
     let is_encrypted = certificate.is_some();
 
-    match serve_https(address, tcp_frontend(app.clone(), token), stopped, certificate).await {
+    match serve_https(address, tcp_frontend(app.clone(), token, manual), stopped, certificate).await {
         Ok(server) => {
             app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
             Ok(Some(server))

@@ -45,6 +45,7 @@ use axum::extract::Request;
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use rc_node_engine::node::api::NodeApi;
+use rc_node_manual::ManualText;
 use rc_node_model::endpoint::RouteClass;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{PLAN, SIMULATE, WAIT};
@@ -60,6 +61,7 @@ const BODY_PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
 /// Most notices of one answer. Clients limit the number of headers.
 const NOTICES_MAX: usize = 32;
 
+/// All routes but those of the documentation, which agents do not get.
 fn table<N: NodeApi>() -> RouteTable<N> {
     RouteTable::of(&[
         batches::register,
@@ -68,7 +70,6 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         directories::register,
         checkup::register,
         cluster::register,
-        docs::register,
         events::register,
         examine::register,
         flows::register,
@@ -100,8 +101,9 @@ fn table<N: NodeApi>() -> RouteTable<N> {
 }
 
 /// All routes, for the unix socket.
-pub fn socket_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
+pub fn socket_frontend<N: NodeApi>(app: AppState<N>, manual: &'static dyn ManualText) -> ApiFrontend<N> {
     let mut table = table();
+    docs::register(&mut table, manual);
     finish(
         common(&mut table)
             .merge(table.take(RouteClass::Owner))
@@ -118,7 +120,7 @@ pub fn agent_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
 }
 
 /// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
-pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiFrontend<N> {
+pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken, manual: &'static dyn ManualText) -> ApiFrontend<N> {
     let keys = guard::AccessSecrets {
         token,
         page: Arc::clone(app.page()),
@@ -126,6 +128,7 @@ pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiFronten
         questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
     };
     let mut table = table();
+    docs::register(&mut table, manual);
     let common = common(&mut table).merge(invitations::for_browsers(&app));
     let common = common.layer(middleware::from_fn_with_state(keys, guard::check));
     finish(
@@ -187,7 +190,9 @@ mod tests {
         for (path, methods) in document["paths"].as_object().expect("paths") {
             declared.extend(methods.as_object().expect("methods").keys().map(|_| path.as_str()));
         }
-        let mut served = super::table::<rc_node_engine::driver::NodeHandle>().paths();
+        let mut table = super::table::<rc_node_engine::driver::NodeHandle>();
+        super::docs::register(&mut table, &rc_node_manual::CheckoutManual);
+        let mut served = table.paths();
         declared.sort_unstable();
         served.sort_unstable();
         assert_eq!(served, declared, "add the route to `register` in the file of its topic");

@@ -1,14 +1,10 @@
-//! The manual, for devices without Internet. `rc-node help` prints its pages, and the node serves them to browsers. Does
-//! not know what they say.
+//! The table of contents of the manual, and the layout of a page in a terminal. The text is in `rc-node-pages`, so that
+//! an edit of a page compiles neither the command line nor the server.
 
 #![forbid(unsafe_code)]
 
-#[cfg(test)]
-mod html;
 mod layout;
 mod terminal;
-#[cfg(test)]
-mod tests;
 
 pub use terminal::to_terminal;
 
@@ -20,10 +16,6 @@ pub struct ManualPage {
     pub section: &'static str,
     /// Its contents in a few words; empty if the title says enough.
     pub summary: &'static str,
-    /// Its source.
-    pub markdown: &'static str,
-    /// The output of `build.rs`.
-    deflated_html: &'static [u8],
 }
 
 impl ManualPage {
@@ -31,34 +23,42 @@ impl ManualPage {
     pub fn find(topic: &str) -> Option<&'static Self> {
         PAGES.iter().find(|page| page.topic == topic)
     }
+}
 
-    /// Its first heading.
-    pub fn title(&self) -> &'static str {
-        self.markdown.lines().next().unwrap_or_default().trim_start_matches(['#', ' '])
-    }
+/// Supplies the text of the pages.
+pub trait ManualText: Sync {
+    /// The source of a page.
+    fn markdown(&self, page: &ManualPage) -> &'static str;
 
-    /// The page as a fragment of HTML, with anchors, and with links to `/docs`.
-    pub fn html(&self) -> String {
-        let bytes = miniz_oxide::inflate::decompress_to_vec(self.deflated_html).expect("the build script deflated it");
-        String::from_utf8(bytes).expect("the build script deflated a string")
+    /// A page as a fragment of HTML, with anchors, and with links to `/docs`.
+    fn html(&self, page: &ManualPage) -> String;
+
+    /// The first heading of a page.
+    fn title(&self, page: &ManualPage) -> &'static str {
+        self.markdown(page).lines().next().unwrap_or_default().trim_start_matches(['#', ' '])
     }
 }
 
-macro_rules! page {
-    ($section:literal, $topic:literal $(, $summary:literal)?) => {
-        ManualPage {
-            topic: $topic,
-            section: $section,
-            summary: concat!($($summary)?),
-            markdown: include_str!(concat!("../../../docs/", $topic, ".md")),
-            deflated_html: include_bytes!(concat!(env!("OUT_DIR"), "/", $topic, ".html.deflate")),
-        }
-    };
+/// For tests: reads the pages from the checkout at run time, and has no HTML.
+pub struct CheckoutManual;
+
+impl ManualText for CheckoutManual {
+    fn markdown(&self, page: &ManualPage) -> &'static str {
+        let path = format!("{}/../../docs/{}.md", env!("CARGO_MANIFEST_DIR"), page.topic);
+        std::fs::read_to_string(&path).expect(&path).leak()
+    }
+
+    fn html(&self, _: &ManualPage) -> String {
+        String::new()
+    }
 }
 
 macro_rules! pages {
     ($($section:literal { $($topic:literal $(: $summary:literal)?)* })+) => {
-        &[page!("", "README"), $($(page!($section, $topic $(, $summary)?),)*)+]
+        &[
+            ManualPage { topic: "README", section: "", summary: "" },
+            $($(ManualPage { topic: $topic, section: $section, summary: concat!($($summary)?) },)*)+
+        ]
     };
 }
 

@@ -1,4 +1,4 @@
-//! Renders a page of the manual as text for a terminal. Reads only the HTML that the build script writes.
+//! Renders a page of the manual as text for a terminal. Reads only the HTML that `rc-node-pages` writes.
 
 use super::layout::{KEPT_SPACE, table, wrap};
 use anstyle::{AnsiColor, Style};

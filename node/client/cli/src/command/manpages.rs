@@ -5,12 +5,13 @@ use crate::{grammar, manual};
 use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
+use rc_node_manual::ManualText;
 use std::fs;
 use std::io;
 use std::path::Path;
 
-pub(super) fn manpages(dir: &Path) -> Result<u8, CliError> {
-    let mut command = manual::with_overview(grammar()).disable_help_subcommand(true);
+pub(super) fn manpages(dir: &Path, pages: &dyn ManualText) -> Result<u8, CliError> {
+    let mut command = manual::with_overview(grammar(), pages).disable_help_subcommand(true);
     command.build();
     let written = fs::create_dir_all(dir).and_then(|()| write(&command, dir));
     written.map_err(|error| CliError::file("write manual pages to", dir.display(), &error))?;
@@ -54,7 +55,7 @@ mod tests {
     #[test]
     fn each_command_has_a_page_with_its_examples() {
         let dir = tempfile::tempdir().expect("room");
-        manpages(dir.path()).expect("it is written");
+        manpages(dir.path(), &rc_node_manual::CheckoutManual).expect("it is written");
         let page = |name: &str| fs::read_to_string(dir.path().join(name)).expect("a page");
         assert!(page("rc-node.1").contains("getting\\-started"), "{}", page("rc-node.1"));
         let exec = page("rc-node-exec.1");

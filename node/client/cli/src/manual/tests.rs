@@ -10,6 +10,7 @@ use crate::command::{CliArgs, CliVerb};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use rc_node_config::SettingsLayer;
+use rc_node_manual::CheckoutManual;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -196,7 +197,7 @@ fn topics_keep_their_names() {
 
 #[test]
 fn the_help_groups_all_verbs_and_leaves_the_options_of_a_node_to_run() {
-    let mut command = with_overview(crate::grammar());
+    let mut command = with_overview(crate::grammar(), &CheckoutManual);
     assert_eq!(verbs_by_purpose(&command).len(), PURPOSES.len(), "a verb has no place in PURPOSES");
     let help = command.render_long_help().to_string();
     assert!(help.contains("[COMMAND]\n\nEveryday commands:\n  exec ") && !help.contains("--retention"), "{help}");
@@ -208,7 +209,10 @@ fn the_help_groups_all_verbs_and_leaves_the_options_of_a_node_to_run() {
 fn help_prints_pages_and_leaves_the_verbs_to_clap() {
     let args = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>().into_iter();
     for typed in [&["help", "sandbox"][..], &["--data-dir", "x", "help", "sandbox"]] {
-        assert!(asked_for(args(typed)).is_some_and(|page| page.markdown.starts_with("# ")), "{typed:?}");
+        assert!(
+            asked_for(args(typed)).is_some_and(|page| CheckoutManual.markdown(page).starts_with("# ")),
+            "{typed:?}"
+        );
     }
     for other in [
         &["help"][..],
@@ -220,12 +224,15 @@ fn help_prints_pages_and_leaves_the_verbs_to_clap() {
         assert!(asked_for(args(other)).is_none(), "{other:?}");
     }
     let verbs: Vec<_> = CliArgs::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    let help = with_overview(CliArgs::command()).render_long_help().to_string();
+    let help = with_overview(CliArgs::command(), &CheckoutManual).render_long_help().to_string();
     for page @ ManualPage { topic, .. } in &PAGES[1..] {
         // A page with the name of a verb hides the verb's help, so it must say how to get that.
-        let names_help = page.markdown.contains(&format!("`rc-node {topic} --help`"));
+        let names_help = CheckoutManual.markdown(page).contains(&format!("`rc-node {topic} --help`"));
         assert!(names_help || !verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
-        assert!(help.contains(&format!("  {topic} ")) && help.contains(page.title()), "{topic} is not listed:\n{help}");
+        assert!(
+            help.contains(&format!("  {topic} ")) && help.contains(CheckoutManual.title(page)),
+            "{topic} is not listed:\n{help}"
+        );
     }
     assert!(help.contains("Exit codes") && help.contains("submit"), "{help}");
 }

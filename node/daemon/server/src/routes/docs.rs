@@ -1,37 +1,36 @@
 //! `/openapi.json` describes the API, and `/v1/manual` has the manual. `/docs` shows both in a browser.
 
 use crate::route_table::RouteTable;
-use crate::state::AppState;
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use rc_node_base::suggest::suggestion;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_manual::{ManualPage, PAGES};
+use rc_node_manual::{ManualPage, ManualText, PAGES};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, TopicView};
 
 /// The description of the API. A test in the model writes it.
 const DOCUMENT: &str = include_str!("../openapi.json");
 
-pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
-    table.add(routes::OPENAPI, openapi::<N>);
-    table.add(routes::MANUAL, topics::<N>);
-    table.add(routes::MANUAL_PAGE, page::<N>);
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>, manual: &'static dyn ManualText) {
+    table.add(routes::OPENAPI, openapi);
+    table.add(routes::MANUAL, move || topics(manual));
+    table.add(routes::MANUAL_PAGE, move |topic, headers| page(manual, topic, headers));
 }
 
-pub(super) async fn openapi<N: NodeApi>(_: State<AppState<N>>) -> impl IntoResponse {
+async fn openapi() -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json")], DOCUMENT)
 }
 
-pub(super) async fn topics<N: NodeApi>(_: State<AppState<N>>) -> Json<Vec<TopicView>> {
-    let view = |page: &ManualPage| TopicView { topic: page.topic.into(), title: page.title().into() };
+async fn topics(manual: &'static dyn ManualText) -> Json<Vec<TopicView>> {
+    let view = |page: &ManualPage| TopicView { topic: page.topic.into(), title: manual.title(page).into() };
     Json(PAGES.iter().map(view).collect())
 }
 
-pub(super) async fn page<N: NodeApi>(
-    _: State<AppState<N>>,
+async fn page(
+    manual: &'static dyn ManualText,
     Path(topic): Path<String>,
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiProblem> {
@@ -42,8 +41,8 @@ pub(super) async fn page<N: NodeApi>(
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     // The HTML is only a fragment, so a browser that opens the address and accepts anything gets Markdown.
     let (kind, text) = match accepted {
-        "text/html" => ("text/html; charset=utf-8", page.html()),
-        _ => ("text/markdown; charset=utf-8", page.markdown.to_owned()),
+        "text/html" => ("text/html; charset=utf-8", manual.html(page)),
+        _ => ("text/markdown; charset=utf-8", manual.markdown(page).to_owned()),
     };
     Ok(([(header::CONTENT_TYPE, kind), (header::VARY, "accept")], text))
 }

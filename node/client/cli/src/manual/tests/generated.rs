@@ -3,7 +3,7 @@
 use super::{read, root};
 use crate::manual::verbs_by_purpose;
 use clap::{Arg, Command};
-use rc_node_manual::{INDEX, sections};
+use rc_node_manual::{CheckoutManual, INDEX, ManualText, sections};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -16,7 +16,7 @@ fn index() -> String {
         page += &format!("\n## {section}\n\n");
         for listed in pages {
             let summary = if listed.summary.is_empty() { String::new() } else { format!(": {}", listed.summary) };
-            writeln!(page, "- [{}]({}.md){summary}", listed.title(), listed.topic).unwrap();
+            writeln!(page, "- [{}]({}.md){summary}", CheckoutManual.title(listed), listed.topic).unwrap();
         }
     }
     page + "\nFor contributors: [the protocol](../../scheduler/PROTOCOL.md) and [CONTRIBUTING.md](../../CONTRIBUTING.md).\n"

@@ -2,6 +2,7 @@
 
 use super::html::render;
 use super::*;
+use rc_node_manual::{PAGES, to_terminal};
 
 const SAMPLE: &str = "\
 # The `map` command
@@ -79,7 +80,7 @@ fn markup_in_a_page_stays_text() {
 
 #[test]
 fn every_link_between_pages_finds_its_heading() {
-    let pages: Vec<_> = PAGES.iter().map(|page| (page.topic, page.html())).collect();
+    let pages: Vec<_> = PAGES.iter().map(|page| (page.topic, BuiltInManual.html(page))).collect();
     for (from, html) in &pages {
         for link in html.split("href=\"/docs?page=").skip(1).filter_map(|rest| rest.split('"').next()) {
             let (topic, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -92,7 +93,8 @@ fn every_link_between_pages_finds_its_heading() {
 #[test]
 fn every_page_fits_into_a_terminal_except_for_its_code() {
     for page in PAGES {
-        let (topic, source, text) = (page.topic, page.markdown, to_terminal(&page.html(), 80, false));
+        let (topic, source, text) =
+            (page.topic, BuiltInManual.markdown(page), to_terminal(&BuiltInManual.html(page), 80, false));
         for line in text.lines().filter(|line| textwrap::core::display_width(line) > 80) {
             let is_copied = source.contains(line.trim()) && (line.starts_with("    ") || !line.trim().contains(' '));
             assert!(is_copied, "{topic}: {line}");
