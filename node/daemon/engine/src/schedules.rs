@@ -62,15 +62,13 @@ impl<N: NodeApi> ClusterOperations<N> {
             );
         }
         let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
-        let checked = check(self, &request.name, &work).await?;
-        let zone = checked.stored_zone(zone);
-        let CheckedWork { blobs, what, approvals, tasks, .. } = checked;
+        let CheckedWork { blobs, what, needs, approvals, tasks } = check(self, &request.name, &work).await?;
         work.approvals = approvals;
         work.devices = devices(self, &request.name, &work).await?;
         let spec = ScheduleSpec {
             id: older.map_or_else(new_id, |older| older.metadata.id.clone()),
             when: request.when,
-            zone,
+            zone: zone + needs.schedule_mark(),
             missed: word("missed", request.missed, Missed::ALL, Missed::word)?,
             overlap: word("overlap", request.overlap, Overlap::ALL, Overlap::word)?,
             begun_ms: now_ms,

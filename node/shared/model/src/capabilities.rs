@@ -1,12 +1,16 @@
-//! The permissions that follow from a device's version, and that no owner grants. A command with a field that older
-//! versions do not know requires one, so coordinators of all versions keep it away from older devices.
+//! The capabilities that each release has added. Most have a permission that a device lists by its version, and that no
+//! owner grants. A command with a field that older versions do not know requires that permission, so coordinators of all
+//! versions keep it away from older devices.
 
 use crate::command_payload::CommandPayload;
+use crate::compat::Release;
+use crate::request::TaskRequest;
 use crate::task_types::checkpoint;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
-use rc_scheduler::Capacity;
 use rc_scheduler::service::SERVICES_CAPABILITY;
+use rc_scheduler::{Capacity, NewTask};
+use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
@@ -28,31 +32,110 @@ pub const MAP_CAPABILITY: &str = "map";
 /// The capability of a device that keeps volumes, takes a single file as a checkpoint, and reads files in pieces.
 pub const VOLUME_CAPABILITY: &str = "volume";
 
-/// Fields of a command's payload, each with the capability that it requires.
-const FIELD_CAPABILITIES: &[(&str, &str)] = &[
-    // One row for each field.
-    ("cache", CACHE_CAPABILITY),
-    ("checkpoint", CHECKPOINT_CAPABILITY),
-    ("map", MAP_CAPABILITY),
-    ("secrets", SECRETS_CAPABILITY),
-    ("terminal", "terminal"),
-    ("volume", VOLUME_CAPABILITY),
-];
+/// The permission that keeps a task away from the devices without a capability.
+#[derive(Clone, Copy)]
+enum CapabilityGuard {
+    /// Required by a command whose payload has the field of the same name.
+    Field(&'static str),
+    /// Required by a rule of its own, in [`required`] or in the code of its feature.
+    Rule(&'static str),
+    /// None: older devices can run the task, or lack a permission of their owner. They only cannot read its request.
+    Unguarded,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum SupportedSystems {
+    All,
+    Unix,
+}
+
+struct Capability {
+    since: Release,
+    systems: SupportedSystems,
+    guard: CapabilityGuard,
+    /// The fields that came with it, as JSON pointers into a flow or the request for a task.
+    fields: &'static [&'static str],
+}
+
+/// A new field needs a new row: the rows of a released version never change.
+const CAPABILITIES: &[Capability] = {
+    use CapabilityGuard::{Field, Rule, Unguarded};
+    use Release::{V0_2, V0_3};
+    use SupportedSystems::{All, Unix};
+    macro_rules! table {
+        ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
+            &[$(Capability { since: $since, systems: $systems, guard: $guard, fields: &[$($field),*] }),+]
+        };
+    }
+    table! {
+        V0_2 Unix Field(CHECKPOINT_CAPABILITY)     => "/payload/checkpoint" "/payload/checkpoint_every";
+        V0_2 All  Field(SECRETS_CAPABILITY)        => "/payload/secrets";
+        V0_2 Unix Field("terminal")                => "/payload/terminal";
+        V0_2 All  Rule(Capacity::DATA_CAPABILITY)  => "/payload/data" "/payload/inline" "/payload/inline_out"
+                                                      "/payload/out_changed";
+        V0_2 All  Rule(SERVICES_CAPABILITY)        => ;
+        V0_2 All  Unguarded                        => "/payload/with" "/requirements/gpu_maker" "/files";
+        V0_3 Unix Field(CACHE_CAPABILITY)          => "/payload/cache";
+        V0_3 Unix Field(MAP_CAPABILITY)            => "/payload/map";
+        V0_3 Unix Field(VOLUME_CAPABILITY)         => "/payload/volume" "/payload/failover" "/payload/portable";
+        V0_3 All  Rule(Capacity::LANES_CAPABILITY) => ;
+        V0_3 All  Rule(PROJECTS_CAPABILITY)        => ;
+        V0_3 All  Unguarded                        => "/requirements/cores";
+    }
+};
+
+impl Capability {
+    fn permission(&self) -> Option<&'static str> {
+        match self.guard {
+            CapabilityGuard::Field(name) | CapabilityGuard::Rule(name) => Some(name),
+            CapabilityGuard::Unguarded => None,
+        }
+    }
+}
+
+/// The fields of a command's payload that require the permission of the same name.
+fn guarded_fields() -> impl Iterator<Item = &'static str> {
+    CAPABILITIES.iter().filter(|row| matches!(row.guard, CapabilityGuard::Field(_))).filter_map(Capability::permission)
+}
 
 /// The capabilities of this version.
 pub fn all() -> impl Iterator<Item = &'static str> {
-    FIELD_CAPABILITIES.iter().map(|(_, capability)| *capability).chain([
-        Capacity::DATA_CAPABILITY,
-        Capacity::LANES_CAPABILITY,
-        PROJECTS_CAPABILITY,
-        SERVICES_CAPABILITY,
-    ])
+    CAPABILITIES.iter().filter_map(Capability::permission)
 }
 
-/// The capabilities that this device lists. Commands on Windows have no caches, checkpoints, agents, terminals or volumes.
+/// The capabilities that this device lists.
 pub fn own() -> impl Iterator<Item = &'static str> {
-    let only_unix = [CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, MAP_CAPABILITY, "terminal", VOLUME_CAPABILITY];
-    all().filter(move |capability| cfg!(unix) || !only_unix.contains(capability))
+    let supported = CAPABILITIES.iter().filter(|row| cfg!(unix) || row.systems == SupportedSystems::All);
+    supported.filter_map(Capability::permission)
+}
+
+/// The first release that knows all fields of a flow or a task as the user wrote it, and of the requests read from it.
+pub fn first_release_to_read(written: &RawValue, requests: &[TaskRequest]) -> Release {
+    let written = serde_json::from_str(written.get()).ok();
+    let requests = requests.iter().filter_map(|request| serde_json::to_value(request).ok());
+
+    let first_for = |document: Value| {
+        // Other task types may use the same names for something else.
+        let is_command = document["task_type"] == CommandPayload::TASK_TYPE;
+        let has = |field: &&str| (is_command || !field.starts_with("/payload/")) && document.pointer(field).is_some();
+        first_release_with(|row| row.fields.iter().any(has))
+    };
+    requests.chain(written).map(first_for).max().unwrap_or_default()
+}
+
+/// The first release that has all capabilities which these tasks require.
+pub fn first_release_to_run(tasks: &[NewTask]) -> Release {
+    let is_required = |name| tasks.iter().any(|task| task.spec.required_permissions.contains(name));
+    first_release_with(|row| row.permission().is_some_and(is_required))
+}
+
+/// The name of a stored time zone. The mark of a later release stays, so this device leaves that schedule to others.
+pub(crate) fn without_schedule_mark(zone: &str) -> &str {
+    CAPABILITIES.iter().find_map(|row| zone.strip_suffix(row.since.schedule_mark())).unwrap_or(zone)
+}
+
+fn first_release_with(is_used: impl Fn(&Capability) -> bool) -> Release {
+    CAPABILITIES.iter().filter(|row| is_used(row)).map(|row| row.since).max().unwrap_or_default()
 }
 
 /// Whether the payload of a command is a line or a script for a POSIX shell.
@@ -69,13 +152,6 @@ pub fn is_capability(permission: &str) -> bool {
     all().any(|capability| capability == permission)
 }
 
-/// Whether a permission is a capability that 0.2.0 lacks.
-#[must_use]
-pub fn is_since_0_3(permission: &str) -> bool {
-    [CACHE_CAPABILITY, MAP_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY, Capacity::LANES_CAPABILITY]
-        .contains(&permission)
-}
-
 /// The capabilities that a task requires.
 #[must_use]
 pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
@@ -88,11 +164,11 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     }
 
     // An escape may spell a field's name in another way.
-    let may_have = || FIELD_CAPABILITIES.iter().any(|(field, _)| mentions(payload, field.as_bytes()));
+    let may_have = || guarded_fields().any(|field| mentions(payload, field.as_bytes()));
     if task_type == CommandPayload::TASK_TYPE && (may_have() || mentions(payload, b"\\u00")) {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(payload).unwrap_or_default();
         let is_set = |field: &str| fields.get(field).is_some_and(|value| value.get() != "null");
-        required.extend(FIELD_CAPABILITIES.iter().filter(|(field, _)| is_set(field)).map(|(_, word)| *word));
+        required.extend(guarded_fields().filter(|field| is_set(field)));
     }
     if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {
         required.push(VOLUME_CAPABILITY);
@@ -103,6 +179,86 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::flow::definition::{FLOW_FIELDS, TOP_FIELDS};
+    use crate::request::fields::fields_of;
+    use crate::request::{requirements::RequirementsRequest, retry::RetryRequest, sandbox::SandboxRequest};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn every_field_since_the_first_release_with_schedules_has_a_row() {
+        // A place, its fields today, and those of 0.1.0+b447ad51, which never change.
+        let places: [(&str, &[&str], &str); 7] = [
+            (
+                "",
+                fields_of::<TaskRequest>(),
+                "after batch_id blobs each_device idempotency_key idempotent keep_files labels metadata name payload \
+                 priority required_permissions requirements retry retry_policy sandbox sandbox_config speculative \
+                 submitter task_type",
+            ),
+            (
+                "/payload",
+                &crate::task_types::command::FIELDS,
+                "argv command cwd env in out shell stdin stdin_blob timeout",
+            ),
+            (
+                "/requirements",
+                fields_of::<RequirementsRequest>(),
+                "bandwidth_mbps exclude_devices exclusive gpu_required internet_required max_cpu_usage \
+                 max_memory_usage max_retries min_cpu_available min_cpu_cores min_memory_gb min_storage_gb \
+                 only_devices required_arch required_platform required_role required_tags requires_gpu \
+                 requires_internet requires_sensors timeout_seconds",
+            ),
+            (
+                "/retry",
+                fields_of::<RetryRequest>(),
+                "backoff_strategy base_delay crash_limit max_delay max_retries retry_on retryable_errors",
+            ),
+            (
+                "/sandbox",
+                fields_of::<SandboxRequest>(),
+                "allow_filesystem allow_network allowed_paths cpu_limit max_execution_time max_file_size memory_limit",
+            ),
+            (
+                "",
+                &[TOP_FIELDS.as_slice(), &FLOW_FIELDS].concat(),
+                "after chains defaults description each groups name tasks variables",
+            ),
+            ("", &[crate::flow::plan::FILES_FIELD], ""),
+        ];
+
+        let mut added = BTreeSet::new();
+        for (place, today, first) in places {
+            let new = today.iter().filter(|field| !first.split(' ').any(|old| old == **field));
+            added.extend(new.map(|field| format!("{place}/{field}")));
+        }
+        let listed = BTreeSet::from_iter(CAPABILITIES.iter().flat_map(|row| row.fields).map(ToString::to_string));
+        assert_eq!(added, listed, "add a row to CAPABILITIES");
+    }
+
+    #[test]
+    fn the_mark_of_a_schedule_follows_from_its_newest_capability() {
+        for (task_type, rest, mark) in [
+            ("command", r#""payload": {"command": "ls"}"#, ""),
+            ("command", r#""payload": {"command": "ls", "with": ["jq"]}"#, " (with data)"),
+            ("command", r#""payload": {"command": "ls", "secrets": ["A"]}"#, " (with data)"),
+            ("command", r#""payload": {"command": "ls", "secrets": ["A"], "cache": ["a:b"]}"#, " (needs 0.3.0)"),
+            ("command", r#""payload": {"command": "ls", "volume": "a:b"}"#, " (needs 0.3.0)"),
+            ("echo", r#""payload": {"volume": 11}"#, ""),
+            ("echo", &format!(r#""labels": {{"{}": "1"}}"#, crate::conventions::LANE_LABEL), " (needs 0.3.0)"),
+            ("echo", r#""requirements": {"gpu_maker": "amd"}"#, " (with data)"),
+            ("echo", r#""requirements": {"cores": 1}"#, " (needs 0.3.0)"),
+            ("echo", r#""requirements": {"cores": null}"#, " (needs 0.3.0)"),
+        ] {
+            let written = RawValue::from_string(format!(r#"{{"task_type": "{task_type}", {rest}}}"#)).unwrap();
+            let request: TaskRequest = serde_json::from_str(written.get()).unwrap();
+            let task = request.clone().into_task(&|name| Err(name.to_owned())).unwrap();
+
+            let first = first_release_to_read(&written, &[request]).max(first_release_to_run(&[task]));
+            assert_eq!(first.schedule_mark(), mark, "{rest}");
+            assert_eq!(without_schedule_mark(&format!("UTC{mark}")), "UTC");
+        }
+        assert_ne!(without_schedule_mark("UTC (needs 99.0.0)"), "UTC", "a later release has to run it");
+    }
 
     #[test]
     fn lines_and_scripts_need_a_shell() {

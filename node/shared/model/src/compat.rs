@@ -1,13 +1,12 @@
 //! Answers all questions about earlier releases: what a device with some version can do, and what the messages of its
 //! node mean. `rc_node/_compat.py` does the same for Python.
 //!
-//! These stored formats exist for earlier releases. Add no more: a new field gets a row in `FIELD_CAPABILITIES`.
+//! These stored formats exist for earlier releases. Add no more: a new field gets a row in `capabilities.rs`.
 //!
 //! | format | needed by |
 //! |---|---|
 //! | `RCNODE_FILES`, `RCNODE_WARM` and `RCNODE_SERVE` in a command's `env` | 0.1.0 refuses unknown fields; 0.2.0 reads these |
-//! | ` (with data)` after the zone of a schedule | 0.1.0+b447ad51 leaves such a schedule to other devices |
-//! | ` (needs 0.3.0)` in the same place | 0.2.0 does so, too; it would refuse each run |
+//! | [a mark](Release::schedule_mark) after the zone of a schedule | each release that cannot read its work |
 //! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
 
 use crate::command_result::MissingSoftware;
@@ -15,6 +14,31 @@ use crate::problem::{ApiProblem, ErrorCode};
 use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
 use rc_scheduler::Capacity;
+
+/// A release that has added capabilities, oldest first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Release {
+    /// 0.1.0+b447ad51, the first with schedules.
+    #[default]
+    V0_1,
+    /// 0.2.0.
+    V0_2,
+    /// 0.3.0.
+    V0_3,
+}
+
+impl Release {
+    /// Follows the zone of a schedule whose work needs this release. Earlier ones would refuse each run and count its
+    /// due time as done, but they leave a schedule with an unknown zone to the other devices.
+    pub fn schedule_mark(self) -> &'static str {
+        match self {
+            Self::V0_1 => "",
+            Self::V0_2 => " (with data)",
+            Self::V0_3 => " (needs 0.3.0)",
+        }
+    }
+}
 
 fn is_before_0_2(version: &str) -> bool {
     version.starts_with("0.1.")

@@ -11,16 +11,14 @@ use rc_node_model::api::{
     BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
     shorten,
 };
-use rc_node_model::capabilities::{is_capability, is_since_0_3};
-use rc_node_model::catalog::{ScheduleRun, ScheduleSpec};
+use rc_node_model::capabilities::{first_release_to_read, first_release_to_run};
+use rc_node_model::catalog::ScheduleRun;
+use rc_node_model::compat::Release;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
-use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::secrets::ScheduleApprovals;
-use rc_scheduler::{BlobRef, Capacity, TaskId};
-use serde_json::Value;
-use serde_json::value::RawValue;
+use rc_scheduler::{BlobRef, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks of a run.
@@ -88,24 +86,12 @@ pub(super) struct CheckedWork {
     pub(super) blobs: Vec<BlobRef>,
     /// A short text for people.
     pub(super) what: String,
-    /// Versions without directories, `data` and `with` cannot read it.
-    has_data: bool,
+    /// The first release that can submit it.
+    pub(super) needs: Release,
     /// The approvals of its commands with secrets.
     pub(super) approvals: Option<ScheduleApprovals>,
     /// The tasks of a run.
     pub(super) tasks: Vec<rc_scheduler::NewTask>,
-}
-
-impl CheckedWork {
-    /// The zone with the mark that makes devices which cannot read this work leave it to the others.
-    pub(super) fn stored_zone(&self, zone: String) -> String {
-        let mut permissions = self.tasks.iter().flat_map(|task| &task.spec.required_permissions);
-        if permissions.any(|name| is_since_0_3(name)) {
-            ScheduleSpec::stored_zone_since_0_3(zone)
-        } else {
-            ScheduleSpec::stored_zone(zone, self.has_data)
-        }
-    }
 }
 
 /// Checks the work of a new schedule.
@@ -126,6 +112,8 @@ pub(super) async fn check<N: NodeApi>(
     let at = |error: InvalidRequest, index: usize| {
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
+    let written = work.task.as_deref().or(work.flow.as_deref());
+    let first_to_read = written.map(|written| first_release_to_read(written, &tasks)).unwrap_or_default();
     let tasks = convert(cluster, tasks, &at).await?;
     if cluster.is_of_guest(None).await? {
         refuse_caches(&tasks)?;
@@ -146,15 +134,10 @@ pub(super) async fn check<N: NodeApi>(
         }
         tasks => format!("flow of {} tasks", tasks.len()),
     };
-    let has_files =
-        |flow: &RawValue| serde_json::from_str(flow.get()).is_ok_and(|flow: Value| !flow[FILES_FIELD].is_null());
-    let is_recent = |name: &String| is_capability(name) || name == Capacity::SOFTWARE_PERMISSION;
-    let has_data = work.flow.as_deref().is_some_and(has_files)
-        || tasks.iter().any(|task| task.spec.required_permissions.iter().any(is_recent));
     Ok(CheckedWork {
         blobs: blobs.into_iter().collect(),
         what,
-        has_data,
+        needs: first_release_to_run(&tasks).max(first_to_read),
         approvals: ScheduleApprovals::of(&tasks),
         tasks,
     })

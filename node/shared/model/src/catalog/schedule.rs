@@ -6,12 +6,6 @@ use crate::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
 
-/// Follows the zone of a schedule whose work older versions would refuse, and then count its due time as done. They leave
-/// a schedule with an unknown zone to the other devices.
-const WITH_DATA: &str = " (with data)";
-/// The same for work that 0.2.0 would refuse, too.
-const NEEDS_0_3: &str = " (needs 0.3.0)";
-
 /// A schedule without its work.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ScheduleSpec {
@@ -19,7 +13,7 @@ pub struct ScheduleSpec {
     pub id: String,
     /// The due times.
     pub when: String,
-    /// The time zone, as [`Self::stored_zone`] or [`Self::stored_zone_since_0_3`] writes it.
+    /// The time zone, followed by the [mark](crate::compat::Release::schedule_mark) of the release that the work needs.
     pub zone: String,
     /// The word for the treatment of missed due times.
     pub missed: String,
@@ -46,19 +40,9 @@ pub struct ScheduleSpec {
 }
 
 impl ScheduleSpec {
-    /// The field `zone` of a schedule; `has_data` if its work has directories, `data`, `with` or a table of files.
-    pub fn stored_zone(name: String, has_data: bool) -> String {
-        if has_data { name + WITH_DATA } else { name }
-    }
-
-    /// The field `zone` of a schedule whose work needs a capability that 0.2.0 lacks.
-    pub fn stored_zone_since_0_3(name: String) -> String {
-        name + NEEDS_0_3
-    }
-
     /// The name of the time zone.
     pub fn zone_name(&self) -> &str {
-        [WITH_DATA, NEEDS_0_3].into_iter().find_map(|mark| self.zone.strip_suffix(mark)).unwrap_or(&self.zone)
+        crate::capabilities::without_schedule_mark(&self.zone)
     }
 
     /// Pauses the schedule or ends its pause, at a time in milliseconds since 1970.

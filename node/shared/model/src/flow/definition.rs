@@ -15,7 +15,7 @@ pub(crate) const TOP_FIELDS: [&str; 7] = ["name", "description", "variables", "d
 /// names tasks of the flow, and an idempotency key belongs to the flow as a whole.
 const FLOW_SPECIFIC: [&str; 3] = ["name", "after", "idempotency_key"];
 /// Fields with a special meaning for tasks of a flow.
-const FLOW_FIELDS: [&str; 2] = ["after", "each"];
+pub(crate) const FLOW_FIELDS: [&str; 2] = ["after", "each"];
 /// Variables that `each` defines for its tasks.
 pub(super) const EACH_VARIABLES: [&str; 2] = ["item", "index"];
 

@@ -26,7 +26,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-const FIELDS: [&str; 24] = [
+pub(crate) const FIELDS: [&str; 24] = [
     "command",
     "shell",
     "argv",
