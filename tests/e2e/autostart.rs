@@ -44,7 +44,7 @@ impl User {
     }
 
     fn say(&self, args: &[&str]) -> CliOutput {
-        self.run(Command::new(env!("CARGO_BIN_EXE_rc-node")), args)
+        self.run(Command::new(rc_rig::device::tested_program()), args)
     }
 
     fn run(&self, mut command: Command, args: &[&str]) -> CliOutput {
@@ -289,7 +289,7 @@ fn macos_15_gets_no_agent_unless_its_user_insists() {
     // Root would get a daemon; in a user namespace, it is nobody.
     let is_root = std::os::unix::fs::MetadataExt::uid(&fs::metadata(user.home()).expect("a home")) == 0;
     let mut command = Command::new("env");
-    command.args(["unshare", "--user"].iter().filter(|_| is_root)).arg(env!("CARGO_BIN_EXE_rc-node"));
+    command.args(["unshare", "--user"].iter().filter(|_| is_root)).arg(rc_rig::device::tested_program());
     let said = user.run(command, &["service", "install"]);
     assert!(said.code == 1 && said.err.contains("local network") && said.err.contains("sudo"), "{said:?}");
     assert_eq!(user.calls(), ["sw_vers -productVersion"]);

@@ -244,7 +244,7 @@ fn every_verb_finds_an_input_by_its_absolute_path() {
             ),
             format!("rc-node flow run far.json {output}"),
             format!("rc-node flow run up.json {output}"),
-            format!("PYTHONPATH={}/python python3 -Bc \"{python}\"", env!("CARGO_MANIFEST_DIR")),
+            format!("PYTHONPATH={}/../node/python python3 -Bc \"{python}\"", env!("CARGO_MANIFEST_DIR")),
         ] {
             let said = place.run(&verb);
             assert!(said.out == "1\n2\n" && !said.err.contains(far), "{verb}: {said:?}");

@@ -300,7 +300,8 @@ pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> CliOutp
 
 /// A shell in which `rc-node` is that of a device.
 pub fn shell(node: &Device, here: &Path, script: &str) -> Command {
-    let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
+    let program = rc_rig::device::tested_program();
+    let binary = program.parent().expect("it lies in a directory");
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths([binary.to_owned()].into_iter().chain(std::env::split_paths(&path)));
     let mut shell = Command::new("sh");

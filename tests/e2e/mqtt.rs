@@ -53,7 +53,8 @@ fn readings_of_a_broker_become_rows_of_a_database() {
     node.start();
     let database = dir.path().join("readings.db");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/edge/readings.sh");
-    let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
+    let program = rc_rig::device::tested_program();
+    let binary = program.parent().expect("it lies in a directory");
     let line = format!(
         "PATH='{}':$PATH exec '{}' '{}' 'home/+/temperature' 127.0.0.1 {port}",
         binary.display(),

@@ -7,7 +7,7 @@ use std::process::Command;
 
 fn check(script: &str, argument: impl AsRef<OsStr>) {
     rc_rig::needs!(Python);
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/packages").join(script);
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("packages").join(script);
     let done = Command::new("python3").arg(script).arg(argument).output().expect("Python");
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }

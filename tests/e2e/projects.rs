@@ -10,7 +10,7 @@ use std::process::Command;
 fn check(part: &str) {
     let channel = TestChannel::start();
     let mut python = Command::new("/usr/bin/python3");
-    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/projects.py")).arg(part);
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/projects.py")).arg(part);
     let output = python
         .env("PROGRAM", rc_rig::device::tested_program())
         .envs(channel.variables())

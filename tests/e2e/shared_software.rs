@@ -278,7 +278,7 @@ fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
     let mut find = std::process::Command::new("find");
     find.arg(dir.path()).args(["-name", "rc-node-software*", "-prune", "-print"]);
     let found = String::from_utf8(find.output().expect("find runs").stdout).expect("a path");
-    rc_node_sandbox::removal::remove_path(found.trim().as_ref()).expect("one directory");
+    assert!(rc_rig::succeeds(&format!("chmod -R u+w '{0}' && rm -r '{0}'", found.trim())), "one directory: {found}");
     assert_eq!(run(&node, &hello), "hello 2.0");
     assert_eq!((node.log().matches("installed software").count(), channel.downloads("hello")), (2, 1));
 

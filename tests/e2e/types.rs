@@ -54,7 +54,8 @@ fn names(column: &str) -> Vec<String> {
 /// Runs a line in a shell, as a reader would.
 fn typed(device: &Device, line: &str) -> rc_rig::device::CliOutput {
     let mut shell = Command::new("sh");
-    let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
+    let program = rc_rig::device::tested_program();
+    let binary = program.parent().expect("it lies in a directory");
     let path = std::env::join_paths([binary.to_owned(), "/usr/bin".into(), "/bin".into()]).expect("a path");
     shell.args(["-c", line]).env("PATH", path);
     shell.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &device.dir);

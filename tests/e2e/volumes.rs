@@ -233,7 +233,8 @@ fn files_arrive_as_they_were_at_every_sandbox_level() {
     }
     assert_eq!(place.ok(&format!("rc-node volume get notes data; {DESCRIBE}")), expected);
 
-    let restore = include_str!("../../node/docs/volumes.md").lines().find(|line| line.starts_with("tar "));
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/volumes.md")).unwrap();
+    let restore = page.lines().find(|line| line.starts_with("tar "));
     place.ok(&format!("mv data before; {}", restore.expect("the manual says how")));
     assert_eq!(place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")), expected);
 

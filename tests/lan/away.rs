@@ -4,7 +4,7 @@
 use crate::home::{Home, HomeDevice, Namespace, Segment, meet};
 use rc_rig::wait::{PATIENCE, until};
 
-const PAGE: &str = include_str!("../../node/docs/away-from-home.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/away-from-home.md");
 
 /// `nas` and `pi` at home, `laptop` in a café. The home router has the address 203.0.113.1.
 struct Places {
@@ -32,7 +32,8 @@ fn places(home: &Home, port: u16) -> Places {
 
 /// Does what the blocks of a section say, on the devices that their first lines name.
 fn follow(heading: &str, devices: &mut [HomeDevice]) {
-    let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect("a section");
+    let page = std::fs::read_to_string(PAGE).expect(PAGE);
+    let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect("a section");
     let (mut values, mut last) = (Vec::<(String, String)>::new(), String::new());
     for block in section.split("```").skip(1).step_by(2) {
         let block = values.iter().fold(block.to_owned(), |block, (name, value)| block.replace(name, value));

@@ -3,6 +3,7 @@
 //! Uses no code of the project and does not know the device's network: the caller says how its processes are started.
 
 use crate::api::Api;
+pub use crate::program::tested_program;
 use crate::signals;
 use crate::wait::{PATIENCE, until};
 use serde_json::Value;
@@ -18,17 +19,6 @@ use std::time::{Duration, Instant};
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 /// How many lines of a node's log a failed test prints.
 const LOG_LINES_SHOWN: usize = 60;
-
-/// The `rc-node` that is tested, unless `RC_TEST_PROGRAM` names another. For the benchmark, which uses these devices too,
-/// it is the one beside its own program.
-pub fn tested_program() -> PathBuf {
-    if let Some(named) = ["RC_TEST_PROGRAM", "CARGO_BIN_EXE_rc-node"].into_iter().find_map(std::env::var_os) {
-        return named.into();
-    }
-
-    let own = std::env::current_exe().expect("a program has a path");
-    own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("a directory").join("rc-node")
-}
 
 /// The exit code and output of a command.
 #[derive(Debug)]

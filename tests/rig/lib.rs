@@ -12,6 +12,8 @@ pub mod executable;
 pub mod own_process;
 pub mod pace;
 mod prerequisite;
+#[cfg(unix)]
+mod program;
 pub mod receiver;
 pub mod sample;
 pub mod screen;

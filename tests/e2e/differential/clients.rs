@@ -148,7 +148,7 @@ fn schedule() {
 fn python() {
     rc_rig::needs!(Python);
     let run = "import rc_node; rc_node.Client().run('sh -e job.sh', files=['job.sh', 'src', 'a/b', 'a/link'], data=['album'], out='**')";
-    compare_line(&format!("PYTHONPATH={}/python python3 -Bc \"{run}\"", env!("CARGO_MANIFEST_DIR")));
+    compare_line(&format!("PYTHONPATH={}/../node/python python3 -Bc \"{run}\"", env!("CARGO_MANIFEST_DIR")));
 }
 
 #[test]

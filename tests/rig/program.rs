@@ -1,0 +1,41 @@
+//! Finds the program that is tested, and keeps it current.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Once;
+
+/// The `rc-node` that is tested, unless `RC_TEST_PROGRAM` names another. For the benchmark, it is the one beside its own
+/// program.
+pub fn tested_program() -> PathBuf {
+    if let Some(named) = ["RC_TEST_PROGRAM", "CARGO_BIN_EXE_rc-node"].into_iter().find_map(env::var_os) {
+        return named.into();
+    }
+
+    let mut dir = env::current_exe().expect("a program has a path");
+    dir.pop();
+    if dir.ends_with("deps") {
+        dir.pop();
+        static BUILD: Once = Once::new();
+        BUILD.call_once(|| build_into(&dir));
+    }
+    dir.join("rc-node")
+}
+
+/// Builds `TARGET/PROFILE/rc-node`. Cargo cannot make a test depend on the program of another package, and would leave
+/// one that is older than its sources.
+fn build_into(dir: &Path) {
+    let target = dir.parent().expect("a target directory");
+    let profile = dir.file_name().filter(|name| *name != "debug").unwrap_or("dev".as_ref());
+
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--package", "rc-node", "--profile"]).arg(profile).arg("--target-dir").arg(target);
+    // Cargo has set these for the test. Build scripts watch them, and would run again.
+    let is_for_test = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for (name, _) in env::vars_os().filter(|(name, _)| is_for_test(&name.to_string_lossy())) {
+        cargo.env_remove(name);
+    }
+
+    let built = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).output().expect("cargo starts");
+    assert!(built.status.success(), "cannot build rc-node:\n{}", String::from_utf8_lossy(&built.stderr));
+}
