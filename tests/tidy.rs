@@ -2,6 +2,8 @@
 
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/rebuilds.rs"]
+mod rebuilds;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -47,6 +47,7 @@ const ALLOWED: &str = "
     scheduler:
     rig:
     sim:        membership scheduler
+    test-features: axum monty wasmi
 ";
 
 /// The interpreters and the web framework.
