@@ -1,6 +1,6 @@
 //! Checks that nothing is compiled twice, or after an edit that does not concern it. Asks `cargo tree`, and builds nothing.
 
-use super::{complain, root};
+use super::{complain, root, sources};
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -46,4 +46,15 @@ fn the_tests_of_the_program_use_none_of_its_code() {
     let mut own = names("--package rc-tests");
     own.retain(|name| name.starts_with("rc-"));
     assert_eq!(own, ["rc-rig", "rc-test-features", "rc-tests"]);
+}
+
+#[test]
+fn no_comment_has_an_example_that_would_never_run() {
+    let has_example = |text: &str| {
+        let comments = text.lines().filter_map(|line| line.trim().strip_prefix("//"));
+        let fences = comments.filter_map(|comment| comment.split_once("```"));
+        fences.step_by(2).any(|(_, language)| !["text", "sh"].contains(&language))
+    };
+    let files = sources().into_iter().filter(|(_, text)| has_example(text)).map(|(name, _)| name);
+    complain("the crates have `doctest = false`; put the code into a test or into examples/", files.collect());
 }
