@@ -31,6 +31,9 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_page": "the web page is for people, and has changed",
         "test_wheel": "it builds the release",
     },
+    "1293ec7d": {
+        "test_wheel": "it builds the release",
+    },
 }
 
 

@@ -2,13 +2,15 @@
 //! and runs these tests with `RC_OLD_NODE=DIRECTORY/rc-node-COMMIT`.
 
 mod before_0_2;
+mod only_0_2;
 mod since_0_2;
+mod since_0_3;
 mod topics;
 
 use crate::doctor::shows_version;
 use crate::keys::submit_all;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use rc_rig::device::Device;
+use rc_rig::device::{Device, tested_program};
 use rc_rig::wait::until;
 use std::path::PathBuf;
 
@@ -23,9 +25,31 @@ pub fn release() -> (PathBuf, String) {
     let version = match commit {
         "fd43b88" | "b447ad51" => format!("0.1.0+{commit}"),
         "89935ab1" => "0.2.0".to_owned(),
+        "1293ec7d" => "0.3.0".to_owned(),
         _ => panic!("{commit} is not a release"),
     };
     (PathBuf::from(&program), version)
+}
+
+const COMMANDS: [&str; 2] = ["--allow", "command"];
+/// The devices that are upgraded: one, for a mixed cluster; all at once, so that no old one can send again what a new
+/// one has failed to read.
+const UPGRADED: [&[&str]; 2] = [&["barn"], &NAMES];
+
+fn old_cluster(flags: &[&str]) -> Trio {
+    Trio::start_with(flags, |node| node.program = release().0)
+}
+
+/// Kills all nodes and starts them again, the named ones with today's program.
+fn upgrade(trio: &mut Trio, names: &[&str]) {
+    trio.nodes.iter_mut().for_each(Device::kill);
+    for node in &mut trio.nodes {
+        if names.contains(&node.name.as_str()) {
+            node.program = tested_program();
+        }
+        node.start();
+    }
+    trio.complete();
 }
 
 /// Each device submits a task for each other one, which must complete.
@@ -300,6 +324,17 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
 #[test]
 #[ignore = "needs the program of a release"]
 fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
+    no_first_run_is_refused("--in d -- cat d/x");
+}
+
+#[test]
+#[ignore = "needs the program of a release"]
+fn older_devices_leave_a_schedule_that_reserves_cores_to_the_others() {
+    no_first_run_is_refused("--cores 0.1 -- echo 1");
+}
+
+/// `work` ends the line of `schedule add`, and prints 1.
+fn no_first_run_is_refused(work: &str) {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
         if node.name == "barn" {
@@ -309,7 +344,7 @@ fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
     let here = tempfile::tempdir().expect("a temporary directory");
     // The old device is the first in line for a third of them.
     let script =
-        "mkdir d; echo 1 > d/x; for n in $(seq 9); do rc-node schedule add s$n 'every 10s' --in d -- cat d/x; done";
+        &format!("mkdir d; echo 1 > d/x; for n in $(seq 9); do rc-node schedule add s$n 'every 10s' {work}; done");
     let said = rc_rig::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!(said.code, 0, "{said:?}");
     for name in (1..=9).map(|n| format!("s{n}")) {

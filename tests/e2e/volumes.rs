@@ -45,7 +45,7 @@ fn own_directory(node: &Device) -> PathBuf {
     node.dir.join("volumes/files").read_dir().into_iter().flatten().flatten().next().expect("a volume").path()
 }
 
-fn all_have_the_newest_snapshot(node: &Device) {
+pub fn all_have_the_newest_snapshot(node: &Device) {
     notes_until(node, "it is copied", |view| {
         view["snapshots"][0]["devices"].as_array().is_some_and(|it| it.len() == 3)
     });

@@ -1,69 +1,14 @@
 //! The state that release 0.2.0 added to the data directories is still there after an upgrade, and works in a mixed
 //! cluster.
 
-use super::release;
+use super::{COMMANDS, UPGRADED, old_cluster, release, upgrade};
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software, volumes};
+use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software};
 use rc_rig::channel::TestChannel;
-use rc_rig::device::{Device, tested_program};
+use rc_rig::device::Device;
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on};
 use rc_rig::wait::until;
 use serde_json::json;
-
-const COMMANDS: [&str; 2] = ["--allow", "command"];
-/// The devices that are upgraded: one, for a mixed cluster; all at once, so that no old one can send again what a new
-/// one has failed to read.
-const UPGRADED: [&[&str]; 2] = [&["barn"], &NAMES];
-
-fn old_cluster(flags: &[&str]) -> Trio {
-    Trio::start_with(flags, |node| node.program = release().0)
-}
-
-/// Kills all nodes and starts them again, the named ones with today's program.
-fn upgrade(trio: &mut Trio, names: &[&str]) {
-    trio.nodes.iter_mut().for_each(Device::kill);
-    for node in &mut trio.nodes {
-        if names.contains(&node.name.as_str()) {
-            node.program = tested_program();
-        }
-        node.start();
-    }
-    trio.complete();
-}
-
-#[test]
-#[ignore = "needs the program of a release"]
-fn a_copy_that_an_old_device_passes_on_unchecked_has_a_notice() {
-    crate::downloads::through_release(&release().0);
-}
-
-#[test]
-#[ignore = "needs the program of a release"]
-fn old_devices_neither_get_a_volume_nor_run_its_commands() {
-    let mut trio = old_cluster(&SERVING);
-    upgrade(&mut trio, &["barn"]);
-    let [attic, barn] = [&trio.nodes[0], &trio.nodes[1]];
-    volumes::add_notes(barn, "one", &[]);
-    must(attic, &["serve", "restart", "notes"]);
-    volumes::log_is(barn, "", "one end one");
-    assert!(must(barn, &["volume", "ls"]).contains("no recent second copy"));
-    assert!(barn.say(&["volume", "move", "notes", "attic"]).err.contains("older rc-node"));
-
-    // An old device cannot read the task, and leaves its due times to the others.
-    must(barn, &["serve", "rm", "notes"]);
-    must(barn, &["schedule", "add", "s", "every 10s", "--volume", "notes:data", "--", "test", "-s", "data/log"]);
-    // The first turn is a matter of chance, so the runs alone would not always show a missing mark.
-    until("the old device has the schedule", PATIENCE, || match attic.json(&["schedule", "ls"]).to_string() {
-        listed if listed.contains("(needs 0.3.0)") => Ok(()),
-        listed => Err(listed),
-    });
-    until("four runs in a row", PATIENCE, || {
-        let history = barn.json(&["schedule", "history", "s"]);
-        let runs = history.as_array().expect("a list");
-        let is_well = runs.len() > 4 && runs[1..].iter().all(|run| run["status"] == "completed");
-        if is_well { Ok(()) } else { Err(format!("{history:#}")) }
-    });
-}
 
 #[test]
 #[ignore = "needs the program of a release"]
