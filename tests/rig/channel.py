@@ -1,12 +1,13 @@
 """A tiny conda channel and wheel index on loopback; see channel.rs. Prints its port, and ends with its input.
 
 The directory in the first argument receives `requests`, a line for each request. Its file `control` has lines that
-change the answers: `VERB TEXT` applies to the paths that contain the text.
+change the answers: `VERB TEXT` applies to the paths that contain the text. The second directory outlasts the test.
 """
 
-import ensurepip, glob, hashlib, http.server, io, json, os, shutil, struct, sys, tarfile, threading, zipfile
+import ensurepip, glob, hashlib, http.server, importlib.util, io, json, marshal, os, pathlib, shutil, struct, sys
+import tarfile, threading, zipfile
 
-DIRECTORY = sys.argv[1]
+DIRECTORY, CACHE = sys.argv[1:]
 PYTHON = "/usr/bin/python3"
 MINOR = int(os.path.realpath(PYTHON).rsplit(".", 1)[1])
 PREFIX = "/opt/" + "placeholder_" * 20
@@ -129,6 +130,24 @@ def tool(name):
     return os.path.realpath(shutil.which(name) or sys.exit(f"the tests of software need {name} on the PATH"))
 
 
+def with_bytecode(path: str) -> bytes:
+    """A wheel with its modules compiled. Python cannot save them in an archive, and would take seconds for each call."""
+    kept = pathlib.Path(CACHE, f"{sys.implementation.cache_tag}-{os.path.basename(path)}")
+    if not kept.exists():
+        draft = kept.with_suffix(f".{os.getpid()}")
+        # A new archive, because uv refuses the end of Debian's.
+        with zipfile.ZipFile(path) as wheel, zipfile.ZipFile(draft, "w") as archive:
+            for name in wheel.namelist():
+                archive.writestr(zipfile.ZipInfo(name), wheel.read(name), zipfile.ZIP_DEFLATED)
+                if name.endswith(".py"):
+                    # PEP 552: with this flag, Python does not check the hash of the source.
+                    header = importlib.util.MAGIC_NUMBER + struct.pack("<IQ", 1, 0)
+                    code = marshal.dumps(compile(wheel.read(name), name, "exec"))
+                    archive.writestr(zipfile.ZipInfo(name + "c"), header + code, zipfile.ZIP_DEFLATED)
+        draft.replace(kept)
+    return kept.read_bytes()
+
+
 def build_channel():
     for version in ["1.0", "2.0"]:
         conda("libgreet", version, {"share/greeting": f"hello {version}\n"}, subdirs=["noarch"])
@@ -167,8 +186,7 @@ def build_channel():
     path = next(path for directory in bundled for path in glob.glob(directory + "/pip-*.whl"))
     with zipfile.ZipFile(path) as archive:
         text = archive.read(next(name for name in archive.namelist() if name.endswith("-info/METADATA")))
-        # uv refuses the end of Debian's archive.
-        data = zipped({name: archive.read(name) for name in archive.namelist()})
+    data = with_bytecode(path)
     publish("pip", os.path.basename(path), data, text)
     members = {f"{site}/pip.whl": data, f"{site}/pip.pth": "pip.whl\n"}
     conda("pip", os.path.basename(path).split("-")[1], members, ["python"], ["noarch"])

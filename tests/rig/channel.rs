@@ -50,7 +50,8 @@ impl TestChannel {
     fn start_by(mut python: Command) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join("control"), "").expect("a new file");
-        python.args(["-c", include_str!("channel.py")]).arg(dir.path());
+        let cache = std::env::current_exe().expect("a program has a path").with_file_name("");
+        python.args(["-c", include_str!("channel.py")]).arg(dir.path()).arg(cache);
         let mut server = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python3 starts");
         let mut line = String::new();
         BufReader::new(server.stdout.take().expect("piped")).read_line(&mut line).expect("a pipe");
