@@ -1,5 +1,8 @@
 //! Style as a test: what a reviewer would otherwise have to say again and again.
 
+#[cfg(target_os = "linux")]
+#[path = "tidy/ci.rs"]
+mod ci;
 #[path = "tidy/crates.rs"]
 mod crates;
 #[path = "tidy/rebuilds.rs"]
@@ -176,8 +179,9 @@ fn states_are_compared_as_enums() {
 
 #[test]
 fn ci_runs_every_ignored_test() {
-    let script = fs::read_to_string(root().join(".ci/run")).expect("the script is there");
-    let calls = script.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(" ignored "));
+    let parts = fs::read_dir(root().join(".ci/parts")).expect("the directory is there").flatten();
+    let script: String = parts.map(|part| fs::read_to_string(part.path()).expect("UTF-8")).collect();
+    let calls = script.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once("ignored "));
     let filters: Vec<_> = calls.filter_map(|(_, call)| call.split([' ', '"']).nth(1)).collect();
 
     let mut forgotten = Vec::new();
@@ -194,7 +198,7 @@ fn ci_runs_every_ignored_test() {
             }
         }
     }
-    complain("each needs a reason, and a call of `ignored` in .ci/run", forgotten);
+    complain("each needs a reason, and a call of `ignored` in .ci/parts", forgotten);
 }
 
 #[test]

@@ -30,8 +30,9 @@ fn build_into(dir: &Path) {
 
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--package", "rc-node", "--profile"]).arg(profile).arg("--target-dir").arg(target);
-    // Cargo has set these for the test. Build scripts watch them, and would run again.
-    let is_for_test = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    // These were set for the test. Build scripts watch them, and would run again.
+    let is_for_test =
+        |name: &str| ["CARGO_PKG_", "CARGO_MANIFEST_", "RUSTC_BOOTSTRAP"].iter().any(|start| name.starts_with(start));
     for (name, _) in env::vars_os().filter(|(name, _)| is_for_test(&name.to_string_lossy())) {
         cargo.env_remove(name);
     }

@@ -1,0 +1,82 @@
+# shellcheck shell=bash
+# The functions of .ci/run: where a run takes place, how it starts its parts, and what it reports.
+mapfile -t parts < <(ls .ci/parts)
+
+usage() {
+    sed -n '2,8s/^# \{0,1\}//p' .ci/run
+    for part in "${parts[@]}"; do printf '  %-22s %s\n' "$part" "$(sed -n '2s/^# //p' ".ci/parts/$part")"; done
+    exit 2
+}
+
+# Starts .ci/run again in a copy of this clone. All clones share that copy and its builds, one run at a time.
+continue_in_mirror() {
+    CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-${cache:?}/target}")
+    export CARGO_TARGET_DIR
+    # Not in the home directory: some tests read it as another user.
+    local mirror
+    mirror=$(realpath "${RC_CI_MIRRORS:-/var/tmp}")/rc-node-ci-$(cksum <<<"$CARGO_TARGET_DIR" | cut -d ' ' -f 1)
+    mkdir -p "$CARGO_TARGET_DIR"
+    [ -n "${RC_CI_LOCKED:-}" ] || RC_CI_LOCKED=1 exec flock --close "$CARGO_TARGET_DIR.lock" bash .ci/run "$@"
+    [ "$PWD" != "$mirror" ] || return 0
+
+    # Cargo never removes old builds.
+    [ "$(du -sm "$CARGO_TARGET_DIR" | cut -f 1)" -lt 40000 ] || find "$CARGO_TARGET_DIR" -mindepth 1 -delete
+    .ci/mirror "$mirror"
+    echo "== checking a copy of this clone in $mirror"
+    exec bash "$mirror/.ci/run" "$@"
+}
+
+begin_run() {
+    RC_CI_TMP=$(mktemp -d)
+    # Some tests run as an ordinary user.
+    install -d -m 755 "$RC_CI_TMP" "$RC_CI_TMP/bin"
+    touch "$RC_CI_TMP"/{steps,tests,left-out,failures}
+    trap report EXIT
+    trap 'exit 130' INT TERM
+
+    RC_CI_COMMIT=$((16#$(git rev-parse HEAD | cut -c 1-7)))
+    export RC_CI_TMP RC_CI_COMMIT RC_SOAK_SEED=$RC_CI_COMMIT RC_FUZZ_SEED=$RC_CI_COMMIT PATH=$RC_CI_TMP/bin:$PATH
+    export "CARGO_TARGET_$(rustc --print host-tuple | tr 'a-z.-' 'A-Z__')_RUNNER=$PWD/.ci/lib/timed-test"
+}
+
+# Runs parts one after the other, also after a failure.
+run_parts() {
+    local part began
+    for part; do
+        began=$SECONDS
+        ".ci/parts/$part" </dev/null || echo "== $part has failed" >>"$RC_CI_TMP/failures"
+        echo "== $part took $((SECONDS - began)) s"
+        if $RC_CI_FULL && ((SECONDS - began >= 1800)); then
+            echo "== $part took more than 30 minutes" >>"$RC_CI_TMP/failures"
+        fi
+        if [ "$part" = simulator ] && ! grep -qE '^(repeat: .ci/run|==) simulator' "$RC_CI_TMP/failures"; then
+            simulated_sources >"$CARGO_TARGET_DIR/simulated"
+        fi
+    done
+}
+
+# The same beside other work: prints the output of a part when it has ended, to the standard error.
+aside() {
+    local part
+    for part; do printf '%s\n' "$(run_parts "$part" 2>&1)" >&2; done
+}
+
+simulated_sources() { git ls-files --stage scheduler p2p/membership tests/sim | git hash-object --stdin; }
+
+# Whether the part `simulator` has passed with exactly these sources.
+has_met_simulator() { grep -qsx "$(simulated_sources)" "$CARGO_TARGET_DIR/simulated"; }
+
+# Ends the run. Failures come last, where people look.
+report() {
+    local code=$? kind
+    for kind in tests steps; do
+        [ ! -s "$RC_CI_TMP/$kind" ] || printf '\n== the slowest %s\n' $kind
+        LC_ALL=C sort -rn "$RC_CI_TMP/$kind" | awk 'NR <= 10 { $1 = sprintf("%5d s ", $1); print }'
+    done
+    cat "$RC_CI_TMP"/{left-out,failures}
+
+    [ ! -s "$RC_CI_TMP/failures" ] || code=1
+    if [ $code -eq 0 ]; then echo "== all passed in $SECONDS s"; else echo "== failed after $SECONDS s"; fi
+    rm -rf "$RC_CI_TMP"
+    exit $code
+}
