@@ -95,6 +95,24 @@ fn crates_depend_only_on_those_they_may() {
 }
 
 #[test]
+fn a_crate_uses_only_its_own_folder_and_those_below() {
+    let folder = |name: &str| {
+        let name = if name == "client" { "api" } else { name };
+        ["client", "daemon", "features", "shared"]
+            .into_iter()
+            .find(|dir| root().join("node").join(dir).join(name).exists())
+    };
+    let is_forbidden = |edge: &String| {
+        let (user, used) = edge.split_once(" uses ").expect("an edge");
+        match (folder(user), folder(used)) {
+            (None, _) | (_, None | Some("shared")) | (Some("client" | "daemon"), Some("features")) => false,
+            (user, used) => user != used,
+        }
+    };
+    complain("against the order of the folders", declared_edges().into_iter().filter(is_forbidden).collect());
+}
+
+#[test]
 fn only_the_sandbox_may_have_unsafe_code() {
     let may_have = |(name, text): &(String, String)| {
         let is_library = name.ends_with("/lib.rs") && name != "node/shared/sandbox/src/lib.rs";
