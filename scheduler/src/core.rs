@@ -86,6 +86,13 @@ impl Scheduler {
         self.env.set_bulk_command_test(test);
     }
 
+    /// Lets the core read from a specification and a payload the permission without which a device would run the task in
+    /// another way (rule 23a). To be called before the first input.
+    #[doc(hidden)]
+    pub const fn read_preferences_with(&mut self, reader: fn(&TaskSpec, &[u8]) -> Option<&'static str>) {
+        self.env.read_preference = reader;
+    }
+
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.
     /// `poll` must have been drained to `Idle` since the previous input.
     pub fn handle(&mut self, now: ClockTimes, input: SchedulerInput) {

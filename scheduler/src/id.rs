@@ -89,6 +89,14 @@ impl Epoch {
     pub const fn n(self) -> u32 {
         ((self.0 >> 24) & 0xff) as u32
     }
+
+    /// The term and the number of the lease that directly follows.
+    pub(crate) const fn next(self) -> (Term, u32) {
+        match self.n() {
+            0xff => (self.term().saturating_add(1), 0),
+            n => (self.term(), n + 1),
+        }
+    }
 }
 
 impl fmt::Display for Epoch {

@@ -33,6 +33,8 @@ mod record;
 mod replication;
 #[doc(hidden)]
 pub mod reservation;
+#[doc(hidden)]
+pub mod retention;
 mod rng;
 pub mod schedule;
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 //!
 //! Each fact occupies a numbered slot that does not change, so that the facts stored by a peer are a bit mask.
 
+mod decided;
 mod fact;
 mod fault;
 mod fencing;

@@ -22,6 +22,7 @@ use crate::effect::Tombstone;
 use crate::id::{DeviceId, TaskId};
 use crate::record::{self, Fact, FactRecord};
 use crate::replication::DigestState;
+use crate::retention::RetentionTarget;
 use crate::task::TaskSpec;
 use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,8 @@ pub(crate) struct RecordStore {
     /// At most this many entries of `keys` belong to tasks that are gone.
     keys_stale: usize,
     batches: BatchIndex,
+    /// Tasks, open or ended, with what they retain; some may be gone.
+    retainers: BTreeSet<(TaskId, RetentionTarget)>,
 }
 
 impl RecordStore {
@@ -58,6 +61,7 @@ impl RecordStore {
             keys: BTreeMap::new(),
             keys_stale: 0,
             batches: BatchIndex::default(),
+            retainers: BTreeSet::new(),
         }
     }
 
@@ -111,6 +115,11 @@ impl RecordStore {
         &self.batches
     }
 
+    /// The tasks that retain others (rule 30a), once for each target.
+    pub(crate) const fn retainers(&self) -> &BTreeSet<(TaskId, RetentionTarget)> {
+        &self.retainers
+    }
+
     /// The task to which an idempotency key belongs.
     pub(crate) fn with_key(&self, key: &str) -> Option<TaskId> {
         self.keys.get(key).copied().filter(|task| self.keeps(*task))
@@ -147,6 +156,7 @@ impl RecordStore {
             self.keys.insert(key.clone(), task);
         }
         self.batches.note(task, spec);
+        self.retainers.extend(RetentionTarget::of(task, spec).map(|target| (task, target)));
     }
 
     /// Creates the entry of a task that this device accepts, and counts it among the open ones before its first fact is
@@ -270,6 +280,7 @@ impl RecordStore {
             self.keys_stale = 0;
             keys.retain(|_, task| is_kept(*task));
         }
+        self.retainers.retain(|(task, _)| is_kept(*task));
         batches.sweep(is_kept);
     }
 

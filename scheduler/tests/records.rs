@@ -301,7 +301,16 @@ fn with_side_effects_the_result_is_that_of_the_newest_attempt_that_may_have_star
     let (ok, failed) = (|n| finished(n, None), |n| finished(n, Some(ErrorClass::Task)));
     let released = |n, why| closed(n, LeaseEnd::Released(why));
     let Fact::Leased(lease) = leased(2) else { panic!("a lease") };
-    let continued = Fact::Leased(LeasedFact { by: lease.to, ..lease });
+    let Fact::Closed(success) = ok(2) else { panic!("an outcome") };
+    let own = |epoch| {
+        (
+            Fact::Leased(LeasedFact { by: lease.to, epoch, ..lease }),
+            Fact::Closed(ClosedFact { epoch, ..success.clone() }),
+        )
+    };
+    // Both are above the lease elsewhere, but only the first directly follows the holder's earlier lease.
+    let (next, new_term) = (Epoch::new(1, 1, 8), Epoch::new(2, 0, 8));
+    let ((continued, continued_ok), (restarted, restarted_ok)) = (own(next), own(new_term));
     let elsewhere = Fact::Leased(LeasedFact { epoch: epoch(1), to: device(3), ..lease });
     let table = [
         (vec![ok(0)], Some(0)),
@@ -311,13 +320,16 @@ fn with_side_effects_the_result_is_that_of_the_newest_attempt_that_may_have_star
         (vec![ok(0), leased(1), released(1, ReleaseReason::Died)], None),
         (vec![ok(0), leased(1), released(1, ReleaseReason::Stale)], Some(0)),
         (vec![ok(0), ok(1), ok(2), ok(3), leased(4)], Some(3)),
-        (vec![continued.clone(), ok(2)], Some(2)),
-        (vec![continued.clone(), ok(2), elsewhere.clone()], None),
-        (vec![continued, ok(2), elsewhere, ok(1)], Some(1)),
     ];
+    let table = table.map(|(facts, result)| (facts, result.map(epoch))).into_iter().chain([
+        (vec![continued.clone(), continued_ok.clone()], Some(next)),
+        (vec![continued.clone(), continued_ok.clone(), elsewhere.clone()], None),
+        (vec![continued, continued_ok, elsewhere.clone(), ok(1)], Some(epoch(1))),
+        (vec![restarted, restarted_ok, elsewhere, ok(1)], Some(new_term)),
+    ]);
     let spec = TaskSpec { side_effects: true, ..Default::default() };
     for (facts, result) in table {
         let record = FactRecord::from_facts([submitted(1), leased(0)].into_iter().chain(facts.clone()));
-        assert_eq!(record.result(&spec), result.map(epoch), "{facts:?}");
+        assert_eq!(record.result(&spec), result, "{facts:?}");
     }
 }

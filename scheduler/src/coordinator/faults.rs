@@ -64,10 +64,18 @@ pub(crate) enum KnownNeeds {
     /// The task type says all.
     Nothing,
     /// These.
-    These(Box<TaskNeeds>),
+    These(Box<AllNeeds>),
 }
 
-static NOTHING: TaskNeeds = TaskNeeds { program: String::new(), paths: Vec::new() };
+/// Everything that the driver reads from a task about the devices that suit it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AllNeeds {
+    pub(super) kind: TaskNeeds,
+    /// A device without this permission would run the task in another way.
+    preferred: Option<&'static str>,
+}
+
+static NOTHING: AllNeeds = AllNeeds { kind: TaskNeeds { program: String::new(), paths: Vec::new() }, preferred: None };
 
 /// Penalties of the devices that fit a task. The device with the fewest penalties wins.
 pub(crate) struct DevicePenalties<'a> {
@@ -77,7 +85,7 @@ pub(crate) struct DevicePenalties<'a> {
     past: PlacementHistory,
     /// The devices that were at fault with it since it was submitted or retried.
     at_fault: BTreeSet<DeviceId>,
-    needs: Cow<'a, TaskNeeds>,
+    needs: Cow<'a, AllNeeds>,
     /// The kind of work, if any device was at fault lately.
     work: Option<u64>,
     /// Since when a fault of the same kind means that the device need not be tried.
@@ -87,12 +95,14 @@ pub(crate) struct DevicePenalties<'a> {
 }
 
 /// The owner does not grant the paths that the task uses.
-const PATHS: u8 = 16;
+const PATHS: u8 = 32;
 /// The device has less memory than the task or its job has turned out to need.
-const SMALL: u8 = 8;
+const SMALL: u8 = 16;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried.
-const TRIED: u8 = 4;
+const TRIED: u8 = 8;
+/// It would run the task in another way.
+const OLDER: u8 = 4;
 /// It failed the task or crashed with it before.
 const BLAMED: u8 = 2;
 /// It could not run the same kind of work lately.
@@ -110,9 +120,10 @@ impl DevicePenalties<'_> {
         let fault = self.work.and_then(|work| self.faults.seen.get(&(work, device)).copied());
         let mut all = 0;
         let mut add = |is: bool, what| all |= if is { what } else { 0 };
-        add(!self.needs.are_granted(&record.capacity), PATHS);
+        add(!self.needs.kind.are_granted(&record.capacity), PATHS);
         add(is_smaller(record, self.memory_need), SMALL);
         add(self.at_fault.contains(&device) || fault.is_some_and(|at| at >= self.since), TRIED);
+        add(self.needs.preferred.is_some_and(|it| !record.capacity.permissions.contains(it)), OLDER);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
         all
@@ -125,6 +136,8 @@ pub(crate) const fn why_avoided(against: u8) -> &'static str {
         "its owner does not grant the task's files"
     } else if against & SMALL != 0 {
         "a task of this job has needed more memory than the device has"
+    } else if against & OLDER != 0 {
+        "its older rc-node would run the task in another way"
     } else if against & BLAMED != 0 {
         "the task failed there, or the device crashed with it"
     } else {
@@ -172,7 +185,7 @@ impl Coordinator {
             faults: &self.faults,
             past: past(env, peers, record),
             at_fault: faults(record, state.floor).map(|(device, _)| device).collect(),
-            work: known.then(|| needs.work(&spec.task_type)),
+            work: known.then(|| needs.kind.work(&spec.task_type)),
             needs,
             since: entry.map_or(now, |entry| entry.seen().round()),
             memory_need: memory_needs(record)
@@ -191,8 +204,10 @@ impl Coordinator {
     ) -> Vec<DeviceId> {
         let objections = self.objections(env, peers, entry);
         let mut kept_from = objections.past.devices();
-        if objections.work.is_some() || objections.memory_need > 0 || !objections.needs.paths.is_empty() {
-            let against = devices.all().filter(|record| objections.against(record) & (PATHS | SMALL | FAULTY) != 0);
+        let AllNeeds { kind, preferred } = &*objections.needs;
+        if objections.work.is_some() || objections.memory_need > 0 || !kind.paths.is_empty() || preferred.is_some() {
+            let against =
+                devices.all().filter(|record| objections.against(record) & (PATHS | SMALL | OLDER | FAULTY) != 0);
             kept_from.extend(against.map(|record| record.device));
         }
         kept_from
@@ -217,7 +232,7 @@ impl Coordinator {
         {
             return;
         }
-        let work = read_needs(env, entry.spec(), entry.record()).work(&entry.spec().task_type);
+        let work = read_needs(env, entry.spec(), entry.record()).kind.work(&entry.spec().task_type);
         if fault.is_none() {
             self.faults.seen.remove(&(work, device));
             return;
@@ -353,7 +368,7 @@ pub(super) fn needs_of<'a>(
     entry: Option<&'a RecordEntry>,
     spec: &TaskSpec,
     record: &FactRecord,
-) -> Cow<'a, TaskNeeds> {
+) -> Cow<'a, AllNeeds> {
     match entry.map(|entry| &entry.coordinated().needs) {
         Some(KnownNeeds::These(needs)) => Cow::Borrowed(&**needs),
         Some(KnownNeeds::Nothing) => Cow::Borrowed(&NOTHING),
@@ -361,9 +376,9 @@ pub(super) fn needs_of<'a>(
     }
 }
 
-fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> TaskNeeds {
+fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> AllNeeds {
     let payload = record.resolve().submitted.map_or(&[][..], |submitted| &submitted.payload);
-    (env.config().read_needs)(spec, payload)
+    AllNeeds { kind: (env.config().read_needs)(spec, payload), preferred: (env.read_preference)(spec, payload) }
 }
 
 /// Reads the needs of a task that starts to wait here.

@@ -45,7 +45,7 @@ fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let batch = spec.batch.map(|place| u128::from_le_bytes(place.batch.whole().0)).map(|id| (id ^ id >> 64) as u64);
     batch
         .or_else(|| Some((env.data_reader().job)(spec)?.job))
-        .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).work(&spec.task_type))
+        .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
 }
 
 /// The needs that holders have found when a task ran out of memory, since it was submitted or retried.

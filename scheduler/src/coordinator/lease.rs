@@ -49,10 +49,7 @@ impl Scheduler {
         // A continuation stays in the term of the lease before it: if another device has taken the task over, in a later
         // term, its attempt has the newer fencing token and wins.
         if let Some(last) = state.fence.filter(|last| kind == LeasePurpose::Continuation || last.epoch.term() >= term) {
-            (term, n) = match last.epoch.n() {
-                0xff => (last.epoch.term().saturating_add(1), 0),
-                n => (last.epoch.term(), n + 1),
-            };
+            (term, n) = last.epoch.next();
         }
 
         let copy_of = state.lease.filter(|_| is_copy).map(|first| first.epoch);

@@ -12,6 +12,7 @@ use crate::record::{
     AttemptOutcome, ClosedFact, CommittedFact, DepDone, Fact, LeaseEnd, LeasedFact, ResolvedState, TaskVerdict,
 };
 use crate::replication::{push_targets, rendezvous};
+use crate::retention::is_hold;
 use crate::service::is_replica;
 use crate::session::{PeerLiveness, PeerSession, PeerSessions};
 use crate::store::RecordEntry;
@@ -201,6 +202,7 @@ impl DecisionInputs<'_> {
         let duty = match (end, state.lease) {
             // No device runs it, and in the queue it would wake this one twice a second.
             (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
+            (AttemptState::NoLease, _) if is_hold(entry.spec()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
             (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {

@@ -25,6 +25,8 @@ pub(super) struct ReservationLedger {
     replicas: BTreeMap<TaskId, Reservation>,
     /// The replicas that lend their room to tasks (rule 33h).
     sleeping: BTreeSet<TaskId>,
+    /// The attempts whose `min_memory_bytes` is only a requirement.
+    waived: BTreeSet<TaskId>,
     /// The free memory when none was last reserved.
     free_before: u64,
     budget: u64,
@@ -36,6 +38,7 @@ pub(super) struct ReservationLedger {
 impl ReservationLedger {
     pub(super) fn add(&mut self, task: TaskId, spec: &TaskSpec, wanted: Reservation) {
         self.is_unpublished |= !wanted.is_empty();
+        let wanted = if self.waived.contains(&task) { Reservation { memory_bytes: 0, ..wanted } } else { wanted };
         if is_replica(spec) {
             self.replicas.insert(task, wanted);
         } else if !wanted.is_empty() {
@@ -46,6 +49,7 @@ impl ReservationLedger {
     pub(super) fn remove(&mut self, task: TaskId, now: MonoTime) {
         let Some(held) = self.tasks.remove(&task).or_else(|| self.replicas.remove(&task)) else { return };
         self.sleeping.remove(&task);
+        self.waived.remove(&task);
         self.is_unpublished = true;
         if held.memory_bytes > 0 {
             self.doubted_until = Some(now + READING_AGE_MAX);
@@ -156,6 +160,18 @@ impl LeaseHolder {
 }
 
 impl Scheduler {
+    /// Gives back the memory that an attempt has reserved, because the release that stored its work only required it
+    /// (rule 26b). To be called for its [`Effect::Start`](crate::Effect::Start); takes effect with the next input.
+    #[doc(hidden)]
+    pub fn waive_memory(&mut self, task: TaskId) {
+        let ledger = &mut self.holder.reserved;
+        if let Some(held) = ledger.tasks.get_mut(&task).or_else(|| ledger.replicas.get_mut(&task)) {
+            held.memory_bytes = 0;
+            ledger.waived.insert(task);
+            ledger.is_unpublished = true;
+        }
+    }
+
     /// Brings the reservations in this device's record up to date.
     pub(crate) fn publish_reservations(&mut self) {
         let ledger = &self.holder.reserved;

@@ -55,7 +55,18 @@ impl FactRecord {
             return self.token(first);
         }
         let earlier = self.leases().filter(|earlier| lease.continues(earlier) && self.close_of(earlier).is_none());
-        earlier.map(|earlier| earlier.epoch).min().unwrap_or(epoch)
+        earlier
+            .map(|earlier| earlier.epoch)
+            .filter(|earlier| self.directly_follows(epoch, *earlier))
+            .min()
+            .unwrap_or(epoch)
+    }
+
+    /// Whether `epoch` is the next after the lease `earlier` or its copy, as that of a continuation is. A device that
+    /// never received its lease, and takes the task over, writes a lease that differs from a continuation only in this.
+    fn directly_follows(&self, epoch: Epoch, earlier: Epoch) -> bool {
+        let mut before = self.leases().filter(|lease| lease.copy_of.unwrap_or(lease.epoch) == earlier);
+        before.any(|lease| lease.epoch.next() == (epoch.term(), epoch.n()))
     }
 
     /// The leases of all rounds.

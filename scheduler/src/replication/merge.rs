@@ -3,6 +3,7 @@
 use crate::core::Scheduler;
 use crate::disk::InFlightFact;
 use crate::effect::{DiskEntry, SchedulerEvent};
+use crate::holder::LeasePhase;
 use crate::id::{DeviceId, Incarnation, TaskId, Term};
 use crate::record::{self, Fact, LeaseEnd, LeasedFact, MergeOutcome};
 use crate::service::is_replica;
@@ -192,7 +193,8 @@ impl Scheduler {
     pub(crate) fn withdraw_decisions(&mut self) {
         for task in self.store.open().clone() {
             let Some(entry) = self.store.get_mut(task) else { continue };
-            let keys = entry.withdraw_decisions(self.env.me(), self.env.now());
+            let running = self.holder.runs().get(task).filter(|run| run.phase != LeasePhase::Waiting);
+            let keys = entry.withdraw_decisions(self.env.me(), running.map(|run| run.epoch), self.env.now());
             if !keys.is_empty() {
                 self.agenda.recheck(task);
             }

@@ -14,6 +14,7 @@ use crate::id::{BatchId, DeviceId, TaskId};
 use crate::member::MemberSet;
 use crate::message::{PeerMessage, TombstoneList};
 use crate::record::Fact;
+use crate::retention::RetentionTarget;
 use crate::session::PeerSessions;
 use crate::store::{self, ColdRecord, RecordStore};
 use crate::time::TimeSpan;
@@ -34,6 +35,8 @@ const TOMBSTONES_MAX: usize = 16;
 /// Once a limit is exceeded by this fraction of it, the excess is purged at once: finding the oldest means examining
 /// all.
 const AT_ONCE: usize = 16;
+/// Stands for the end of a task that has not ended.
+const OPEN: u32 = u32::MAX;
 /// Most tombstones in one message.
 pub(crate) const TOMBSTONES_PER_MESSAGE: usize = 1_024;
 
@@ -49,6 +52,8 @@ pub(super) struct PurgeState {
     tombstones: BTreeMap<DeviceId, BTreeSet<TaskId>>,
     /// The running time that was last saved, in seconds.
     ran_saved_s: u64,
+    /// The evicted tasks that open ones retained at the last count: those accepted here, and the others.
+    retained: (usize, usize),
 }
 
 impl PurgeState {
@@ -117,32 +122,65 @@ fn tombstone(store: &RecordStore, task: TaskId) -> Option<Tombstone> {
     Some(Tombstone { hash: cold.hash, ended_s: 0, numbers: store.cold().numbers(task, cold) })
 }
 
-/// The evicted tasks that ended first, `count` of them. `which` selects, and is told whether this device accepted the task.
-fn oldest(store: &RecordStore, me: DeviceId, count: usize, which: impl Fn(bool, &ColdRecord) -> bool) -> Vec<TaskId> {
+/// The evicted tasks that ended before the newest `keep`, without the retained ones, and the number of those. `which`
+/// selects, and is told whether this device accepted the task.
+fn surplus(
+    store: &RecordStore,
+    me: DeviceId,
+    keep: usize,
+    which: impl Fn(bool, &ColdRecord) -> bool,
+) -> (Vec<TaskId>, usize) {
     let mine = |cold: &ColdRecord| store.cold().locations(cold).acceptors.contains(&me);
     let all = store.cold().iter().filter(|(_, cold)| which(mine(cold), cold));
-    let mut all: Vec<_> = all.map(|(task, cold)| (cold.ended, task)).collect();
-    if count == 0 || count >= all.len() {
-        return all.into_iter().map(|(_, task)| task).collect();
+    let ends = retainer_ends(store);
+    let is_retained = |task: &TaskId| ends.get(task) == Some(&OPEN) && store.keeps(*task);
+    let (retained, mut all): (Vec<_>, Vec<_>) =
+        all.map(|(task, cold)| (cold.ended, task)).partition(|(_, task)| is_retained(task));
+
+    let count = all.len().saturating_sub(keep);
+    if count < all.len() {
+        all.select_nth_unstable(count);
     }
-    all.select_nth_unstable(count);
-    all.truncate(count);
-    all.into_iter().map(|(_, task)| task).collect()
+    (all.into_iter().take(count).map(|(_, task)| task).collect(), retained.len())
 }
 
-/// The running time at which the last task of each batch ended here, with `u32::MAX` while one is open. The parts of a
+/// The running time at which a task ended here; zero if it is gone.
+fn end_of(store: &RecordStore, task: TaskId) -> u32 {
+    match store.get(task) {
+        Some(entry) if entry.has_ended() => entry.ended(),
+        Some(_) => OPEN,
+        None => store.cold().record(task).map_or(0, |cold| cold.ended),
+    }
+}
+
+/// For each retained task, the last end among the tasks that retain it (rule 30a).
+fn retainer_ends(store: &RecordStore) -> BTreeMap<TaskId, u32> {
+    let (mut batches, mut tasks) = (BTreeMap::new(), BTreeMap::new());
+    for (retainer, target) in store.retainers() {
+        let last = match *target {
+            RetentionTarget::Batch(batch) => batches.entry(batch).or_insert(0),
+            RetentionTarget::Task(task) => tasks.entry(task).or_insert(0),
+        };
+        *last = end_of(store, *retainer).max(*last);
+    }
+
+    for (id, batch) in store.batches().iter() {
+        let Some(&end) = batches.get(&id.whole()) else { continue };
+        for (_, task) in &batch.tasks {
+            let last = tasks.entry(*task).or_insert(0);
+            *last = end.max(*last);
+        }
+    }
+    tasks
+}
+
+/// The running time at which the last task of each batch ended here, with [`OPEN`] while one is open. The parts of a
 /// large batch count as one.
 fn batch_ends(store: &RecordStore) -> BTreeMap<BatchId, u32> {
-    let end_of = |task: TaskId| match store.get(task) {
-        Some(entry) if entry.has_ended() => entry.ended(),
-        Some(_) => u32::MAX,
-        None => store.cold().record(task).map_or(0, |cold| cold.ended),
-    };
-
     let mut ends = BTreeMap::new();
     for (id, batch) in store.batches().iter() {
         let last = ends.entry(id.whole()).or_insert(0);
-        *last = batch.tasks.iter().map(|(_, task)| end_of(*task)).fold(*last, u32::max);
+        *last = batch.tasks.iter().map(|(_, task)| end_of(store, *task)).fold(*last, u32::max);
     }
     ends
 }
@@ -188,7 +226,11 @@ impl TaskPurger<'_> {
         }
         if !due.is_empty() {
             self.spare_recent_batches(&mut due);
+            let ends = retainer_ends(self.store);
+            due.retain(|task, keep| ends.get(task).is_none_or(|end| self.env.ran_s().saturating_sub(*end) >= *keep));
         }
+        // A hold may have ended since they were counted.
+        self.purges.retained = (0, 0);
         self.purge(due.into_keys().collect());
     }
 
@@ -217,18 +259,19 @@ impl TaskPurger<'_> {
         let (own, others) = (self.store.cold().own(), self.store.cold().len() - self.store.cold().own());
         let tombstones = self.store.cold().tombstones();
         let over = |count: usize, limit: usize| count > limit.saturating_add(limit / AT_ONCE);
-        if over(own, keep) {
-            let oldest = oldest(self.store, self.env.me(), own - keep, |mine, cold| mine && !cold.is_tombstone);
+        if over(own, keep.saturating_add(self.purges.retained.0)) {
+            let (oldest, retained) = surplus(self.store, self.env.me(), keep, |mine, cold| mine && !cold.is_tombstone);
+            self.purges.retained.0 = retained;
             self.purge(oldest);
         }
-        if over(others, keep.saturating_mul(OTHERS_MAX)) {
-            let oldest =
-                oldest(self.store, self.env.me(), others - keep * OTHERS_MAX, |mine, cold| !mine && !cold.is_tombstone);
+        if over(others, keep.saturating_mul(OTHERS_MAX).saturating_add(self.purges.retained.1)) {
+            let (oldest, retained) =
+                surplus(self.store, self.env.me(), keep * OTHERS_MAX, |mine, cold| !mine && !cold.is_tombstone);
+            self.purges.retained.1 = retained;
             self.purge(oldest);
         }
         if over(tombstones, keep.saturating_mul(TOMBSTONES_MAX)) {
-            let oldest =
-                oldest(self.store, self.env.me(), tombstones - keep * TOMBSTONES_MAX, |_, cold| cold.is_tombstone);
+            let (oldest, _) = surplus(self.store, self.env.me(), keep * TOMBSTONES_MAX, |_, cold| cold.is_tombstone);
             oldest.into_iter().for_each(|task| self.drop_cold(task));
         }
     }

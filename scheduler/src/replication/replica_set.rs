@@ -5,6 +5,7 @@ use super::RecordReplicator;
 use crate::core::LocalContext;
 use crate::id::{DeviceId, FewDevices, TaskId};
 use crate::member::MemberSet;
+use crate::retention::is_hold;
 use crate::session::{PeerSession, PeerSessions};
 use crate::store::RecordEntry;
 use alloc::vec::Vec;
@@ -70,6 +71,11 @@ pub(crate) fn push_targets(env: &LocalContext, peers: &PeerSessions, task: TaskI
     // Any device with a replica may come to coordinate the task, and must then know what is known here.
     entry.replicas().expected().for_each(|device| add(&mut targets, device));
     let state = entry.record().resolve();
+    if is_hold(entry.spec()) && state.settled.is_none() {
+        // Any of them may store a task that the hold retains.
+        let hosts = peers.members().replica_hosts().filter(|device| is_here(env, peers, *device));
+        hosts.for_each(|device| add(&mut targets, device));
+    }
     for lease in state.lease.into_iter().chain(state.copy) {
         add(&mut targets, lease.to);
         add(&mut targets, lease.by);

@@ -337,9 +337,11 @@ impl RecordEntry {
 
     /// Withdraws leases and settlements of `me` that are not on disk yet, and so have never left this device; returns
     /// their keys.
-    pub(crate) fn withdraw_decisions(&mut self, me: DeviceId, now: MonoTime) -> Vec<FactKey> {
+    pub(crate) fn withdraw_decisions(&mut self, me: DeviceId, running: Option<Epoch>, now: MonoTime) -> Vec<FactKey> {
+        // The outcome of an attempt that has started may become the result.
+        let has_started = |epoch| running == Some(epoch) || self.record.outcome(epoch).is_some();
         let own = |fact: &Fact| match fact {
-            Fact::Leased(lease) => lease.by == me,
+            Fact::Leased(lease) => lease.by == me && !has_started(lease.epoch),
             Fact::Settled(settled) => settled.by == me,
             _ => false,
         };

@@ -11,6 +11,7 @@ pub mod a_device_runs_one_replica_of_a_revision;
 pub mod a_device_that_failed_a_task_gets_it_last;
 pub mod a_device_that_was_away_overrules_nothing;
 pub mod a_free_slot_goes_to_the_urgent_task;
+pub mod a_held_batch_is_not_purged;
 pub mod a_hungry_job_learns;
 pub mod a_lease_is_started_once;
 pub mod a_missing_program_fails_no_task_that_another_device_can_run;
@@ -20,6 +21,7 @@ pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_reported_success_stays;
 pub mod a_restored_device_repeats_nothing;
+pub mod a_result_names_its_attempt;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
 pub mod a_service_is_never_short_of_replicas_for_long;
@@ -40,6 +42,7 @@ pub mod a_volume_stays_with_the_side_that_stayed;
 pub mod after_healing_everything_settles;
 pub mod an_annotation_reaches_every_copy;
 pub mod an_isolated_device_stops_before_others_start;
+pub mod an_older_device_gets_a_task_last;
 pub mod an_overloaded_device_starts_nothing;
 pub mod at_most_one_copy_runs_beside_an_attempt;
 pub mod batch_reports_are_true;
@@ -127,6 +130,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
     require!(world, a_device_runs_one_replica_of_a_revision, start, started);
+    require!(world, an_older_device_gets_a_task_last, start, started);
     require!(world, one_attempt_has_a_volume, start, started);
     require!(world, a_task_goes_to_its_data, start, started);
     require!(world, a_task_goes_to_the_fastest_idle_device, start, started);
@@ -244,6 +248,12 @@ pub(crate) fn accepted(world: &mut SimWorld, device: usize, script: usize, task:
     }
 }
 
+/// Checks a device that drops a record or replaces it by a tombstone.
+pub(crate) fn purged(world: &mut SimWorld, device: usize, task: TaskId) {
+    require!(world, a_held_batch_is_not_purged, device, task);
+    only_reported_tasks_are_purged::purges(world, device, task);
+}
+
 /// Checks a reported end.
 pub(crate) fn told(world: &mut SimWorld, device: usize, task: TaskId) {
     let record = world.devices[device].core.as_ref().and_then(|core| core.view().record(task).cloned());
@@ -269,6 +279,7 @@ pub(crate) fn told_record(world: &mut SimWorld, device: usize, task: TaskId, rec
     if world.certified.void.contains(&task) {
         return;
     }
+    require!(world, a_result_names_its_attempt, device, task, record);
     let told = a_reported_end_never_changes_without_a_split::read(world, device, task, record);
     let Some(told) = told else { return };
     require!(world, a_task_reported_cancelled_does_not_run, task, &told);

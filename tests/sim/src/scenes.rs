@@ -40,6 +40,7 @@ pub struct Scene {
 
 /// Every scene.
 pub const ALL: &[Scene] = &[
+    Scene { name: "unwritten-leases", about: "a device with a slow disk stalls", draw: slow::unwritten_leases },
     Scene {
         name: "slow-disks-and-a-kill",
         about: "flushes take seconds, and one process is killed while it works",
@@ -144,6 +145,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "mixed-sizes", about: "tasks reserve cores and memory of unequal devices", draw: jobs::mixed_sizes },
     Scene { name: "one-large-task", about: "a task needs all memory, among small ones", draw: jobs::one_large_task },
     Scene { name: "a-large-service", about: "tasks have no room beside a service", draw: services::large },
+    Scene { name: "older-devices", about: "most devices would run a job differently", draw: jobs::older_devices },
     Scene { name: "a-hungry-job", about: "tasks use much memory without asking for it", draw: jobs::hungry },
     Scene { name: "large-files", about: "sending a file takes longer than the whole job", draw: jobs::large_files },
     Scene { name: "a-very-slow-link", about: "transfers take far longer than expected", draw: jobs::slow_link },
@@ -394,6 +396,7 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "a-large-batch", about: "a batch has more tasks than a device keeps", draw: flows::a_large_batch },
     Scene { name: "a-long-batch", about: "a batch takes longer than the retention", draw: flows::a_long_batch },
+    Scene { name: "a-held-batch", about: "results are fetched long after the retention", draw: flows::a_held_batch },
     Scene { name: "lanes", about: "tasks take turns, and some fail", draw: flows::lanes },
     Scene {
         name: "a-schedule",
@@ -423,6 +426,7 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "service-dying-update", about: "a new revision dies on trial", draw: services::dying_update },
     Scene { name: "service-asleep", about: "a task takes the room of a sleeping replica", draw: services::sleeping },
+    Scene { name: "an-old-service", about: "a service only requires its memory", draw: services::of_an_old_release },
     Scene { name: "service-scaling", about: "a service grows, shrinks and is removed", draw: services::scaling },
     Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },
     Scene { name: "service-on-the-last-device", about: "all others lose power", draw: services::the_last_device },

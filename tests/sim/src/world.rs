@@ -310,6 +310,10 @@ impl SimWorld {
                 device.capacity.permissions.insert(lanes.to_owned());
             }
         }
+        let preferred = self.scripts.iter().find_map(|script| crate::workload::preferred_permission(&script.spec, &[]));
+        if let Some(last) = self.devices.last_mut() {
+            last.capacity.permissions.extend(preferred.map(str::to_owned));
+        }
         let mut index = 0;
         while index < self.scripts.len() {
             let script = &self.scripts[index];

@@ -47,6 +47,7 @@ const FIXED: &[(FaultClass, u64, &str)] = &[
 /// Scene, seed, and the defect found with it.
 const FIXED_IN_SCENES: &[(&str, u64, &str)] = &[
     ("both-sides-run-it", 95, "a device that got an evicted record by a query was not told when its end changed"),
+    ("two-submitters", 32, "a new attempt counted as the continuation of a lease that its device had never received"),
     (
         "urgent-behind-work-taken-ahead",
         1142,

@@ -108,4 +108,8 @@ mutations! {
     "a decision stops a newer attempt" breaks "24f" in Scene("both-sides-run-it") => {
         "coordinator/overtaken.rs": "|run| run.phase == LeasePhase::Running" => "|run| !MUTANT && run.phase == LeasePhase::Running";
     }
+
+    "a new attempt has the token of a lease that never arrived" breaks "24" in Scene("two-submitters") => {
+        "record/fencing.rs": "before.any(|lease| " => "before.any(|lease| MUTANT || ";
+    }
 }

@@ -131,4 +131,12 @@ mutations! {
     "a restored device stays in an incarnation that its peers know" breaks "1" in Scene("a-restored-backup") => {
         "session/hello.rs": "hello.known.filter(|_| is_first)" => "hello.known.filter(|_| is_first && !MUTANT)";
     }
+
+    "the lease of a started attempt is withdrawn" breaks "1" in Scene("unwritten-leases") => {
+        "store/entry.rs": "!has_started(lease.epoch)" => "(MUTANT || !has_started(lease.epoch))";
+    }
+
+    "a result that arrives before its lease names no attempt" breaks "11a" in Class(FrameLoss) => {
+        "record/decided.rs": "self.rebuilt_lease(epoch))" => "self.rebuilt_lease(epoch).filter(|_| !MUTANT))";
+    }
 }

@@ -62,4 +62,16 @@ mutations! {
     "the last answer about a batch overrides the others" breaks "17a" in Scene("batch-queries") => {
         "handler/batch.rs": "*status_byte = (*status_byte).max(*theirs);" => "*status_byte = if MUTANT { *theirs } else { (*status_byte).max(*theirs) };";
     }
+
+    "a held batch is purged after the retention" breaks "30a" in Scene("a-held-batch") => {
+        "replication/purge.rs": "is_none_or(|end| " => "is_none_or(|end| MUTANT || ";
+    }
+
+    "a held batch counts towards the limit of ended tasks" breaks "30a" in Scene("a-held-batch") => {
+        "replication/purge.rs": "== Some(&OPEN)" => "== Some(&OPEN) && !MUTANT";
+    }
+
+    "a held batch stays only on the replicas of its hold" breaks "30a" in Scene("a-held-batch") => {
+        "replication/replica_set.rs": "if is_hold(" => "if !MUTANT && is_hold(";
+    }
 }

@@ -8,8 +8,9 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::plan::RunPlan;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::AttemptPattern;
+use crate::workload::{AttemptPattern, batch_of};
 use rc_scheduler::Requirements;
+use rc_scheduler::retention::{HOLD_TYPE, RetentionTarget};
 
 fn tasks(seed: u64, class: FaultClass, devices: usize, tasks: usize) -> (Scenario, SimRng) {
     let plan = RunPlan { devices: Some(devices), tasks: Some(tasks), ..RunPlan::of_seed(seed).with_class(class) };
@@ -125,6 +126,31 @@ pub(super) fn a_long_batch(seed: u64) -> Scenario {
     if let Some(last) = scenario.scripts.values_mut().last() {
         last.length = 30 * SECOND;
         last.spec.timeout = rc_scheduler::TimeSpan::from_secs(60);
+    }
+    scenario
+}
+
+/// A hold retains a batch for several retentions, while its acceptor is away and another device restarts.
+pub(super) fn a_held_batch(seed: u64) -> Scenario {
+    const TASKS: usize = 24;
+    let (mut scenario, mut rng) = tasks(seed, FaultClass::Retention, 5, TASKS + 1);
+    scenario.retention = Some(8 * SECOND);
+    scenario.faults = (0..5).map(|device| (0, InjectedFault::Boot(device))).collect();
+    for device in [0, 1 + rng.index(4)] {
+        let at = CALM_BEFORE + rng.between(3 * SECOND, 15 * SECOND);
+        put(&mut scenario, at, InjectedFault::Kill(device, 0));
+        put(&mut scenario, at + rng.between(SECOND, 20 * SECOND), InjectedFault::Boot(device));
+    }
+
+    for (index, script) in &mut scenario.scripts {
+        (script.at, script.device) = (CALM_BEFORE, 0);
+        if *index == 0 {
+            (script.batch, script.asks) = (TASKS - 1, vec![(SECOND, 1)]);
+        } else if *index == TASKS {
+            script.spec.task_type = HOLD_TYPE.to_owned();
+            RetentionTarget::Batch(batch_of(0)).add_to(&mut script.spec);
+            script.cancel_after = Some(50 * SECOND);
+        }
     }
     scenario
 }

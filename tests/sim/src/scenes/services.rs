@@ -7,7 +7,7 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::invariants::each_side_runs_the_count_of_the_newest_revision::SETTLES_WITHIN;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, ServiceRole, TaskScript};
+use crate::workload::{AttemptPattern, OLD_RELEASE, ServiceRole, TaskScript};
 use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
 use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
@@ -238,6 +238,20 @@ pub(super) fn sleeping(seed: u64) -> Scenario {
     task.spec.timeout = TimeSpan(STEP);
     let needs = &mut task.spec.requirements;
     (needs.exclusive, needs.min_memory_bytes) = if seed.is_multiple_of(2) { (true, None) } else { (false, MOST) };
+    scenario.scripts.insert(scenario.scripts.len(), task);
+    scenario
+}
+
+/// The only device has a service of an old release that requires most of its memory. A task needs as much.
+pub(super) fn of_an_old_release(seed: u64) -> Scenario {
+    const MOST: Option<u64> = Some(1_200 << 20);
+    let (mut scenario, _) = service(seed, FaultClass::None, 1, 1, 2);
+    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
+        (script.spec.requirements.min_memory_bytes, script.spec.submitter) = (MOST, Some(OLD_RELEASE.to_owned()));
+    }
+
+    let mut task = TaskScript { at: step(1), length: SECOND, ..TaskScript::default() };
+    (task.spec.task_type, task.spec.requirements.min_memory_bytes) = ("sleep".to_owned(), MOST);
     scenario.scripts.insert(scenario.scripts.len(), task);
     scenario
 }

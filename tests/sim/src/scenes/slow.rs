@@ -70,3 +70,19 @@ pub(super) fn several_take_over_at_once(seed: u64) -> Scenario {
     put(&mut scenario, CALM_BEFORE + rng.between(12 * SECOND, 20 * SECOND), InjectedFault::Disk(slow, 0));
     scenario
 }
+
+/// An overloaded device: tasks without side effects start before their leases are on its disk, and then its core stalls.
+pub(super) fn unwritten_leases(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = stage(seed, FaultClass::SlowDisk, 1 + seed as usize % 3, 40);
+    crowd(&mut scenario, 4 * SECOND, &mut rng);
+    for script in scenario.scripts.values_mut() {
+        brief(script, 0, &mut rng);
+        script.spec.side_effects = false;
+    }
+
+    let at = CALM_BEFORE + rng.between(SECOND, 4 * SECOND);
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Disk(0, SECOND));
+    put(&mut scenario, at, InjectedFault::Freeze(0));
+    put(&mut scenario, at + rng.between(5 * SECOND, 10 * SECOND), InjectedFault::Wake(0));
+    scenario
+}

@@ -31,7 +31,7 @@ impl SimWorld {
                             self.note_fact(device, *task, fact)
                         }
                         DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {
-                            invariants::only_reported_tasks_are_purged::purges(self, device, *task);
+                            invariants::purged(self, device, *task);
                         }
                         _ => {}
                     }
@@ -45,7 +45,13 @@ impl SimWorld {
                 _ => self.fail("messages_go_to_members", format!("d{device} sends to {to}")),
             },
             Effect::Gossip(record) => self.gossip(device, record),
-            Effect::Start(start) => self.start(device, start),
+            Effect::Start(start) => {
+                let is_old = start.spec.submitter.as_deref() == Some(crate::workload::OLD_RELEASE);
+                if let Some(core) = self.devices[device].core.as_mut().filter(|_| is_old) {
+                    core.waive_memory(start.task);
+                }
+                self.start(device, start);
+            }
             Effect::Stop { task, epoch, why } => {
                 invariants::stopped(self, device, task, epoch, why);
                 self.stop(device, task, self.devices[device].executor.lease_of(task, epoch));

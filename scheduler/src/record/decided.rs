@@ -1,0 +1,39 @@
+//! Finds the lease that a task's end names (rule 11a). Only reports use it; no decision does.
+
+use super::{ClosedFact, Fact, FactRecord, LeaseEnd, LeasedFact};
+use crate::id::Epoch;
+
+impl FactRecord {
+    /// The lease whose outcome belongs to the decision. If the record lacks it, it is rebuilt from its `Closed`, with the
+    /// holder as its granter and without a score.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decided_lease(&self) -> Option<LeasedFact> {
+        let epoch = self.resolve().settled?.verdict.epoch()?;
+        self.leases().find(|lease| lease.epoch == epoch).copied().or_else(|| self.rebuilt_lease(epoch))
+    }
+
+    fn rebuilt_lease(&self, epoch: Epoch) -> Option<LeasedFact> {
+        let closes =
+            || self.facts().filter_map(|fact| if let Fact::Closed(closed) = fact { Some(closed) } else { None });
+        let (by, by_inc) =
+            closes().filter(|closed| closed.epoch == epoch).map(|closed| (closed.by, closed.by_inc)).min()?;
+
+        // Attempts are counted from the start of the lease's round.
+        let floor = Some(self.resolve().floor).filter(|floor| *floor < epoch).unwrap_or_default();
+        let is_earlier = |other: Epoch| floor < other && other < epoch;
+        let previous = self.leases().filter(|lease| is_earlier(lease.epoch)).max_by_key(|lease| lease.epoch);
+        let (since, attempt, losses) =
+            previous.map_or((floor, 1, 0), |lease| (lease.epoch, lease.attempt, lease.losses));
+        let failures =
+            closes().filter(|closed| is_earlier(closed.epoch) && closed.epoch >= since && uses_attempt(closed));
+        let attempt = attempt.saturating_add(failures.count() as u32);
+
+        Some(LeasedFact { epoch, to: by, to_inc: by_inc, by, by_inc, attempt, losses, score_ppm: 0, copy_of: None })
+    }
+}
+
+fn uses_attempt(closed: &ClosedFact) -> bool {
+    let LeaseEnd::Finished(outcome) = &closed.close else { return false };
+    !outcome.is_ok() && !outcome.waits_for_data() && outcome.device_fault().is_none()
+}
