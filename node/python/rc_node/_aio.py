@@ -174,6 +174,7 @@ class AsyncClient:
         /,
         argv: Argv,
         *,
+        here: bool = False,
         software: Iterable[str] = (),
         project: bool = False,
         secrets: Iterable[str] = (),
@@ -196,6 +197,8 @@ class AsyncClient:
     ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
+        With ``here``, it starts in a copy of the current directory, and what it changes there is changed here.
+
         ``software`` names what the cluster installs for it, as ``--with`` does: ``["ffmpeg", "pip:pillow>=10"]``.
         ``secrets`` names secrets of the cluster, as ``--secret`` does: ``["API_KEY", "DEPLOY_KEY:id"]``.
         ``project`` is ``--project``, and ``cache`` is ``--cache``: ``["npm:.npm"]``.
@@ -214,7 +217,8 @@ class AsyncClient:
         payload = _command.payload(argv, env, cwd, out, software, secrets, cache)
         fields = _command.fields(fields, timeout)
         payload.update(given(checkpoint=checkpoint, checkpoint_every=checkpoint_every, volume=volume))
-        inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes), project)
+        options = _inputs.StoreOptions(self._wire.address.data, yes)
+        inputs = _command.CommandInputs(input, files, data, options, project, here)
         return await _command.run(self, payload, inputs, Path(out_dir), backup, on_log, fields)
 
     # Batches and flows

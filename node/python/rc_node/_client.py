@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator
 from contextlib import suppress
-from functools import wraps
 from typing import IO, TYPE_CHECKING, Any, Callable, TypeVar, overload
 
 from . import _calls
@@ -31,22 +31,27 @@ def iterate(items: AsyncIterator[T]) -> Iterator[T]:
         finish(generator.aclose())
 
 
+def _described_as(method: Any, function: T) -> T:
+    """``functools.wraps`` for a method that is no longer asynchronous. ``mock`` asks ``__wrapped__`` about that."""
+    function.__name__, function.__doc__ = method.__name__, method.__doc__  # type: ignore[attr-defined]
+    vars(function)["__signature__"] = inspect.signature(method)
+    return function
+
+
 def _blocking(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]]) -> Callable[Concatenate[Client, P], T]:
-    @wraps(method, ("__name__", "__doc__"))
     def blocking(self: Client, /, *args: P.args, **named: P.kwargs) -> T:
         return finish(method(self._api, *args, **named))
 
-    return blocking
+    return _described_as(method, blocking)
 
 
 def _iterating(
     method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[Client, P], Iterator[T]]:
-    @wraps(method, ("__name__", "__doc__"))
     def iterating(self: Client, /, *args: P.args, **named: P.kwargs) -> Iterator[T]:
         return iterate(method(self._api, *args, **named))
 
-    return iterating
+    return _described_as(method, iterating)
 
 
 class Client:

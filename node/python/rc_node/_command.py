@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import tempfile
 import time
@@ -23,6 +24,8 @@ from ._saver import FileSaver
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
+
+log = logging.getLogger("rc_node")
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
 Input = Union[None, str, bytes, "os.PathLike[str]"]
@@ -47,6 +50,7 @@ class CommandInputs:
     data: Files
     options: StoreOptions
     project: bool = False
+    here: bool = False
 
 
 async def _inline_room(api: AsyncClient) -> int:
@@ -84,10 +88,15 @@ async def _send(
         payload["env"] = {**found["env"], **payload.get("env", {})}
 
     words = [payload.get("command", ""), *payload.get("argv", []), *payload.get("env", {}).values(), payload.get("cwd")]
+    if inputs.here:
+        words = []
+        payload.setdefault("out", ["**"])
+        inputs = replace(inputs, files={".": Path(), **_in_place(inputs.files)}, data=_in_place(inputs.data))
     naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
-    sent, directories, data = [], [], _placed(inputs.data, naming)
+    sent, directories = [], []
+    data = _placed(inputs.data, naming, sees_scripts=not inputs.files and not inputs.project)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
-    files = _placed(inputs.files, naming)
+    files = _placed(inputs.files, naming, sees_scripts=not inputs.project)
     if inputs.project and "." not in dict(files):
         files.append((".", Path()))
     moved = [(source, name) for name, source in [*files, *data] if isinstance(source, Path) and source.name == name]
@@ -105,7 +114,10 @@ async def _send(
             kept = filter(None, [*payload.get("cache", []), payload.get("volume")])
             others = [*dict(data), *(entry.partition(":")[2] for entry in kept)]
             left_out = tuple(Path(other).relative_to(name) for other in others if Path(other).is_relative_to(name))
-            entry, inside = await _inputs.store(api, path, name, replace(options, left_out=left_out))
+            own = replace(options, left_out=left_out, is_folder=inputs.here and name == ".")
+            entry, inside = await _inputs.store(api, path, name, own)
+            if own.is_folder:
+                payload["here"] = entry.pop("here")
             directories.append(entry)
             trees.append((name, inside))
             continue
@@ -164,15 +176,28 @@ def _redirect(payload: Json, moved: list[tuple[Path, str]], naming: InputNaming)
         payload["env"] = {name: redirected(value) for name, value in payload["env"].items()}
 
 
-def _placed(files: Files, naming: InputNaming) -> list[tuple[str, Source]]:
+def _in_place(files: Files) -> dict[str, Source]:
+    """The inputs by their names; one below the current directory has its path."""
+    placed = {}
+    for name, source in sources(files):
+        if isinstance(source, Path) and not isinstance(files, Mapping) and not (source.anchor or ".." in source.parts):
+            name = source.as_posix()
+        placed[name] = source
+    return placed
+
+
+def _placed(files: Files, naming: InputNaming, sees_scripts: bool) -> list[tuple[str, Source]]:
     """The inputs under their final names; one may stand twice. A database brings its log along."""
     placed = sources(files)
     if not isinstance(files, Mapping):
-        names = naming.place([(source if isinstance(source, Path) else Path(name), name) for name, source in placed])
+        paths = [(source if isinstance(source, Path) else Path(name), name) for name, source in placed]
+        names = naming.place(paths, sees_scripts)
+        for short, long in [both for both in names if len(both) > 1][:1]:
+            log.warning("the command finds %s twice, also as %s; to choose its place, pass {NAME: PATH}", long, short)
         placed = [(name, source) for at, (_, source) in enumerate(placed) for name in names[at]]
 
     logs = [(f"{name}-wal", database_log(source)) for name, source in placed if isinstance(source, Path)]
-    return [*placed, *((name, log) for name, log in logs if log and name not in dict(placed))]
+    return [*placed, *((name, wal) for name, wal in logs if wal and name not in dict(placed))]
 
 
 def _seen(trees: list[tuple[str, dict[str, SeenFile]]], sent: list[SentFile]) -> dict[str, SeenFile]:
@@ -244,7 +269,7 @@ async def run(
         raise
     inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
-    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup))
+    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup, inputs.here))
     if fields.get("keep_files") is False:
         await release(api, result, inline)
     return completed
@@ -267,12 +292,19 @@ async def check_device(api: AsyncClient, task_id: str) -> None:
 
 
 async def _fetch(
-    api: AsyncClient, result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool
+    api: AsyncClient,
+    result: TaskOutcome,
+    inline: Json,
+    directory: Path,
+    seen: Mapping[str, SeenFile],
+    backup: bool,
+    is_folder: bool = False,
 ) -> list[str]:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     names = []
-    with closing(FileSaver(value, directory, seen, backup)) as saver:
+    with closing(FileSaver(value, directory, seen, backup, is_folder)) as saver:
+        saver.remove()
         for name, blob, details in saver.singles():
             with saver.file(name, details, blob) as file:
                 if blob in inline:

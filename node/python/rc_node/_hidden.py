@@ -8,7 +8,7 @@ import gc
 from collections import Counter, OrderedDict, defaultdict, deque
 from contextlib import suppress
 from enum import Enum
-from types import BuiltinFunctionType, FunctionType, MemberDescriptorType
+from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodDescriptorType, WrapperDescriptorType
 from typing import Any, Callable
 
 from ._worker.rebuild import fill_object, make_object, unwrapped
@@ -75,10 +75,17 @@ def attributes(function: FunctionType, assigned: set[str]) -> dict[str, Any]:
     return found
 
 
+def _is_compiled(kind: type) -> bool:
+    """Whether objects may have state beyond their attributes. The module does not tell: Cython keeps the type of its
+    functions in one that looks as if the program had made it."""
+    methods = [part for part in vars(kind).values() if type(part) in (MethodDescriptorType, WrapperDescriptorType)]
+    return type(vars(kind).get("__new__")) is BuiltinFunctionType or any(part.__objclass__ is kind for part in methods)
+
+
 def native_base(kind: type, is_own: Callable[[str], bool]) -> type | None:
     """The built-in base of one of the user's classes whose objects ``pickle`` would not simply copy."""
     bases = [base for base in kind.__mro__ if base not in _NATIVE]
-    is_python = not any(type(vars(base).get("__new__")) is BuiltinFunctionType for base in bases)
+    is_python = not any(map(_is_compiled, bases))
     others = [base for base in bases if base.__module__ not in _PLAIN_MODULES]
     hooks = {name for base in others for name in _HOOKS if vars(base).get(name)}
     # Also in a library: `pickle` would send a lone `__getattr__` into endless recursion.

@@ -37,6 +37,8 @@ class StoreOptions:
     left_out: tuple[Path, ...] = ()
     #: It is data, so ``.gitignore`` does not apply.
     is_data: bool = False
+    #: It is the folder of ``here``. Its entry then has that field of the payload.
+    is_folder: bool = False
 
 
 def is_url(source: object) -> bool:
@@ -70,6 +72,7 @@ def _ask_program(path: Path, options: StoreOptions, *more: str) -> Json:
     words = [_paths.program(), "store-input", *(flag for flag, is_set in flags.items() if is_set)]
     words += [f"--without={below}" for below in options.left_out]
     words += ["--as-data"] if options.is_data else []
+    words += ["--as-folder"] if options.is_folder else []
     words += ["--data-dir", str(options.node)] if options.node else []
     try:
         done = subprocess.run([*words, *more, "--", path], stdin=subprocess.DEVNULL, capture_output=True)
@@ -126,4 +129,5 @@ async def store(api: AsyncClient, path: Path, name: str, options: StoreOptions) 
             await api._wire.work(_pack, path, listed, options.is_keyed, archive)
             answer["entry"] = await api._upload("/v1/directories", archive)
     seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
-    return {**answer["entry"], "path": name}, seen
+    origin = {"here": answer["here"]} if options.is_folder else {}
+    return {**answer["entry"], **origin, "path": name}, seen

@@ -140,7 +140,7 @@ class JobPacker:
 
     def _renew(self) -> CallSetting:
         old, self._setting = self._setting, None
-        project = ProjectFiles(self._named, self._options.is_keyed, self._is_wide)
+        project = ProjectFiles(self._named, self._options.is_keyed, self._is_wide, self._options.repeats)
         if old and (old.project.cwd, old.project.roots) == (project.cwd, project.roots):
             project = old.project
         snapshot = Snapshot(project.roots, self._is_wide, old.snapshot if old else None)
@@ -337,6 +337,11 @@ class JobPacker:
             used = [made for _, is_required, made in calls[0].function_plan if is_required]
             for _, name in sorted(key for part in used for key in part.assigns):
                 _notes.warn("assigned", name)
+        if not is_first and not warm and not setting.initializer:
+            for (_, name), is_required, made in calls[0].function_plan:
+                # A pickle begins with the module of its outermost constructor.
+                if is_required and b"numpy.random._pickle" in made.data[:40]:
+                    _notes.warn("generator", name)
         # The payload of a task must be the same in each run.
         env = {**(settings.at_start if self._options.is_task else settings.with_seed()), **self._options.env}
         if warm:
@@ -369,6 +374,7 @@ class JobPacker:
         has_other_seed = "hash" in words and settings.with_seed() != settings.at_start
         kinds = [
             "hidden",
+            "unlisted",
             "partial",
             "polled",
             "prefix",

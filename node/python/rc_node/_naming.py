@@ -5,14 +5,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
-from pathlib import PurePath, PurePosixPath
+from pathlib import Path, PurePath, PurePosixPath
 
 _FILES_MAX = 48
 _WORD = re.compile(r"""[^\s'";|&()<>]+""")
 #: Programs that look at all that a directory has.
-_WALKERS = {"tar", "zip", "7z", "rsync", "restic", "borg", "find", "du", "grep", "rg", "pytest"}
+_SEARCHERS = {"find", "du", "grep", "rg", "pytest"}
+_WALKERS = {"tar", "zip", "7z", "rsync", "restic", "borg", *_SEARCHERS}
+_LISTERS = {"ls", "listdir", "scandir", "iterdir", "walk", "unittest"}
+_SCRIPT_BYTES_MAX = 64 * 1024
 
 
 def _matches(pattern: str, path: str) -> bool:
@@ -75,6 +79,29 @@ class InputNaming:
             return None
         return "name" if by_path is None and self._mention(top) is None else "both"
 
+    def _script(self, file: Path, name: str) -> str | None:
+        """The text of a short input that the command names."""
+        with suppress(OSError, UnicodeError):
+            if name in self.command and file.is_file() and file.stat().st_size <= _SCRIPT_BYTES_MAX:
+                return file.read_text("utf-8")
+        return None
+
+    def _needs_only_name(self, path: str, name: str, inputs: Sequence[tuple[PurePath, str]]) -> bool:
+        """Whether the command or its scripts make the input's directory, or list their own and know neither name."""
+        others = [(file, own) for file, own in inputs if not _typed(file, own) or self._mention(own) is not None]
+        scripts = [self._script(Path(file), own) for file, own in others]
+        if None in scripts:
+            return False
+
+        whole = replace(self, command="\n".join([self.command, *filter(None, scripts)]))
+        top = path.partition("/")[0]
+        identifiers = set(re.findall(r"\w+", whole.command))
+        matches_name = whole._use(name) is not None
+        knows = top in identifiers or any(whole._mention(word) is not None for word in (top, name))
+        knows |= not matches_name and whole._use(path) is not None
+        lists = bool(matches_name or identifiers & _LISTERS or set(_WORD.findall(whole.command)) & _SEARCHERS)
+        return whole._mention(f"mkdir {top}") is not None or (lists and not knows)
+
     def redirected(self, text: str, path: PurePath, cwd: str | None, name: str = "") -> str:
         """A word or a script in which an input's absolute path, or one with ``..``, leads to the input on the device.
         ``tests/cases/moved.json`` has examples."""
@@ -86,12 +113,15 @@ class InputNaming:
             return text
         return _mentions(typed).sub(lambda _: ("../" * depth or "./") + name, f" {text}")[1:]
 
-    def place(self, inputs: Sequence[tuple[PurePath, str]]) -> list[list[str]]:
+    def place(self, inputs: Sequence[tuple[PurePath, str]], sees_scripts: bool = True) -> list[list[str]]:
         """The names of each input, which is given by its path here and its name without that."""
         typed = [(_typed(path, name), name) for path, name in inputs]
         asked = [path and self._asked_for(path, name) for path, name in typed]
         words = set(_WORD.findall(self.command))
         usual = "path" if "path" in asked or ("." in words and words & _WALKERS) else "both"
+        for at, (path, name) in enumerate(typed):
+            if path and sees_scripts and usual == "both" and not asked[at]:
+                asked[at] = "name" if self._needs_only_name(path, name, inputs) else None
         names = [name for _, name in typed]
         has_room = len(typed) + sum(path is not None for path, _ in typed) <= _FILES_MAX
 

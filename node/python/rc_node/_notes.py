@@ -13,6 +13,8 @@ MACHINE = re.compile(r"PATH|HOME|PWD|OLDPWD|TMP|TEMP|TMPDIR|SHELL|LANG|_|(RC|RCN
 _KEEPS = 'Executor(warm="1m") keeps a process from call to call'
 _TEXTS = {
     "hidden": "a call has looked for {0}, which is hidden and was not sent; to send it: Executor(data=[{0!r}])",
+    "unlisted": "a call has listed a directory without its hidden files, such as {0}; "
+    "to send them, name them in Executor(data=[…]), or as !NAME in .rcignore",
     "outside": "a call has looked for {0}, which is outside the project and was not sent; "
     "name it in Executor(data=[…]), and give the function its absolute path",
     "stray": "a call has written {0}, which is outside the project and stays on the device; "
@@ -30,6 +32,7 @@ _TEXTS = {
     "map": "{0} is a writable memory map, of which calls get a read-only copy; let them return their parts",
     "slow": "each submit looks for changes in {0}, which takes long; use `map`, or make an array read-only",
     "assigned": "a call assigns {0}, but later calls may begin with its first value again; " + _KEEPS,
+    "generator": "each process draws the same numbers from {0}; give each call its own generator or seed",
     "hash": "hash() of a string is the same in all calls, but not as in this program; "
     "start it with PYTHONHASHSEED=0, or use zlib.crc32",
     "pid": "{0} seems to be named after a process, but processes on devices may have the same id and so replace "

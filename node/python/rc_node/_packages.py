@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import cache
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from types import CodeType
 from typing import Any
 
 from . import _modules
@@ -140,6 +141,12 @@ def unpacked(zipped: bytes) -> Iterator[tuple[str, bytes]]:
                 yield cached if name.endswith(".pyc") else name, source.read(name)
 
 
+def _with_file_name(code: CodeType, name: str) -> CodeType:
+    """Tracebacks and warnings open the file that code names. Its path here may lead into the copy of the project."""
+    parts = tuple(_with_file_name(part, name) if type(part) is CodeType else part for part in code.co_consts)
+    return code.replace(co_filename=name, co_consts=parts)
+
+
 def _archive(files: dict[str, str], compiled: str = "") -> bytes:
     """Modules whose names begin with ``compiled`` get bytecode. The same files give the same bytes."""
     made = io.BytesIO()
@@ -153,5 +160,6 @@ def _archive(files: dict[str, str], compiled: str = "") -> bytes:
                 is_compiled = name.endswith(".py") and name.startswith(compiled)
                 code = SourceFileLoader(name, path).get_code(name) if is_compiled else None
                 if code is not None:
+                    code = _with_file_name(code, f"/<rc-node>/{name}")
                     target.writestr(zipfile.ZipInfo(name + "c"), _modules.bytecode(code), zipfile.ZIP_DEFLATED, 1)
     return made.getvalue()

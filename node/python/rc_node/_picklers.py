@@ -241,7 +241,17 @@ class ForkPickler(SegmentPickler):
             return reduced
         if kind not in self.bases:
             self.bases[kind] = _hidden.native_base(kind, self.snapshot.is_own)
-        return reduced if self.bases[kind] is None else _hidden.copied(thing, self.bases[kind])
+        return _of_numpy(thing) if self.bases[kind] is None else _hidden.copied(thing, self.bases[kind])
+
+
+def _of_numpy(thing: Any) -> Any:
+    """NumPy cannot read its own pickle of a ``finfo``, and changes the byte order of a pickled array."""
+    kind, numpy = type(thing), sys.modules.get("numpy")
+    if kind is getattr(numpy, "finfo", None):
+        return kind, (thing.dtype,)
+    if kind is getattr(numpy, "ndarray", None) and not thing.dtype.isnative and not thing.dtype.names:
+        return kind.view, (thing.view(thing.dtype.newbyteorder()), thing.dtype)
+    return NotImplemented
 
 
 def _is_shared_array(thing: Any) -> bool:

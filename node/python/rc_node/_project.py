@@ -1,7 +1,8 @@
 """The files that functions find on a device.
 
 The small files of the script's directory travel at once. Everything else travels when a call names it or touches it,
-so the script may lie in a home directory or beside any amount of data. Hidden and ignored files never travel unasked.
+so the script may lie in a home directory or beside any amount of data. Hidden and ignored files never travel unasked,
+unless git tracks them.
 """
 
 from __future__ import annotations
@@ -82,13 +83,17 @@ def import_path() -> list[str]:
 class ProjectFiles:
     """Not for several threads at once. ``named`` are paths that travel although they are large, hidden or ignored. A
     project that ``is_minimal`` has only the needed modules, and no dates: it is the same in each run. One that
-    ``is_wide`` also has the directories next to that of the script."""
+    ``is_wide`` also has the directories next to that of the script. Calls that ``can_ask`` for files also see the
+    hidden ones that git tracks."""
 
-    def __init__(self, named: Iterable[str], is_minimal: bool = False, is_wide: bool = False) -> None:
+    def __init__(
+        self, named: Iterable[str], is_minimal: bool = False, is_wide: bool = False, can_ask: bool = False
+    ) -> None:
         if os.name == "nt":
             hint = "run this program under WSL, or send a script with `Client.run`"
             raise Error("functions cannot be sent from Windows", code="not_supported", hint=hint)
         self.cwd, self._given, self._is_minimal = os.getcwd(), list(named), is_minimal
+        self._can_ask = can_ask
         real = dict.fromkeys(map(os.path.realpath, self._given))
         self.named = [path for path in real if real.keys().isdisjoint(parents(path))]
         script = _modules.locations(sys.modules["__main__"])
@@ -248,7 +253,10 @@ class ProjectFiles:
 
     def _is_hidden(self, path: str, is_directory: bool) -> bool:
         has_dot = os.path.basename(path).startswith(".") and path not in self._shown
-        return has_dot and self._rules.verdict(path, is_directory) is not False
+        if not has_dot:
+            return False
+        own = self._rules.verdict(".rcignore", path, is_directory)
+        return not (self._can_ask and self._rules.is_tracked(path)) if own is None else own
 
     def _is_ignored(self, path: str, is_directory: bool) -> bool:
         is_concealed = bool(self._concealed) and not self._concealed.isdisjoint([path, *parents(path)])
@@ -293,7 +301,9 @@ class ProjectFiles:
             # Otherwise the import would take it for a package without that file.
             if self.entries[path] == (CLOSED,) and os.path.isfile(f"{path}/__init__.py"):
                 self.entries.setdefault(f"{path}/__init__.py", (STUB, 0, 0o644, 0))
-            return is_filled
+            # Directories such as `.github` would use up the room.
+            has_dot = os.path.basename(path).startswith(".")
+            return is_filled and (not has_dot or self._rules.verdict(".rcignore", path, True) is False)
         if stat.S_ISREG(about.st_mode):
             self._stamps[path] = about.st_ctime_ns, about.st_mtime_ns, about.st_size
             entry = self.small(path) if is_filled and about.st_size <= self._room[1] else None

@@ -98,7 +98,10 @@ class FileSaver:
     """Writes the files of one result below a directory. A result replaces only content that the command has seen; other
     content is kept as a backup."""
 
-    def __init__(self, value: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> None:
+    def __init__(
+        self, value: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool, is_folder: bool = False
+    ) -> None:
+        self._is_folder = is_folder
         self._value, self._directory, self._backup = value, directory, backup
         self._details: Json = value.get("files_details") or {}
         self._seen = seen
@@ -108,18 +111,57 @@ class FileSaver:
         self._written: set[Path] = set()
         self._missing: list[str] = [value["files_limit"]] if value.get("files_limit") else []
         listed = [(self._target(decoded_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
-        self._new_directories = [(path, entry) for path, entry in listed if not path.exists()]
+        self._new_directories = [(path, entry) for path, entry in listed if not path.is_dir()]
 
     def _target(self, name: str) -> Path:
         """Where a file goes; the device must not choose a place outside the directory."""
         parts = PurePosixPath(name).parts
         if not parts or name.startswith("/") or ".." in parts:
             raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
+        if self._is_folder and ".git" in map(str.lower, parts):
+            raise Error(f"the device returned {name!r}, which belongs to a repository", code="bad_file_name")
         is_odd = os.name == "nt" and any(map(_NOT_ON_WINDOWS.fullmatch, parts))
         if is_odd or self._names.setdefault(os.path.normcase(name), name) != name:
             why = "Windows does not allow the name, or takes it for that of another result"
             raise Error(f"cannot write {name!r}: {why}", code="bad_file_name")
         return self._directory.joinpath(*parts)
+
+    def remove(self) -> None:
+        """Keeps aside what a command with ``here`` has removed. Call it first: results may need those names."""
+        names = set(map(decoded_name, self._details.get("removed", []))) if self._is_folder else set()
+        paths = {self._directory / name: self._seen[name] for name in names if name in self._seen}
+        for path in sorted(paths, reverse=True):
+            sent = paths[path]
+            is_behind_link = any(above in paths and above.is_symlink() for above in path.parents)
+            # The database here may not have the rows of its log yet.
+            is_log = path.name.endswith(("-wal", "-shm")) and os.path.isfile(str(path)[:-4])
+            is_ours = os.path.abspath(sent.source) == os.path.abspath(path) and ".git" not in sent.source.parts
+            if is_ours and os.path.lexists(path) and not is_behind_link and not is_log:
+                with self._noting(path):
+                    staying = next(above for above in path.parents if above not in paths)
+                    is_on_disk = staying.stat().st_dev == self._directory.stat().st_dev
+                    self._keep_aside(path, sent, self._directory if is_on_disk else staying)
+
+    def _keep_aside(self, path: Path, sent: SeenFile, staying: Path) -> None:
+        now = path.lstat()
+        if stat.S_ISDIR(now.st_mode):
+            if os.listdir(path) == [BACKUP_DIR]:
+                earlier = staying / BACKUP_DIR / path.relative_to(staying) / f"earlier.{now.st_mtime_ns}"
+                earlier.parent.mkdir(parents=True, exist_ok=True)
+                os.rename(path / BACKUP_DIR, earlier)
+            if any(path.iterdir()):
+                log.warning("the command has removed %s, which stays here: it has other files", path)
+            else:
+                path.rmdir()
+        elif not path.is_symlink() and (now.st_size, now.st_mtime_ns) != (sent.size, sent.modified_ns):
+            self._missing.append(f"the command has removed {path}, which stays here: it was changed after it was sent")
+        else:
+            directory = staying / BACKUP_DIR / path.parent.relative_to(staying)
+            directory.mkdir(0o700, parents=True, exist_ok=True)
+            kept = directory / f"{path.name[:50]}~" if path.is_symlink() else _backup_path(path, path, directory)
+            os.replace(path, kept)
+            path.unlink(missing_ok=True)
+            log.warning("removed %s, and kept it as %s", path, kept)
 
     def singles(self) -> Iterator[tuple[str, str, Json]]:
         """The name, the blob and the details of each file that is not in the archive."""
@@ -273,6 +315,11 @@ class FileSaver:
         """Puts the results into their places, waits until they are on the disk, and tells what is missing."""
         sync_group([file.draft for file in self._fetched])
         has_unseen = any(file.path.is_file() and not self._sent(file) for file in self._fetched)
+        if self._is_folder:
+            has_unseen = False
+            # `make` compares the times at which they are written here.
+            for file in sorted(self._fetched, key=lambda file: file.details.get("modified_ns", 0)):
+                os.utime(file.draft)
         logged = {file.name for file in self._fetched if database_log(Path(re.sub("-(wal|shm)$", "", str(file.path))))}
         for file in self._fetched:
             with self._noting(file.path):
@@ -300,15 +347,17 @@ class FileSaver:
                 self._missing.append(skipped)
         for pattern in self._details.get("unmatched", []):
             log.warning("no file of the command matches %r", pattern)
-        for name in self._details.get("removed", []):
+        for name in self._value.get("files_withheld", []):
+            log.warning("the command's changes in %s do not come back", name)
+        for name in [] if self._is_folder else self._details.get("removed", []):
             log.warning("the command has removed its copy of %s; yours stays", decoded_name(name))
 
         left = ", ".join(map(decoded_name, self._details.get("left", [])))
         if left and result.status == "completed":
             rescue = f"; to get the files: rc-node workdir get {result.task_id}" * ("workdir_kept" in self._value)
             text = f"not fetched, because nothing in `out` matches: {left}{rescue}"
-            is_empty = not self._fetched and not self._written
-            if any(is_empty or not re.search(r"[*?[{]", out) for out in self._details.get("unmatched", [])):
+            # A pattern may stand for optional results; a plain name does not.
+            if any(not re.search(r"[*?[{]", out) for out in self._details.get("unmatched", [])):
                 self._missing.append(text)
             else:
                 log.warning("%s", text)

@@ -236,6 +236,13 @@ class Commands(NodeCase):
             self.client.run("echo; sed -i s/s/S/ all", files=[root / "all"], out=["all"], out_dir=root, on_log=edit)
         self.assertEqual((caught.exception.code, (root / "all").read_text()), ("files_missing", "saved meanwhile"))
 
+    def test_a_pattern_may_match_nothing_but_a_name_may_not(self) -> None:
+        with self.assertLogs("rc_node") as logs:
+            self.client.run("echo ok > log", out=["failures/*.png"], out_dir=self.directory).check()
+        self.assertRegex(logs.output[-1], "not fetched.*log.*workdir get")
+        with self.assertRaisesRegex(rc_node.TaskFailed, "not fetched.*log"):
+            self.client.run("echo ok > log", out=["report.png"], out_dir=self.directory)
+
     def test_an_interrupted_wait_cancels_the_command(self):
         def interrupt(line):
             raise KeyboardInterrupt

@@ -45,6 +45,18 @@ class Directories(NodeCase):
 
         return [way(options) for way in (sync, aio) for options in ({"data_dir": self.node.data}, http)]
 
+    def test_here_runs_in_a_copy_of_the_current_directory(self) -> None:
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(self.tree() / "src")
+        line = "mv build/o moved; rmdir build; echo 1 > build; rm old; mkdir old .git; touch old/a .git/b"
+        for run in self.clients():
+            subprocess.run("rm -rf build old moved .rc-n*; mkdir build; echo o | tee old > build/o", shell=True)
+            with self.assertLogs("rc_node") as logs:
+                self.assertEqual(run(line + "; test ! -e a.tmp", here=True).returncode, 0)
+            check = "test ! -e .git && cat moved build old/a .rc-node-backup/old.* .rc-node-backup/build/o.*"
+            self.assertEqual(subprocess.check_output(check, shell=True), b"o\n1\no\no\n")
+            self.assertRegex(str(logs.output), "left out: a.tmp.*changes in .git")
+
     def test_data_has_the_files_that_git_ignores(self):
         root = self.tree()
         for run in self.clients():

@@ -452,6 +452,15 @@ class OverviewTest(PageCase):
     names = ("one", "two")
     options = ("--allow", "command,serve", "--blobs-max-bytes", "1MB")
 
+    def test_a_device_that_is_alone_is_led_to_the_nodes_nearby(self):
+        page = self.browser()
+        alone = self.client.request("GET", "/v1/cluster") | {"members": 1}
+        page.route("**/v1/cluster", lambda route: route.fulfill(json=alone))
+        page.route("**/v1/nearby", lambda route: route.fulfill(json={"nodes": ["<b>192.0.2.7"]}))
+        page.reload()
+        expect(page.get_by_text("Nodes nearby: <b>192.0.2.7")).to_be_visible()
+        expect(page.get_by_role("heading", level=1)).to_have_text("One thing needs attention")
+
     def test_troubles_come_first_and_go_when_they_are_mended(self):
         def post(path, **body):
             return self.client.request("POST", f"/v1/{path}", body or None)

@@ -18,6 +18,7 @@ from importlib.util import cache_from_source
 from pathlib import Path
 
 import calls
+import everyday
 import rc_node
 from rc_node import _ignore, _inputs, _packages
 from support import PATIENCE, SOURCES, Node, NodeCase, environment, needs
@@ -277,7 +278,8 @@ class Files(PoolCase):
 
     def test_ignore_files_are_read_as_for_in(self):
         names, parts = ("a", "b.txt", "ab", "c d"), ("a", "b.txt", "*", "**", "*.txt", "a?", "[a-b]*", "[!a]*", "c\\ d")
-        for seed in range(12):
+        needs("git")
+        for seed in range(int(os.environ.get("RC_TEST_SEEDS", "24"))):
             choose = random.Random(seed)
             top = Path(tempfile.mkdtemp(dir=self.directory))
             for first in names[::2]:
@@ -290,10 +292,67 @@ class Files(PoolCase):
                     paths = ["/".join(choose.choices(parts, k=choose.choice([1, 1, 2, 3]))) for _ in range(3)]
                     lines = [choose.choice(["", "", "!", "/"]) + path + choose.choice(["", "", "/"]) for path in paths]
                     (directory / file).write_text("\n".join(lines))
+            paths = sorted(top.rglob("*"))
+            if seed % 3:
+                subprocess.run(["git", "init", "-q", "--template="], cwd=top, check=True)
+                subprocess.run(["git", "add", "-f", *choose.sample(paths, 5)], cwd=top, check=True)
             listed = _inputs._ask_program(top, _inputs.StoreOptions(None, True))["listed"]
+            listed = [entry for entry in listed if entry[0].partition("/")[0] != ".git"]
             rules = _ignore.IgnoreRules()
-            kept = [path for path in top.rglob("*") if not rules.is_ignored(str(path), path.is_dir(), {str(top)})]
+            kept = [path for path in paths if not rules.is_ignored(str(path), path.is_dir(), {str(top)})]
             self.assertEqual({str(path.relative_to(top)) for path in kept}, {entry[0] for entry in listed}, seed)
+
+    def test_rcignore_is_read_as_any_editor_saves_it(self) -> None:
+        def ignored(file: str, data: bytes) -> str:
+            top = tempfile.mkdtemp(dir=self.directory)
+            Path(top, file).write_bytes(data)
+            return "".join(name for name in "aüc" if _ignore.IgnoreRules().is_ignored(f"{top}/{name}", False, {top}))
+
+        for end in ("\n", "\r\n", "\r"):
+            text = f"a{end}#c{end}ü{end}"
+            marked = [f"\ufeff{text}".encode(encoding) for encoding in ("utf-8", "utf-16-le", "utf-16-be")]
+            self.assertEqual([ignored(".rcignore", data) for data in (text.encode(), *marked)], ["aü"] * 4)
+            self.assertEqual(ignored(".gitignore", marked[0]), "" if end == "\r" else "aü")
+        self.assertEqual(ignored(".rcignore", b"a\n" + "c\r\n".encode("utf-16-le")), "ac")
+
+    def test_tracked_files_travel_although_they_are_ignored_or_hidden(self) -> None:
+        needs("git")
+        code = """
+        import shutil, zipfile
+        show(pool, "token.txt")
+        os.system("git init -q && git add -f token.txt built/a.txt site .rcignore")
+        for name in ("token.txt", "built/a.txt", "built/b.txt", ".env", ".rcignore"): show(pool, name)
+        print(*sorted(zipfile.ZipFile(pool.submit(shutil.make_archive, "site", "zip", "site").result()).namelist()))
+        """
+        files = {"built/b.txt": "", "site/.htaccess": "a", "site/.known/b": "b", ".rcignore": ".rcignore"}
+        lines = self.output(self.READ + code, dict(self.FILES[:5]) | files)
+        ends = [line.rpartition(": ")[2] for line in lines if line != "begun"]
+        ignored, hidden = ".gitignore or .rcignore names it", "it is hidden"
+        self.assertEqual(ends, [ignored, "7", "5", ignored, hidden, hidden, ".htaccess .known/ .known/b"])
+        self.assertEqual(self.errors, "")
+
+    def test_a_listing_warns_if_it_lacks_a_hidden_file(self) -> None:
+        listings = ["os.listdir(d)", "os.walk(d)", "Path(d).iterdir()", "glob(d + '/**', recursive=True)"]
+        for pattern in ("*", ".*", "*.txt"):
+            listings += [f"glob(d + '/{pattern}')", f"Path(d).glob('{pattern}')", f"Path(d).rglob('{pattern}')"]
+        code = "from glob import glob\nfrom pathlib import Path\n"
+        for number, listing in enumerate(listings):
+            code += f"def look(d='d{number}'): return list({listing})\nprint(pool.submit(look).result() != look())\n"
+        numbers = range(len(listings))
+        differs = self.output(code, {f"d{number}/{name}": "" for number in numbers for name in (".env", "a.txt")})
+        self.assertEqual([str(f"/d{number}/.env;" in self.errors) for number in numbers], differs)
+
+    def test_a_hidden_directory_above_the_package_or_the_project_gives_no_warning(self) -> None:
+        code = """
+        import shutil, subprocess, sys
+        shutil.copytree(rc_node.__path__[0], ".work/.venv/site-packages/rc_node")
+        variables = {**os.environ, "PYTHONPATH": os.path.abspath(".work/.venv/site-packages")}
+        subprocess.run([sys.executable, "job.py"], cwd=".work", env=variables, check=True)
+        """
+        job = "import os, rc_node, traceback\n"
+        job += "def work(): traceback.format_stack(); os.rename('a', 'b'); return os.path.exists('a')\n"
+        job += "print(rc_node.Executor().submit(work).result())"
+        self.assertEqual((self.output(code, {".work/job.py": job, ".work/a": "a"}), self.errors), (["False"], ""))
 
 
 class WithLibraries(PoolCase):
@@ -335,6 +394,8 @@ class WithLibraries(PoolCase):
         pool = rc_node.Executor(env=ENV)
         first, second = pool.submit(draw).result(), pool.submit(draw).result()
         print(first == draw(), first != second)
+        rng = np.random.default_rng(0)
+        pool.submit(lambda: rng.random()).result()
         from sklearn import datasets, model_selection, svm
         def scores():
             search = model_selection.GridSearchCV(svm.SVC(), {"C": [0.1, 10]}, cv=2)
@@ -344,7 +405,16 @@ class WithLibraries(PoolCase):
         """
         self.assertEqual(self.output(code.replace("ENV", repr({"PYTHONPATH": self.packages}))), ["True True", "True"])
         self.assertIn("only the first process continues from numpy.random.seed()", self.errors)
+        self.assertIn("draws the same numbers from rng", self.errors)
         self.assertTrue(any(task["name"] == "search" for task in self.client.tasks()))
+
+    def test_everyday_objects_as_in_the_standard_pool(self) -> None:
+        definitions = everyday.definitions()
+        # OpenMP's threads do not survive the fork of the standard pool.
+        head = f"os.environ['OMP_NUM_THREADS'] = '1'\nENV = {{'PYTHONPATH': {self.packages!r}}}"
+        *differences, count = self.output(head + definitions + everyday.COMPARE, {"lib.py": definitions})
+        self.assertEqual((differences, self.errors), ([], ""))
+        self.assertGreater(int(count), 400)
 
     def test_the_state_of_libraries_follows_or_warns(self):
         code = """

@@ -131,6 +131,14 @@ class BetweenPythons(unittest.TestCase):
         for pythons in ((sys.executable, "/usr/bin/python3"), ("/usr/bin/python3", sys.executable)):
             self.assertEqual(self.read(*pythons, flag, "(it.A | it.C).value, (~it.A).value, it(3).name"), "5 6 AB")
 
+    def test_a_mock_of_the_client_is_synchronous(self) -> None:
+        other = os.environ.get("RC_OTHER_PYTHON", "python3.13")
+        needs(other)
+        code = "import inspect, rc_node; from unittest.mock import *; C = rc_node.Client\n"
+        code += "for it in (Mock(spec=C), create_autospec(C)()): assert isinstance(it.submit('echo'), Mock)\n"
+        code += "assert inspect.signature(C.submit) == inspect.signature(rc_node.AsyncClient.submit)"
+        subprocess.run([other, "-Bc", code], cwd=SOURCES, check=True)
+
     def test_a_recursive_alias(self):
         other = os.environ.get("RC_OTHER_PYTHON", "python3.13")
         needs(other)

@@ -12,7 +12,7 @@ import sys
 from time import time
 
 from . import content
-from .guards import PathGuard, absolute, resolved
+from .guards import PathGuard, absolute, resolved, sees_hidden
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,6 +45,8 @@ class ProjectCopy:
         self._readlink = os.readlink
         self._entries: dict[str, tuple[Any, ...]] = {}
         self._absent: dict[str, int] = {}
+        #: The names that were hidden in each directory.
+        self._hidden: dict[str, set[str]] = {}
         #: The mode, the length, the date and the inode of each path at the last look.
         self._known: dict[str, tuple[int, ...]] = {}
         self._mounts: set[str] = set()
@@ -115,6 +117,8 @@ class ProjectCopy:
             kind, data = FILE, content.read(os.path.join(self.home, data))
         if kind in (STUB, HIDDEN, CLOSED):
             self._absent[path] = kind
+        if kind == HIDDEN:
+            self._hidden.setdefault(os.path.dirname(path), set()).add(os.path.basename(path))
         was = self._known.pop(path, (0,))[0]
         if stat.S_ISDIR(was) and kind not in (DIRECTORY, CLOSED):
             __import__("shutil").rmtree(here)
@@ -217,6 +221,12 @@ class ProjectCopy:
             self._want(path)
         self._missed(path)
 
+    def _note_unlisted(self, directory: str, frame: "Any") -> None:
+        for name in sorted(self._hidden.get(directory, ())):
+            if self._absent.get(f"{directory}/{name}") == HIDDEN and sees_hidden(frame, name):
+                self._note("unlisted", f"{directory}/{name}")
+                return
+
     def _needs_tree(self, top: str, bytes_max: int) -> "list[str]":
         """Asks for all that is below a directory, and returns these paths."""
         below = [path for path in self._entries if (path + "/").startswith(top + "/")]
@@ -237,7 +247,9 @@ class ProjectCopy:
         elif event in ("os.listdir", "os.scandir"):
             # A closed directory on `sys.path` has all its modules.
             if args[0] not in sys.path or "importlib" not in sys._getframe(1).f_code.co_filename:
-                self._lists(self._inside(absolute(".", args[0]) if isinstance(args[0], int) else args[0]))
+                path = self._inside(absolute(".", args[0]) if isinstance(args[0], int) else args[0])
+                self._lists(path)
+                self._note_unlisted(path, sys._getframe(1))
         elif event == "os.chdir":
             self._missed(self._inside(args[0]))
         elif event in _RUNNING:

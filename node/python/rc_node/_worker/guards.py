@@ -127,7 +127,9 @@ class PathGuard:
         if path.startswith(self.prefix + "/"):
             count, since = self.polls.get(path, (0, time.monotonic()))
             self.polls[path] = count + 1, since
-            if "/." in path[len(self.prefix) :]:
+            # The project itself may lie in a hidden directory.
+            above, dot, rest = path.rpartition("/.")
+            if above.startswith(self.prefix) and not os.access(above + dot + rest.partition("/")[0], os.F_OK):
                 self._note("hidden", path[len(self.prefix) :])
             if count >= _POLLS and time.monotonic() - since > _POLL_SECONDS:
                 self._note("polled", path[len(self.prefix) :])
@@ -150,6 +152,25 @@ class PathGuard:
 
 def is_users(frame: "Any", prefix: str) -> bool:
     return bool(frame.f_code.co_filename.startswith(prefix) or frame.f_globals.get("__name__") == "__main__")
+
+
+def sees_hidden(frame: "Any", name: str) -> bool:
+    """Whether the code that lists a directory would use a hidden name in it. Imports and most patterns skip it."""
+    while frame:
+        module = str(frame.f_globals.get("__name__"))
+        if module != __name__ and module.partition(".")[0] not in ("glob", "pathlib"):
+            return "importlib" not in module
+
+        known = frame.f_locals
+        match = known.get("match") or getattr(known.get("self"), "__dict__", {}).get("match")
+        if match:
+            return bool(match(name))
+        if "pattern" in known:
+            pattern = os.path.basename(os.fsdecode(known["pattern"]))
+            has_dots = module != "glob" or pattern.startswith(".") or known.get("include_hidden")
+            return bool(has_dots and rebuild.imported("fnmatch").fnmatch(name, pattern))
+        frame = frame.f_back
+    return True
 
 
 def watch_variables(on_miss: "Callable[[str, Any], None]") -> None:

@@ -68,7 +68,7 @@ class CallerChannel:
         #: The amount of output of this call, and how much of it the caller has from an earlier try.
         self.printed = self.skipped = 0
         self.is_muted = False
-        self._noted: set[tuple[str, str]] = set()
+        self._noted: dict[str, set[str]] = {}
         self._streams = [
             io.TextIOWrapper(io.BufferedWriter(FramedStream(self, number)), "utf-8", errors, line_buffering=True)
             for number, errors in ((1, "surrogateescape"), (2, "backslashreplace"))
@@ -123,9 +123,10 @@ class CallerChannel:
                 self._frame(RECORD_PART if end < len(record) else RECORD, _encoded(record[start:end]))
 
     def note(self, kind: str, subject: str) -> None:
-        if (kind, subject) not in self._noted and len(self._noted) < _NOTES_MAX and self._pid == os.getpid():
+        noted = self._noted.setdefault(kind, set())
+        if subject not in noted and len(noted) < _NOTES_MAX and self._pid == os.getpid():
             with self._lock:
-                self._noted.add((kind, subject))
+                noted.add(subject)
                 self._frame(NOTE, _encoded(os.fsencode(f"{kind} {subject}")[: _FRAME_BYTES_MAX // 2]))
 
     def flush(self) -> None:
