@@ -13,6 +13,7 @@ mod cost;
 mod crowd;
 mod data;
 mod forward;
+mod here;
 mod idle;
 mod load;
 mod map;
@@ -53,6 +54,7 @@ fn main() -> ExitCode {
         "load" => load::run(args),
         "idle" => idle::run(args),
         "map" => map::run(args),
+"here" => here::run(args),
         "watch" => watch::run(args),
         "speedup" => speedup::run(args),
         "state" => state::run(args),
@@ -70,7 +72,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };

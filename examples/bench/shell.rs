@@ -16,7 +16,7 @@ pub(crate) fn measure(cluster: &BenchCluster, runs: usize) -> BenchResult<()> {
     Ok(())
 }
 
-fn median_ms(command: &mut Command, runs: usize) -> BenchResult<f64> {
+pub(crate) fn median_ms(command: &mut Command, runs: usize) -> BenchResult<f64> {
     let mut times = Vec::new();
     for _ in 0..runs.max(1) {
         let begun = Instant::now();

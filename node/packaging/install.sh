@@ -4,10 +4,14 @@ set -eu
 
 # `.ci/package` fills this in.
 default_address=''
+# `rc-node invite --serve` fills in both, so that the checksum of this script covers all that it downloads.
+checksums=''
 
 usage() {
     cat <<'END'
-usage: curl -fsSL ADDRESS/install.sh | sh -s ADDRESS
+usage: curl -fsSL ADDRESS/install.sh | sh -s ADDRESS [setup ARGUMENT...]
+
+After a first installation on a terminal, or if you add `setup`, it runs `rc-node setup`.
 
 ADDRESS       the URL or the directory that has the packages and SHA256SUMS
 RC_PACKAGES   the same, as a variable
@@ -79,33 +83,37 @@ unpack() {
     fetch "$1"
     sum=$(sha256 <"$tmp/$1")
     [ "${sum%% *}" = "$2" ] || fail "the checksum of $1 is not the one in SHA256SUMS, so nothing was installed; try again"
-    tar -xzof "$tmp/$1" -C "$tmp" || fail "cannot unpack $1 in $tmp"
     tree=$tmp/${1%.tar.gz}
+    case $1 in
+        *.bin) tree=$tmp/bare && mkdir -p "$tree/bin" "$tree/share" && mv "$tmp/$1" "$tree/bin/rc-node" ;;
+        *) tar -xzof "$tmp/$1" -C "$tmp" ;;
+    esac || fail "cannot unpack $1 in $tmp"
 }
 
 # Puts the first program that runs here at $new. It is tried there, because /tmp may forbid programs.
 choose_program() {
     why="$address has no archive for this device ($kinds)"
-    for kind in $kinds; do
-        line=$(grep "^[0-9a-f]* [ *]rc-node-[^/ ]*-$kind\\.tar\\.gz\$" "$tmp/SHA256SUMS" | tail -n 1)
+    [ -z "$checksums" ] || why="the other device's rc-node is for another processor than this $(uname -m)"
+    # The last choice is the bare program of the device that invites.
+    bare=${kinds##* } && bare=${bare%-musl} && bare=${bare%v[67]}
+    for kind in $kinds "$bare.bin"; do
+        line=$(grep -E "^[0-9a-f]* [ *]rc-node-[^/ ]*-$kind(\\.tar\\.gz)?\$" "$tmp/SHA256SUMS" | tail -n 1)
         [ -n "$line" ] || continue
         unpack "${line##*[ *]}" "${line%% *}"
         { cp "$tree/bin/rc-node" "$new" && chmod 755 "$new"; } || fail "cannot write to $prefix/bin"
         version=$("$new" --version </dev/null) && return
-        why="the program for $kind does not run on this device, so nothing was installed"
+        why="the program for ${kind%.bin} does not run on this device, so nothing was installed"
         ! in_termux || why="$why. It needs the Termux of F-Droid, and an ARM processor; elsewhere build it with cargo"
     done
-    fail "$why"
+    fail "$why${checksums:+. Give that device a package for ${kinds##* }, and there run: rc-node invite --serve DIRECTORY}"
 }
 
 # Adds micromamba, which downloads the software of tasks, unless the device has one or it does not run here.
 install_micromamba() {
-    line=$(grep "^[0-9a-f]* [ *]micromamba-${kind%-musl}\\.tar\\.gz\$" "$tmp/SHA256SUMS") || return 0
+    [ -e "$tree/libexec/rc-node/micromamba" ] || return 0
     if has micromamba || [ -e "$prefix/bin/micromamba" ] || ! getconf GNU_LIBC_VERSION >/dev/null 2>&1; then return; fi
-    unpack "${line##*[ *]}" "${line%% *}"
-    { cp "$tree/bin/micromamba" "$new.m" && chmod 755 "$new.m"; } || fail "cannot write to $prefix/bin"
+    { cp "$tree/libexec/rc-node/micromamba" "$new.m" && chmod 755 "$new.m"; } || fail "cannot write to $prefix/bin"
     "$new.m" --version </dev/null >/dev/null 2>&1 || return 0
-    cp -R "$tree/share" "$prefix" || echo "the licences of micromamba are not installed" >&2
     sync "$new.m" 2>/dev/null || true
     mv -f "$new.m" "$prefix/bin/micromamba"
     echo "installed $prefix/bin/micromamba"
@@ -113,9 +121,10 @@ install_micromamba() {
 
 main() {
     case ${1:-} in -h | --help) usage && return ;; esac
-    address=${1:-${RC_PACKAGES:-$default_address}}
+    address=${RC_PACKAGES:-$default_address}
+    if [ "${1-setup}" != setup ]; then address=${1:-$address} && shift; fi
     if [ -z "$address" ] && [ -f "$0" ] && [ -f "$(dirname "$0")/SHA256SUMS" ]; then address=$(dirname "$0"); fi
-    case $#:$address in [01]:[!-]*) ;; *) usage >&2; exit 2 ;; esac
+    case ${1-setup}:$address in setup:[!-]*) ;; *) usage >&2; exit 2 ;; esac
     address=${address%/}
     case $address in *://*) ;; *) [ -d "$address" ] || fail "$address is no directory; a URL begins with http:// or https://" ;; esac
     kinds=${RC_KIND:-$(find_kinds)}
@@ -127,18 +136,26 @@ main() {
     trap 'rm -rf "$tmp" "$new" "$new.m"' EXIT
     trap 'exit 1' HUP INT TERM
 
-    fetch SHA256SUMS
+    if [ -n "$checksums" ]; then echo "$checksums" >"$tmp/SHA256SUMS"; else fetch SHA256SUMS; fi
     choose_program
     cp -R "$tree/share" "$prefix" || echo "the manual pages and completions are not installed" >&2
     install_micromamba
-    next='next: rc-node join WORDS, or rc-node alone for a new cluster'
-    [ ! -e "$program" ] || next='a node that runs here keeps the old version until it restarts: rc-node service restart'
+    next='next: rc-node setup'
+    if [ -e "$program" ]; then
+        next='a node that runs here keeps the old version until it restarts: rc-node service restart'
+    elif [ $# = 0 ] && [ -t 1 ] && [ -z "${SUDO_USER:-}" ]; then
+        set -- setup
+    fi
     # The new program must be on the disk before it replaces one that works, and a running one cannot be overwritten.
     sync "$new" 2>/dev/null || true
     mv -f "$new" "$program"
     echo "installed $version as $program"
+    # The standard input may be this script.
+    if (: </dev/tty) 2>/dev/null; then input=/dev/tty; else input=/dev/null; fi
+    code=0
+    if [ $# = 0 ]; then echo "$next"; else "$program" "$@" <$input || code=$?; fi
     [ "$(command -v rc-node)" = "$program" ] || echo "your PATH does not lead to it; add to ~/.profile: export PATH=\"$prefix/bin:\$PATH\""
-    echo "$next"
+    return $code
 }
 
 # A download that broke off ends before this line, and does nothing.

@@ -6,6 +6,7 @@ use rc_node_config::{DaemonConfig, LogFormat, paths};
 use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
+use rc_node_model::routes::DevicePermissions;
 use rc_node_pages::BuiltInManual;
 use rc_node_server::{HttpServer, NodeServers, ServerStartError};
 use rc_p2p::StartError;
@@ -13,6 +14,7 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Time limit for announcing the shutdown to the other devices.
@@ -76,7 +78,9 @@ impl NodeDaemon {
         let mut node = settings.node.clone();
         // Named, so that the node tries its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
-        let handle = Node::start(node).await.map_err(launch_error)?.handle();
+        let files = settings.file.iter().chain(&settings.page_cert).filter(|file| file.is_file()).cloned();
+        let private = files.chain(socket.parent().filter(|_| cfg!(unix)).map(Path::to_owned)).collect();
+        let handle = Node::start_hiding(node, private).await.map_err(launch_error)?.handle();
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
@@ -113,10 +117,11 @@ impl RunningNode for NodeDaemon {
         Box::pin(async { self.handle.invite().await.ok() })
     }
 
-    fn stop_requested(&mut self) -> LocalBoxFuture<'_, ()> {
+    fn stop_requested(&mut self) -> LocalBoxFuture<'_, Option<DevicePermissions>> {
         Box::pin(async {
             // An error means that the servers are gone.
             let _ = self.servers.stopped.changed().await;
+            self.servers.restarts.load(Ordering::Relaxed).then_some(self.handle.permissions().await)
         })
     }
 

@@ -31,6 +31,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("checkpoint_stream", rc_node_checkpoint::fuzz_decode),
     ("volume_stream", rc_node_volumes::fuzz_decode),
     ("tree_blob", rc_node_tree::fuzz_decode),
+    ("folder_record", rc_node_tree::kept::fuzz_record),
     ("tree_tar", rc_node_tree::fuzz_tar),
     ("software_sources", rc_node_software::fuzz_sources),
     #[cfg(unix)]
@@ -55,9 +56,11 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("holes", placeholders),
     ("shell_line", shell_line),
     ("sweep_table", rc_node_sweep::fuzz_tables),
+    ("pipe_blocks", rc_node_cli::fuzz_blocks),
     ("device_path", |bytes| {
         drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
+    ("env_file", rc_node_client::env_file::fuzz_env_file),
     ("database_log", rc_node_client::files::fuzz_database_log),
     ("requirements_file", rc_node_client::software_lists::fuzz_requirements),
     ("script_header", rc_node_client::software_lists::fuzz_script),

@@ -126,18 +126,42 @@ fn the_owner_is_not_said_to_have_done_what_others_may_have_done() {
 }
 
 #[test]
-fn a_running_member_is_told_to_stop_its_node_before_it_joins() {
+fn a_first_attempt_is_answered_with_a_line_that_works() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut nodes = ["attic", "cellar"].map(|name| device(&dir, name, &[]));
-    nodes.iter_mut().for_each(rc_rig::device::Device::start);
-    let said = nodes[0].say(&["join", &nodes[1].ticket()]);
-    assert_snapshot!(said.masking(r"process \d+", "process [PID]"), @"
-    exit code 1
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let job = dir.path().join("job");
+    std::fs::create_dir_all(job.join("notes")).expect("room");
+    std::fs::write(job.join("my train"), "#!/bin/sh\necho meant").expect("room");
+    std::fs::write(job.join("train.sh"), "echo meant").expect("room");
+    std::fs::write(job.join("notes/meant"), "").expect("room");
+    let shell = |line: &str| {
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &line.replacen("rc-node", "\"$0\"", 1)]).arg(&node.program);
+        shell.env("RC_NODE_DATA_DIR", &node.dir).current_dir(&job);
+        rc_rig::device::finish(shell, b"")
+    };
+
+    for (typed, code) in [
+        ("submit train.sh", 7),
+        ("submit 'my train'", 2),
+        ("submit 'echo meant | cat'", 2),
+        ("submit sh 'my train'", 2),
+        ("map 'ls {}' notes", 1),
+    ] {
+        let said = shell(&format!("rc-node {typed}"));
+        let (_, line) =
+            said.err.lines().find_map(|line| line.split_once("run: ")).unwrap_or_else(|| panic!("{said:?}"));
+        assert_eq!(said.code, code, "{said:?}");
+        assert!(shell(line).out.contains("meant"), "{line}");
+    }
+
+    assert_snapshot!(node.say(&["join", "192.0.2.7:4001"]), @"
+    exit code 2
     --- stderr
-    error: a node is running on this device, so it cannot join now
-      why: [TMP]/attic is in use by process [PID]
-      try: stop the node (Ctrl-C where it runs; if it is a service, `rc-node service remove`), join, and start it again
-           to be in both clusters, join with another --data-dir
+    error: an address lets no device in
+      why: it takes the three words that `rc-node invite` shows on 192.0.2.7:4001
+      try: rc-node join WORDS --peer 192.0.2.7:4001
     ");
 }
 

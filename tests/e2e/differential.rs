@@ -4,9 +4,11 @@
 //!
 //! `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose more and other cases.
 
-mod case;
+pub mod case;
 mod clients;
+mod folder;
 mod gnu_parallel;
+mod libraries;
 mod tree;
 
 use crate::trio::{PATIENCE, Trio};
@@ -28,7 +30,7 @@ const CAUSES: [&str; 3] = [" failed: ", " is a link;", "has not seen"];
 /// Runs a case in a directory on the cluster, and returns what rc-node has said.
 type Remote = fn(&Device, &Case, &Path) -> String;
 
-fn number(variable: &str, default: u32) -> u32 {
+pub fn number(variable: &str, default: u32) -> u32 {
     std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }
 

@@ -39,7 +39,9 @@ fn data_has_the_files_that_git_ignores() {
     }
     assert_eq!(desk.run("rc-node exec --in m -- ls m"), "a");
     let said = desk.run("ln -s ../one m/out; ln -s a m/in; rc-node exec --data m -- cat m/out m/in 2>&1");
-    assert_eq!(said, desk.run("cat m/out m/in"));
+    let notice =
+        "rc-node: the link m/out goes along as a copy of $(pwd -P)/one; to keep that here, name the link in .rcignore";
+    assert_eq!(said, desk.run(&format!("echo \"{notice}\"; cat m/out m/in")));
 }
 
 #[test]

@@ -134,3 +134,37 @@ fn in_a_certified_cluster_a_ticket_lets_one_device_in_with_a_role() {
     assert_eq!(left.code, 0, "{left:?}");
     has_role(host, "barn", "");
 }
+
+#[test]
+fn an_invitation_survives_a_restart_with_its_count_until_it_has_ended() {
+    let mut trio = Trio::alone();
+    let host = &mut trio.nodes[0];
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let joins_after_restart = |host: &mut Device, words: &str, name: &str| {
+        host.kill();
+        host.start();
+        device(&dir, name, &[]).say(&["join", words.trim(), "--peer", &address(host)]).code == 0
+    };
+
+    let words = host.say(&["invite", "--words"]).out;
+    assert!(joins_after_restart(host, &words, "barn"));
+    assert!(!joins_after_restart(host, &words, "cellar"), "it was for one device");
+
+    let words = host.say(&["invite", "--words"]).out;
+    host.say(&["invite", "--end"]);
+    assert!(!joins_after_restart(host, &words, "cellar"));
+}
+
+#[test]
+fn the_words_of_a_node_do_not_open_the_cluster_that_it_joins() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut nodes = ["attic", "barn"].map(|name| device(&dir, name, &[]));
+    nodes.iter_mut().for_each(Device::start);
+    let [host, guest] = &nodes;
+    assert_eq!(host.say(&["peers", "certify"]).code, 0);
+    guest.say(&["invite", "--words"]);
+
+    assert_eq!(guest.say(&["join", &host.ticket()]).code, 0);
+    has_role(host, "barn", "worker");
+    assert_eq!(guest.get("/v1/invitations"), Ok(serde_json::Value::Null));
+}

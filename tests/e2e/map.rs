@@ -69,7 +69,8 @@ fn results_are_where_the_command_would_have_written_them() {
         assert_eq!(read(&[b"in/", *name].concat()), format!("text {number}\n{}\n", number + 1), "changed in place");
     }
     let count = |dir: &str| fs::read_dir(here.path().join(dir)).expect("a directory").count();
-    assert_eq!(["in", "up", "work"].map(count), [18, 9, 0]);
+    // `~/left` has stayed on the device, so the originals have a directory of backups.
+    assert_eq!(["in", "up", "work"].map(count), [19, 9, 0]);
 
     // A file that only reads leaves no copy of itself anywhere, and the devices keep nothing that a task would name.
     let before = fs::metadata(path(b"in/plain.txt")).expect("a file").modified().expect("a time");
@@ -174,16 +175,16 @@ fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     ");
     assert_eq!(fs::read_to_string(here.path().join("out-i")).expect("the first one"), "p");
 
-    let misspelt = || finish(run(&["--resume", "--out", "otu-*", "cat {} > out-{/}-2"]), b"");
+    let misspelt = || finish(run(&["--resume", "--out", "otu-i-2", "cat {} > out-{/}-2"]), b"");
     assert_snapshot!(sorted(&misspelt()), @"
     exit code 2
     --- stderr
     rc-node: no earlier run of this command in this directory is known
-    rc-node: p/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
-    rc-node: p/i: no result matches --out 'otu-*'
+    rc-node: p/i failed: not all results were fetched: no --out matches any of them (for an optional result, end its --out with *); to get the files: rc-node workdir get [ID]
+    rc-node: p/i: no result matches --out 'otu-i-2'
     rc-node: p/i: not fetched: out-i-2 (no --out matches it)
-    rc-node: q/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
-    rc-node: q/i: no result matches --out 'otu-*'
+    rc-node: q/i failed: not all results were fetched: no --out matches any of them (for an optional result, end its --out with *); to get the files: rc-node workdir get [ID]
+    rc-node: q/i: no result matches --out 'otu-i-2'
     rc-node: q/i: not fetched: out-i-2 (no --out matches it)
     rc-node: 0 files done in [DURATION], 2 failed: p/i, q/i
     ");
@@ -191,11 +192,11 @@ fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     assert_snapshot!(sorted(&misspelt()), @"
     exit code 2
     --- stderr
-    rc-node: p/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
-    rc-node: p/i: no result matches --out 'otu-*'
+    rc-node: p/i failed: not all results were fetched: no --out matches any of them (for an optional result, end its --out with *); to get the files: rc-node workdir get [ID]
+    rc-node: p/i: no result matches --out 'otu-i-2'
     rc-node: p/i: not fetched: out-i-2 (no --out matches it)
-    rc-node: q/i failed: not all results were fetched: no --out matches any of them; to get the files: rc-node workdir get [ID]
-    rc-node: q/i: no result matches --out 'otu-*'
+    rc-node: q/i failed: not all results were fetched: no --out matches any of them (for an optional result, end its --out with *); to get the files: rc-node workdir get [ID]
+    rc-node: q/i: no result matches --out 'otu-i-2'
     rc-node: q/i: not fetched: out-i-2 (no --out matches it)
     rc-node: 0 files done in [DURATION], 2 failed: p/i, q/i
     ");
@@ -276,7 +277,7 @@ fn mistakes_are_named_before_anything_runs() {
     let cases: &[&[&str]] = &[
         &["sh -c 'cat {}'"],
         &[" "],
-        &["cat", ":::"],
+        &["cat", "-k", ":::"],
         &["--out", "{%}.txt", "cat"],
         &["--in", "nothing", "cat"],
         &["--idempotency-key", "k", "cat"],

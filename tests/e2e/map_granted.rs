@@ -1,6 +1,6 @@
 //! `DEVICE:/path`: `map`, `exec` and schedules with the files of another device. `barn` is the NAS.
 
-use crate::map_jobs::{counts, start};
+use crate::map_jobs::{FORGETFUL, counts, push_out_ended_tasks, start};
 use crate::map_trees::{EQUALS_LOOP, TREE, UPPER};
 use crate::trio::{PATIENCE, Trio};
 use rc_rig::shell::Workplace;
@@ -45,7 +45,7 @@ impl NasCluster {
         let mut nas = Self::start(allowed, &[]);
         let barn = &mut nas.trio.nodes[1];
         barn.kill();
-        barn.prefix = crate::programs::at_level(level);
+        barn.prefix = rc_rig::sandbox_level::at_level(level);
         barn.start();
         barn.prefix.clear();
         assert!(barn.sandbox_level() <= level);
@@ -246,4 +246,14 @@ fn a_request_by_hand_gets_no_secret_of_the_nas() {
     let said = laptop.run("rc-node submit --file task.json --wait");
     assert!(said.code != 0 && format!("{said:?}").contains("the files of another device"), "{said:?}");
     assert!(!format!("{said:?}").contains("neddih"), "{said:?}");
+}
+
+#[test]
+fn a_job_is_kept_while_its_agent_runs() {
+    let nas = NasCluster::start(WRITES, &FORGETFUL);
+    nas.on_nas("touch a");
+    nas.laptop().ok(&format!("rc-node map -d --name long 'sleep 600; cat {{}}' barn:{}/a", nas.share));
+
+    push_out_ended_tasks(&nas.trio.nodes[..2]);
+    counts(&nas.trio.nodes[2], "long", &[("/total", 1), ("/by_status/running", 1)]);
 }

@@ -23,6 +23,23 @@ pub fn start(place: &Workplace<'_>, line: &str) -> Child {
     command.stdin(Stdio::null()).spawn().expect("it starts")
 }
 
+/// Flags with which each task that ends pushes out an earlier one, and its files.
+pub const FORGETFUL: [&str; 6] = ["--keep-tasks", "1", "--retention", "1m", "--blobs-grace", "1s"];
+
+/// Waits until these [`FORGETFUL`] devices have purged tasks that end after all that have ended so far.
+pub fn push_out_ended_tasks(devices: &[Device]) {
+    let echo =
+        |device: &Device| device.json(&["submit", "echo", "--wait"])["task_id"].as_str().expect("an id").to_owned();
+    for (device, task) in Vec::from_iter(devices.iter().map(|device| (device, echo(device)))) {
+        (0..2).for_each(|_| drop(echo(device)));
+        until_purged(device, &format!("/v1/tasks/{task}"));
+    }
+}
+
+fn until_purged(device: &Device, path: &str) {
+    until(&format!("{path} is purged"), PATIENCE, || device.get(path).map_or(Ok(()), |it| Err(format!("{it:#}"))));
+}
+
 /// Only the second and the third node run commands.
 fn laptop_and_workers() -> Trio {
     Trio::start_with(&[], |node| {
@@ -125,6 +142,44 @@ fn attach_treats_edited_files_as_a_map_that_stays_does() {
     for _ in 0..2 {
         assert_eq!((Some(place.run("rc-node attach night").code), place.ok(files)), expected);
     }
+}
+
+#[test]
+fn a_detached_job_is_kept_until_it_is_fetched_cancelled_or_removed() {
+    let mut trio = Trio::start(&[&FORGETFUL[..], &["--allow", "command"]].concat());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let run =
+        |trio: &Trio, line: &str| Workplace::new(&trio.nodes[0]).run(&format!("cd {}; {line}", dir.path().display()));
+    let names = ["fetched", "failed", "unwritten", "cancelled", "removed"];
+    let jobs = names.map(|name| {
+        let command = format!("'[ {name}{{}} != failedb ] && (echo $RC_TASK_ID; seq 20000) >{{}}.{name}'");
+        let said = run(&trio, &format!("[ -e a ] || touch a b; rc-node map -d --name {name} {command} a b"));
+        assert_eq!(said.code, 0, "{said:?}");
+        let failed = u64::from(name == "failed");
+        counts(&trio.nodes[0], name, &[("/completed", 2 - failed), ("/failed", failed)]);
+        format!("/v1/batches/{}", said.out.trim())
+    });
+    let first_task =
+        |job: &str| trio.nodes[0].get(&format!("{job}?tasks=all")).expect("a job")["tasks"][0]["task_id"].take();
+    let (fetched, unwritten) = (first_task(&jobs[0]), first_task(&jobs[2]));
+    assert_eq!(run(&trio, "mkdir a.unwritten; rc-node attach unwritten").code, 1);
+
+    trio.nodes.iter_mut().for_each(|node| node.kill());
+    trio.nodes.iter_mut().for_each(|node| node.start());
+    trio.complete();
+    push_out_ended_tasks(&trio.nodes[..1]);
+
+    // A command that ran again would have another id.
+    for (name, task) in [("fetched", fetched), ("unwritten", unwritten)] {
+        let said = run(&trio, &format!("rmdir a.{name} || true; rc-node attach {name} && head -n 1 a.{name}"));
+        assert_eq!(said.out.trim(), task, "{said:?}");
+    }
+    assert_eq!(run(&trio, "rc-node attach failed").code, 1);
+    trio.nodes[1].json(&["batch", "cancel", "cancelled"]);
+    assert_eq!(trio.nodes[2].json(&["rm", "removed"])["tasks"], 2);
+
+    push_out_ended_tasks(&trio.nodes[..1]);
+    jobs.iter().for_each(|job| until_purged(&trio.nodes[1], job));
 }
 
 #[test]

@@ -65,9 +65,12 @@ fn results_inside_the_tree_are_not_taken_for_its_files() {
 fn an_archived_file_survives_a_new_one_of_its_name() {
     let trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);
-    for (dir, rest) in
-        [("moved", "--delete gzip"), ("named", "--delete 'gzip <{} >{}.gz; rm {}'"), ("kept", "'gzip -k'")]
-    {
+    for (dir, rest) in [
+        ("moved", "--delete gzip"),
+        ("named", "--delete 'gzip <{} >{}.gz; rm {}'"),
+        ("kept", "'gzip -k'"),
+        ("copied", "'gzip <{} >$TMPDIR/z; mv -n $TMPDIR/z {}.gz'"),
+    ] {
         let map = format!("rc-node map --resume -r inbox --to archive {rest}; rm -f inbox/a");
         place.ok(&format!("mkdir -p {dir}/inbox; cd {dir}; echo first >inbox/a; {map}; echo second >inbox/a; {map}"));
         assert_eq!(
@@ -94,4 +97,28 @@ fn a_hundred_thousand_files_begin_at_once_and_take_little_memory() {
 
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse().ok());
     assert!(kib.is_some_and(|kib: u64| kib < 24 << 10), "{status}");
+}
+
+#[test]
+fn all_that_a_walk_leaves_out_is_counted_and_can_be_included() {
+    crate::map_originals::alone(|place| {
+        place.ok(&format!("{TREE}; mkdir far; echo a >far/a.txt; ln -s ../far in/link"));
+        let said = place.run("rc-node map -r in --include '*.txt' cat").err;
+        let counts =
+            "1 hidden file (see --hidden), 3 hidden or system folders (see --hidden), 1 file by pattern, 1 link";
+        assert!(said.contains(counts), "{said}");
+        assert_eq!(
+            place.ok("rc-node map -r in -r in/link --hidden echo | sort"),
+            place.ok("find -L in -type f | sort")
+        );
+    });
+}
+
+#[test]
+fn an_endless_list_is_refused() {
+    crate::map_originals::alone(|place| {
+        place.fails("touch y; yes | rc-node map 'sleep 600; cat'", "more than 5,000,000 names");
+        place.fails("rc-node map --detach -0 cat </dev/zero", "more than 5,000,000 names");
+        place.fails("rc-node map cat </dev/zero", "longer than 32 KiB");
+    });
 }

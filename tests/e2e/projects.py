@@ -95,6 +95,46 @@ class Projects(Checkout):
         self.assertIn("has a hash", self.sh("rc-node exec --project -- own", 2).stderr)
 
 
+class DynamicVersions(Checkout):
+    def project(self, version: str, needs: str, settings: str = "") -> None:
+        """The test backend takes the version from the comment, and the dependencies from metadata.txt."""
+        text = f'project = {{ name = "own", dynamic = ["version"], dependencies = ["{needs}"], '
+        text += f'optional-dependencies.more = ["extra"] }} # version = "{version}"\n{settings}\n{BACKEND}'
+        metadata = f"Requires-Dist: {needs}\nProvides-Extra: more\nRequires-Dist: extra; extra == 'more'\n"
+        self.write({"pyproject.toml": text, "metadata.txt": metadata, "about.py": f"__version__ = '{version}'"})
+
+    def compare(self, flags: str = "") -> str:
+        found = self.sh(f"rm -f uv.lock; rc-node exec --project {flags} -- own")
+        self.assertEqual(found.stdout, self.sh(f"uv run --exact {flags} own").stdout)
+        return found.stdout + found.stderr
+
+    def test_as_uv_run(self) -> None:
+        self.start_node("--allow", "command,software")
+        cases = [self.computed, self.in_a_file, self.with_an_extra_for_a_dependency, self.in_a_tag]
+        part, parts = map(int, os.getenv("RC_TEST_PART", "1/4").split("/"))
+        for case in cases[(part - 1) % len(cases) :: parts]:
+            case()
+
+    def in_a_file(self) -> None:
+        self.project("2.5", "plugin", 'tool.hatch.version.path = "about.py"')
+        self.assertIn("plugin=2.0", self.compare())
+
+    def computed(self) -> None:
+        self.project("3.5", "plugin")
+        self.assertRegex(self.compare("--extra more"), "(?s)extra=1.0 own=3.5 plugin=3.0.*only a build can tell")
+
+    def with_an_extra_for_a_dependency(self) -> None:
+        self.project("3.5", "addon")
+        self.assertIn("extra=1.0", self.compare())
+
+    def in_a_tag(self) -> None:
+        self.project("3.5", "addon", 'tool.pdm.version.source = "scm"')
+        self.sh("git init && git -c user.name=a -c user.email=a@b commit --allow-empty -m a && git tag v2.5")
+        self.assertIn("counts as newer", self.compare())
+        self.project("2.5", "plugin>=3", 'tool.pdm.version.source = "scm"')
+        self.assertIn("own", self.sh("! uv lock 2>&1 && rm uv.lock && rc-node exec --project -- own", 2).stderr)
+
+
 class Generated(Checkout):
     """RC_TEST_SEEDS=100 tries more projects."""
 

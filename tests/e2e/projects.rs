@@ -26,6 +26,12 @@ fn a_project_gets_the_packages_of_uv_run() {
 }
 
 #[test]
+fn dependencies_may_constrain_a_project_with_a_dynamic_version() {
+    rc_rig::needs!(PackageManagers, Python, Program("git"));
+    check("DynamicVersions");
+}
+
+#[test]
 fn no_other_version_is_installed_without_a_word() {
     rc_rig::needs!(PackageManagers, Python);
     check("Versions");

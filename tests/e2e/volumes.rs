@@ -221,7 +221,7 @@ fn files_arrive_as_they_were_at_every_sandbox_level() {
     const DESCRIBE: &str = r#"cd data; find . -mindepth 1 ! -type d -printf "%p %M %n %l\n" -o -printf "%p %M\n" | sort; cksum large; date -r x"#;
     rc_rig::needs!(Python);
     let mut levels = 0..;
-    let trio = Trio::start_with(&SERVING, |node| node.prefix = crate::programs::at_level(levels.next().unwrap()));
+    let trio = Trio::start_with(&SERVING, |node| node.prefix = rc_rig::sandbox_level::at_level(levels.next().unwrap()));
     let place = Workplace::new(&trio.nodes[2]);
     let expected = place.ok(&format!("mkdir data; ({FILL}); ({DESCRIBE}); rm -r data"));
 
@@ -332,7 +332,15 @@ fn a_guest_neither_reads_nor_stores_a_volume() {
         place.fails(&format!("rc-node {line}"), "guest");
     }
     let blob = attic.get("/v1/volumes/notes").unwrap()["snapshots"][0]["blob"].as_str().unwrap().to_owned();
-    assert_ne!(place.run(&format!("rc-node blob get {blob} saved")).code, 0);
+    assert_eq!(place.run(&format!("rc-node blob get {blob} -f saved")).code, 3);
+    // A node does not find an escaped field when it lists the blobs of a payload.
+    for field in ["blob", "bl\\u006fb"] {
+        let payload = format!(r#"{{"command":"cat v/log","in":[{{"path":"v","directory":true,"{field}":"{blob}"}}]}}"#);
+        let line = format!("rc-node submit command --wait --payload '{payload}'");
+        assert_eq!(Workplace::new(&attic).ok(&line).trim(), "etavirp");
+        Workplace::new(&attic).fails(&format!("{line} --idempotency-key '{}'", field.len()), "snapshot of a volume");
+        place.fails(&line, if field == "blob" { "blob" } else { "snapshot of a volume" });
+    }
     assert!(!must(&guest, &["blob", "ls", "--all", "-o", "json"]).contains(&blob));
     Workplace::new(&attic).fails("rc-node volume move notes guest", "stores no volumes");
     assert!(!guest.dir.join("volumes").exists());

@@ -33,9 +33,12 @@ fn no_file_of_the_nas_passes_through_the_laptop_and_the_job_outlasts_a_pulled_ca
     };
 
     let files = "-r barn:/home/user/share/in --to barn:/home/user/share/out";
-    lan.hosts[0].run(&format!("rc-node map -d --name night {files} 'sleep 1; tr a b <{{}} >{{}}.b'"));
-    job("four results fill the disk", &|completed, failed| completed <= 4 && completed + failed == FILES);
+    let said = lan.hosts[0].say(&format!("rc-node map -d --name night {files} 'sleep 1; tr a b <{{}} >{{}}.b'"));
+    // The job may stop while `map` still watches its start.
+    assert_eq!(said.code != 0, said.err.contains("stopped, because a disk is full"), "{said:?}");
+    job("four results fill the disk", &|completed, failed| completed <= 4 && failed > 0);
     assert!(lan.hosts[0].say("rc-node attach night").err.contains("space"));
+    job("it has stopped before the other files", &|completed, failed| completed <= 4 && completed + failed < FILES);
 
     lan.hosts[1].run_as_root("mount -o remount,size=99m /home/user/share/out");
     lan.hosts[2].run("rc-node batch retry-failed night");

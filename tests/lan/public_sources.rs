@@ -50,13 +50,19 @@ print(image.size, sys.version_info[1])
 
 const TEST: &str = "import numpy\ndef test_sum(): assert numpy.arange(5).sum() == 10\n";
 
-/// Gives the node of the first host a proxy, which ends when the returned process is dropped.
-pub fn connect_first_host(lan: &mut Lan) -> Child {
+/// Opens a proxy on the first host. Returns its process, which ends when it is dropped, and the variable that names it.
+pub fn open_proxy(lan: &Lan) -> (Child, String) {
     let mut proxy = Command::new("python3");
     proxy.args(["-c", PROXY, &lan.net.host(0)]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let (mut proxy, mut port) = (proxy.spawn().expect("it starts"), String::new());
     BufReader::new(proxy.stdout.take().expect("piped")).read_line(&mut port).expect("a pipe");
-    let login = [lan.hosts[0].login(), vec![format!("https_proxy=http://127.0.0.1:{}", port.trim())]].concat();
+    (proxy, format!("https_proxy=http://127.0.0.1:{}", port.trim()))
+}
+
+/// Gives the node of the first host a proxy, which ends when the returned process is dropped.
+pub fn connect_first_host(lan: &mut Lan) -> Child {
+    let (proxy, variable) = open_proxy(lan);
+    let login = [lan.hosts[0].login(), vec![variable]].concat();
     lan.devices[0] = Device::new(lan.dir.path(), NAMES[0], &login.iter().map(String::as_str).collect::<Vec<_>>());
     lan.devices[0].program = "rc-node".into();
     proxy

@@ -1,69 +1,37 @@
-//! Tests the commands of README.md: reads them from the file and runs them, in order, as the users of three fresh hosts.
+//! Types README.md from top to bottom on three fresh hosts. `.ci/parts/tests` runs its two lines for a checkout.
 
 use crate::cookbook::read;
-use crate::lan::{Lan, NAMES};
-use crate::net::Family;
-use rc_rig::wait::until;
-use std::fs::{self, File};
-use std::process::{Child, Stdio};
-use std::time::Duration;
+use crate::newcomer::Newcomers;
+use crate::public_sources::open_proxy;
 
-const HOSTS: usize = 3;
-/// No time is promised here: reached only when something is broken, however busy the machine is.
-const PATIENCE: Duration = Duration::from_secs(100);
-
-/// The lines of each shell block of a section.
-fn blocks(heading: &str) -> Vec<Vec<String>> {
-    let text = read("README.md");
-    let (_, rest) = text.split_once(&format!("\n## {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));
-    let section = rest.split("\n## ").next().unwrap_or_default();
-    let fenced = section.split("```").skip(1).step_by(2);
-    let shell = fenced.filter_map(|block| block.strip_prefix("sh\n"));
-    shell.map(|block| block.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()).collect()
+/// The lines of all blocks that the reader types.
+fn typed_lines() -> Vec<String> {
+    let text = read("README.md").replace("\\\n", "");
+    let blocks = text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+    let lines = blocks.flat_map(|(language, block)| {
+        block.lines().filter_map(move |line| if language == "sh" { Some(line) } else { line.strip_prefix("$ ") })
+    });
+    lines.filter(|line| !line.starts_with("cargo ")).map(str::to_owned).collect()
 }
 
-/// The commands of the session with which the README opens, apart from the start of the node.
-fn first_session() -> Vec<String> {
-    let text = read("README.md");
-    let block = text.split("```").find_map(|block| block.strip_prefix("console\n")).expect("a session");
-    let typed = block.lines().filter_map(|line| line.strip_prefix("$ "));
-    typed.filter(|line| !starts_a_node(line)).map(str::to_owned).collect()
-}
+fn type_readme(users: &Newcomers, lines: &[String]) {
+    let first = &users.lan.hosts[0];
+    first.run("mkdir -p job/photos");
+    first.write("job/Makefile", "test:\n\tls photos >tested\n");
+    // ImageMagick reads a file by its content.
+    first.write("job/photos/a.jpg", "P1 2 1 0 1\n");
+    users.type_line(0, "cd job", &[]);
 
-/// A node in a terminal of its own, closed at the end.
-struct Terminal(Child);
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+    for line in lines {
+        if line.contains("on every other device") {
+            let line = line.replace("canal ozone lizard", &users.shown_after(0, "  rc-node setup "));
+            assert!((1..3).all(|host| users.type_line(host, &line, &[]).contains("a test task has run")));
+        } else {
+            let shown = users.type_line(0, line, &[]);
+            assert!(line != "rc-node peers" || shown.contains("barn") && shown.contains("cellar"), "{shown}");
+        }
     }
-}
-
-impl Terminal {
-    /// Starts a node; returns when it says that it runs.
-    fn open(lan: &Lan, host: usize, line: &str) -> Self {
-        let path = lan.dir.path().join(NAMES[host]).with_extension("log");
-        let log = File::create(&path).expect("room");
-        // Without the shell between, killing the child kills the node.
-        let mut command = lan.hosts[host].shell(&format!("exec {line}"));
-        command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file")).stderr(log);
-        let mut terminal = Self(command.spawn().expect("it starts"));
-        until("the node runs", PATIENCE, || {
-            let text = fs::read_to_string(&path).expect("a file");
-            let ended = terminal.0.try_wait().expect("a child");
-            assert!(ended.is_none(), "{line}: {ended:?}\n{text}");
-            if text.contains("Ctrl-C stops the node") { Ok(()) } else { Err(text) }
-        });
-        terminal
-    }
-}
-
-/// `rc-node` without a verb.
-fn starts_a_node(line: &str) -> bool {
-    let mut words = line.split_whitespace();
-    words.next() == Some("rc-node") && words.next().is_none_or(|word| word.starts_with('-'))
+    assert_eq!(first.run("cat job/tested"), "a.jpg");
 }
 
 #[test]
@@ -71,43 +39,27 @@ fn the_readme_is_short_and_its_job_is_a_tested_recipe() {
     let (readme, recipe) = (read("README.md"), read("node/docs/recipe-photos.md"));
     assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
     let job = readme.split("```").filter_map(|block| block.strip_prefix("console\n")).nth(1).expect("a job");
-    assert!(job.contains("--with") && recipe.contains(job), "{job}");
+    assert!(job.contains("--with") && recipe.contains(job.trim_end()), "{job}");
 }
 
 #[test]
-fn a_newcomer_types_what_the_readme_says_and_it_works() {
-    let start = blocks("Start a cluster");
-    let using = [first_session(), blocks("Use it").concat()];
-    let [first, others] = &start[..] else { panic!("one block for the first device, one for the others: {start:?}") };
-    assert!(using.iter().flatten().count() > 3, "{using:?}");
-    let Some(lan) = Lan::new(HOSTS, Family::Both) else { return };
-    let (mut terminals, mut words) = (Vec::new(), String::new());
-    for host in 0..HOSTS {
-        for line in if host == 0 { first } else { others } {
-            let line = line.replace("canal ozone lizard", &words);
-            if starts_a_node(&line) {
-                terminals.push(Terminal::open(&lan, host, &line));
-            } else {
-                lan.hosts[host].run(&line);
-            }
-        }
-        if host == 0 {
-            // It repeats the words of the open invitation.
-            words = lan.hosts[0].run("rc-node invite --words");
-        }
-    }
-    assert_eq!(terminals.len(), HOSTS, "each device runs a node");
-    for host in 0..HOSTS {
-        until("it sees all devices", PATIENCE, || {
-            let peers = lan.hosts[host].say("rc-node peers -o json").json();
-            let up = |peer: &&serde_json::Value| !matches!(peer["state"].as_str(), Some("suspect" | "dead") | None);
-            let seen = peers.as_array().into_iter().flatten().filter(up).count();
-            if seen == HOSTS { Ok(()) } else { Err(format!("{peers:#}")) }
-        });
-    }
-    for host in 0..HOSTS {
-        for line in using.iter().flatten() {
-            assert!(!lan.hosts[host].run(line).trim().is_empty(), "{line} prints nothing");
-        }
-    }
+fn a_newcomer_types_the_lines_that_need_no_internet() {
+    rc_rig::needs!(Program("make"));
+    let Some(users) = Newcomers::new(3) else { return };
+    let mut lines = typed_lines();
+    lines.retain(|line| !line.contains("--with"));
+    type_readme(&users, &lines);
+}
+
+#[test]
+#[ignore = "downloads software from conda-forge"]
+fn a_newcomer_types_all_lines_with_the_public_sources() {
+    let Some(users) = Newcomers::new(3) else { return };
+    users.lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
+    let (mut proxy, variable) = open_proxy(&users.lan);
+    users.type_line(0, &format!("export {variable}"), &[]);
+
+    type_readme(&users, &typed_lines());
+    users.lan.hosts[0].run("grep -a JFIF job/small/a.jpg >/dev/null");
+    proxy.wait().expect("it was a child");
 }

@@ -111,3 +111,32 @@ fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
         assert!(said.code == 2 && said.err.contains(&format!("cannot read p/{name}\n")), "{said:?}");
     }
 }
+
+#[test]
+fn a_job_stops_at_a_full_or_missing_disk() {
+    let flags = ["--allow", "command,read_files,write_files", "--allowed-path", "/home/user"];
+    let Some(lan) = Lan::cluster(1, &flags) else { return };
+    let host = &lan.hosts[0];
+    host.run("mkdir in usb; for n in $(seq 30); do seq 9000 > in/$n; done");
+    host.run_as_root("mount -t tmpfs -o size=100k,mode=777 tmpfs /home/user/usb");
+    let map = |flags: &str| {
+        ["", "attic:/home/user/"]
+            .map(|top| host.say(&format!("rc-node map -j2 --resume {} 'cp {{}} {{}}.copy'", flags.replace('@', top))))
+    };
+    for said in map("-r @in --to @usb/out") {
+        assert!((1..3).contains(&said.code) && said.err.contains("stopped, because a disk is full"), "{said:?}");
+    }
+
+    host.run_as_root("umount /home/user/usb");
+    for said in ["-r @in --to @usb/out", "-r @usb", "-r @. --include none"].into_iter().flat_map(map) {
+        assert!(said.code != 0 && said.err.contains("/home/user/usb is not mounted"), "{said:?}");
+    }
+    assert_eq!(host.run("rc-node map 'cp {} usb/' in/1; ls -A usb"), "");
+    assert_eq!(host.run("rc-node exec --out usb/a -- touch usb/a; echo $? $(ls -A usb)"), "125");
+    host.run("rm .local/share/rc-node/disks/*; rc-node map 'cp {} usb/' in/1");
+
+    host.run_as_root("mount -t tmpfs -o mode=777 tmpfs /home/user/usb");
+    host.run("rc-node exec --detach --out 'usb/*' -- sh -c 'mkdir -p usb; touch usb/a'; true");
+    host.run_as_root("umount /home/user/usb");
+    assert!(host.say("rc-node wait last; rc-node result last --out .").err.contains("usb is not mounted"));
+}

@@ -4,6 +4,7 @@ import functools
 import hashlib
 import http.server
 import io
+import shlex
 import shutil
 import subprocess
 import tarfile
@@ -52,11 +53,12 @@ class Install(WithPrograms):
     def publish(self, version, kinds=KINDS, broken=()):
         sums = ""
         for kind in kinds:
-            tool = "micromamba" if kind.startswith("micromamba") else "rc-node"
-            name = f"rc-node-{version}-{kind}" if tool == "rc-node" else kind
+            name = f"rc-node-{version}-{kind}"
             program = "#!/bin/sh\n" + ("exit 132" if kind in broken else f"echo {version} {kind}")
+            program += '\n[ "$1" != setup ] || echo ran "$@"'
+            files = {"bin/rc-node": program, "libexec/rc-node/micromamba": program, "share/man/man1/rc-node.1": ""}
             with tarfile.open(self.packages / f"{name}.tar.gz", "w:gz") as archive:
-                for path, text in [(f"bin/{tool}", program), (f"share/man/man1/{tool}.1", "")]:
+                for path, text in files.items():
                     entry = tarfile.TarInfo(f"{name}/{path}")
                     entry.size = len(text)
                     archive.addfile(entry, io.BytesIO(text.encode()))
@@ -89,10 +91,20 @@ class Install(WithPrograms):
     def test_micromamba_comes_along_where_it_runs_and_replaces_none(self):
         micromamba = self.program.with_name("micromamba")
         for version, glibc, expected in [("1", None, False), ("2", "2.28", "2"), ("3", "2.31", "2")]:
-            self.publish(version, [*KINDS, "micromamba-x86_64"])
+            self.publish(version)
             self.device("x86_64", glibc=glibc)
             self.install(self.url)
             self.assertEqual(micromamba.exists() and self.installed(micromamba)[0], expected)
+
+    def test_setup_follows_a_first_installation_on_a_terminal_or_on_request(self):
+        def on_terminal():
+            line = shlex.join(["/bin/dash", str(PACKAGING / "install.sh"), self.url])
+            line = f"/usr/bin/script -qec {shlex.quote(line)} /dev/null </dev/null"
+            return self.install(shell=("/bin/dash", "-c", line))
+
+        self.assertIn("ran setup", on_terminal())
+        self.assertNotIn("ran setup", on_terminal())
+        self.assertIn("ran setup a b c", self.install(self.url, "setup", "a", "b", "c"))
 
     def test_each_device_gets_its_archive(self):
         for kind, *device in [

@@ -17,12 +17,13 @@ NATIVE = "linux-64" if os.uname().machine == "x86_64" else "linux-aarch64"
 BACKEND = r"""
 import os, re, zipfile
 def build_wheel(out, *_, is_editable=False, **__):
-    name, version = re.search('name = "(.*?)", version = "(.*?)"', open("pyproject.toml").read()).groups()
+    name, version = re.search('(?s)name = "(.*?)",.*? version = "(.*?)"', open("pyproject.toml").read()).groups()
     info, file = f"{name}-{version}.dist-info", f"{name}-{version}-py3-none-any.whl"
+    more = open("metadata.txt").read() if os.path.exists("metadata.txt") else ""
     with zipfile.ZipFile(f"{out}/{file}", "w") as wheel:
         if is_editable: wheel.writestr(f"{name}.pth", os.path.abspath("src"))
         else: wheel.writestr(f"{name}.py", open(f"{name}.py").read())
-        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
+        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{more}")
         wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
         wheel.writestr(f"{info}/entry_points.txt", f"[console_scripts]\n{name} = {name}:main\n")
         wheel.writestr(f"{info}/RECORD", "".join(f"{path},,\n" for path in [*wheel.namelist(), f"{info}/RECORD"]))
@@ -202,6 +203,10 @@ def build_index():
     wheel("science", "1.0", ["arrays"])
     wheel("oldscience", "1.0", ["arrays<2"])
     wheel("lagging", "1.0")
+    wheel("plugin", "0.1", ["own"])
+    wheel("plugin", "2.0", ["own>=2,<3"])
+    wheel("plugin", "3.0", ["own>=3,<4"])
+    wheel("addon", "1.0", ["own[more]>=3"])
     for arch in ["x86_64", "aarch64"]:
         wheel("binary", "1.0", tag=f"cp3{MINOR}-cp3{MINOR}-manylinux_2_17_{arch}")
         wheel("binary", "1.0", tag=f"cp3{MINOR}-cp3{MINOR}-musllinux_1_2_{arch}")

@@ -16,6 +16,7 @@
 //! | `pure` 1.0, 2.0 | a module with `VERSION`, and a program that prints `pure VERSION` |
 //! | `app` | needs `pure>=2`, `extra` for `app[more]`, and `armonly` except on x86_64 |
 //! | `science`, `oldscience` | need `arrays` and `arrays<2` |
+//! | `plugin` 0.1, 2.0, 3.0; `addon` | need the local project `own`: any version, 2.x, 3.x; `own[more]>=3` |
 //! | `binary`, `lagging` 2.0 | only for the real version of Python, and not for Android |
 //! | `sourceonly`, `needssource` | no wheel; depends on that |
 

@@ -16,6 +16,7 @@ mod prerequisite;
 mod program;
 pub mod receiver;
 pub mod sample;
+pub mod sandbox_level;
 pub mod screen;
 #[cfg(unix)]
 pub mod served;

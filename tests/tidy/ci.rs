@@ -15,8 +15,8 @@ const SETUP: &str = r#"
     echo 1 | tee a b scheduler/rule; echo ignored >.gitignore
     commit() { git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; }
     git init -q; git add .; commit
-    # Otherwise the simulator has its turn anyway.
-    while ((16#$(git rev-parse HEAD | cut -c 1-7) % 3 == 1)); do commit; done
+    # The turn of the sources, which is not that of the simulator.
+    while ((16#$(git rev-parse HEAD | cut -c 1-7) % 4 != 3)); do commit; done
 "#;
 
 fn check(script: &str) {

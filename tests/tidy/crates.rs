@@ -14,8 +14,8 @@ const ALLOWED: &str = "
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
-    cli:        autostart base client config device doctor manual map mcp model p2p sandbox scheduler store sweep
-                terminal tree workdirs
+    cli:        autostart base client config device doctor manual map mapper mcp model outcome p2p sandbox scheduler
+                store supply sweep terminal tree workdirs
     client:     base map model scheduler tree
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store
@@ -25,9 +25,11 @@ const ALLOWED: &str = "
     handler:    base model scheduler store
     manual:
     map:        base model tree
+    mapper:     base client map model outcome scheduler tree
     mcp:        base
     model:      axum base p2p scheduler
     notify:     base model scheduler
+    outcome:    base client map model scheduler sweep tree
     pages:      manual
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
                 tree volumes wasmi workdirs
@@ -37,6 +39,7 @@ const ALLOWED: &str = "
     server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
     software:   base sandbox
     store:      base scheduler
+    supply:
     sweep:      base map
     terminal:   base sandbox scheduler
     tree:       base scheduler store

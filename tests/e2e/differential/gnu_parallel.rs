@@ -131,6 +131,87 @@ fn parallel(args: &[&str]) -> Command {
     parallel
 }
 
+fn runner(cases: u32) -> TestRunner {
+    TestRunner::new(Config {
+        cases: super::number("RC_DIFFERENTIAL_CASES", cases),
+        rng_seed: RngSeed::Fixed(super::number("RC_DIFFERENTIAL_SEED", 1).into()),
+        max_shrink_iters: 30,
+        failure_persistence: None,
+        ..Config::default()
+    })
+}
+
+/// Compares both programs on generated arguments and standard input.
+fn compare(count: u32, cases: impl Strategy<Value = (Vec<String>, String)>) {
+    if !is_installed() {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let mut node = crate::trio::device(&home, "attic", &["--allow", "command"]);
+    node.start();
+
+    let ran = runner(count).run(&cases, |(args, input)| {
+        let mut parallel = Command::new("parallel");
+        parallel.env("PARALLEL_SHELL", "bash").arg("--will-cite");
+        let [(expected, expected_tree), (said, tree)] = [parallel, node.command(&["map"])].map(|mut command| {
+            let here = tempfile::tempdir().expect("a temporary directory");
+            fs::write(here.path().join("list"), "one\n\n two \n").expect("room");
+            command.arg("-k").args(&args).current_dir(here.path()).env("HOME", home.path());
+            (finish(command, input.as_bytes()), Tree::of(here.path()))
+        });
+        prop_assert_eq!((said.code, &said.out), (expected.code, &expected.out), "{}", said.err);
+        prop_assert!(expected_tree.differences(&tree).is_empty(), "{}\n{:#?}\n{:#?}", said.err, expected_tree, tree);
+        Ok(())
+    });
+    ran.unwrap_or_else(|error| panic!("{error}"));
+}
+
+#[test]
+fn values_are_those_of_gnu_parallel() {
+    let values =
+        vec!["7", "-3", "0.5", "", "a b", "it's $x;*", "https://a.test/b.c?d=e&f", "/no/where", "ü\n", ".", "list"];
+    let list = (select(vec![":::", ":::+", "::::"]), proptest::collection::vec(select(values), 1..4));
+    let words = vec!["{}", "{.}", "{/}", "{#}", "{1}", "x{-1}y", "{1/.}={-1}", "{1//}"];
+    let steps = vec![
+        "",
+        " > {#}.txt",
+        "; test {1} != 7",
+        "; cat ./{-1} 2>/dev/null",
+        "; case {1} in 7|-3) echo $(({1} * 2));; esac",
+    ];
+    let cases =
+        (proptest::collection::vec(list, 1..3), proptest::collection::vec(select(words), 0..3), select(steps), 1..3);
+
+    compare(
+        8,
+        cases.prop_map(|(lists, words, step, size)| {
+            let mut args =
+                vec![format!("-N{size}"), "--".to_owned(), format!("printf '[%s]' {} {step}", words.join(" "))];
+            for (at, (separator, values)) in lists.into_iter().enumerate() {
+                args.push(if at == 0 { separator.trim_end_matches('+') } else { separator }.to_owned());
+                args.extend(if separator == "::::" { vec!["list"] } else { values }.into_iter().map(str::to_owned));
+            }
+            (args, String::new())
+        }),
+    );
+}
+
+#[test]
+fn blocks_are_those_of_gnu_parallel() {
+    let marks = vec!["", "--recstart >", "--recstart > --recend \\n", "--recend \\n\\n", "--recend b\\0"];
+    let pieces = vec!["a", "b\0", "\n", "\r\n", "\n>", ">", "a long record"];
+    let cases = (4..60, select(marks), select(vec!["", "", "-N3"]), proptest::collection::vec(select(pieces), 1..40));
+
+    compare(
+        8,
+        cases.prop_map(|(block, marks, records, pieces)| {
+            let flags = format!("--pipe --block {block} {marks} {records}");
+            let args = flags.split_whitespace().chain(["echo [{#}]; tee {#}.part"]);
+            (args.map(str::to_owned).collect(), pieces.concat())
+        }),
+    );
+}
+
 #[test]
 fn groups_are_those_of_gnu_parallel() {
     if !is_installed() {
@@ -141,15 +222,7 @@ fn groups_are_those_of_gnu_parallel() {
     let all = [&FILES[..], &["it's $x;.y", "d/e/z.tar"]].concat();
     let words = proptest::collection::vec(select(&WORDS[..]), 0..4);
     let cases = (0..=4_usize, 1..=all.len(), words, select(&STEPS[..]));
-    let rng_seed = RngSeed::Fixed(super::number("RC_DIFFERENTIAL_SEED", 1).into());
-    let config = Config {
-        cases: super::number("RC_DIFFERENTIAL_CASES", 30),
-        rng_seed,
-        max_shrink_iters: 30,
-        failure_persistence: None,
-        ..Config::default()
-    };
-    let ran = TestRunner::new(config).run(&cases, |(size, count, mut words, step)| {
+    let ran = runner(30).run(&cases, |(size, count, mut words, step)| {
         // `map` refuses a position that no group has.
         words.retain(|word| {
             word.chars().filter_map(|c| c.to_digit(10)).all(|position| position as usize <= size.max(1))

@@ -7,6 +7,7 @@ use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software}
 use rc_rig::channel::TestChannel;
 use rc_rig::device::Device;
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on};
+use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
 use serde_json::json;
 
@@ -173,7 +174,7 @@ fn a_waiting_task_keeps_its_directory_and_a_failed_one_its_files() {
 fn a_request_with_a_key_is_the_same_as_before() {
     let mut trio = old_cluster(&COMMANDS);
     upgrade(&mut trio, &NAMES);
-    let place = rc_rig::shell::Workplace::new(&trio.nodes[0]);
+    let place = Workplace::new(&trio.nodes[0]);
     place.ok(r#"mkdir -p a/d; echo 1 | tee a/b a/d/c; seq 99999 > a/long; chmod 700 a/b; printf 'n\nx y\n' > table
         echo 'tasks: {a: {task_type: command, payload: {command: cat a/b, in: [a/b, a/d], data: [a/long]}}}' > flow.yaml"#);
 
@@ -193,4 +194,54 @@ fn a_request_with_a_key_is_the_same_as_before() {
         assert_eq!(place.ok(&format!("rc-node {request}")), id, "{request}");
     }
     assert_ne!(place.run("rc-node exec --detach --idempotency-key 0 -- true").code, 0, "another request is noticed");
+}
+
+#[test]
+#[ignore = "needs the program of a release"]
+fn stored_work_keeps_the_meaning_that_it_had() {
+    let mut trio = old_cluster(&SERVING);
+    let layout = "test ~ -ef . && echo one || echo three";
+    let checkpoint = "test -d model.ckpt && echo directory || echo single";
+    let script =
+        format!("printf '[%s]' {{{{day}}}} {{{{tasks.a.result.v}}}}; {layout}; {checkpoint}; rm d* || echo mount");
+    let payload = json!({ "command": script, "checkpoint": "model.ckpt", "data": ["data"] });
+    let flow = json!({ "tasks": {
+        "a": { "task_type": "echo", "payload": { "v": "'a b' c" } },
+        "b": { "task_type": "command", "payload": payload },
+    } });
+    let add_schedule = |node: &Device| {
+        let place = Workplace::new(node);
+        std::fs::write(place.here.join("flow.json"), flow.to_string()).expect("room");
+        place.ok("touch data; rc-node schedule add job @yearly --flow flow.json --set 'day=$(echo 1)'");
+    };
+    let scheduled = |node: &Device| {
+        must(node, &["schedule", "run", "job", "--force"]);
+        node.json(&["batch", "results", "last", "--wait"])[1]["output"].as_str().expect("text").to_owned()
+    };
+    let served = |node: &Device| {
+        until("the service prints", PATIENCE, || {
+            let log = node.say(&["serve", "logs", "web"]).out;
+            log.split_whitespace().last().map(str::to_owned).ok_or(log)
+        })
+        .0
+    };
+
+    let attic = &trio.nodes[0];
+    add_schedule(attic);
+    must(attic, &["serve", "add", "web", "--", "sh", "-c", &format!("{layout}; exec sleep 999")]);
+    let line = ["--checkpoint", "model.ckpt", "--", "sh", "-c", checkpoint];
+    let task = must(attic, &[&["exec"], &line[..]].concat());
+    let waiting = attic.say(&[&["exec", "--detach", "--tag", "later"], &line[..]].concat()).out;
+    let before = [scheduled(attic), served(attic)];
+    trio.nodes[1].flags.extend(["--tag", "later"].map(String::from));
+    upgrade(&mut trio, &NAMES);
+
+    let barn = &trio.nodes[1];
+    assert_eq!(checkpoints::stdout(barn, waiting.trim()).trim(), task.trim());
+    assert_eq!(scheduled(barn), before[0]);
+    Workplace::new(barn).ok("rc-node schedule pause job; rc-node schedule resume job; rc-node serve restart web");
+    assert_eq!([scheduled(barn), served(barn)], before);
+
+    add_schedule(barn);
+    assert!(scheduled(barn).starts_with("[$(echo 1)]['a][b'][c]three\nsingle"), "a new definition has today's meaning");
 }

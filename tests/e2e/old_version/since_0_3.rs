@@ -28,7 +28,9 @@ fn queue_in(dir: &TempDir, node: &Device, script: &str) -> String {
 #[test]
 #[ignore = "needs the program of a release"]
 fn a_volume_keeps_its_files_its_snapshots_and_its_schedule() {
-    let append = |node: &Device, line: &str| must(node, &["exec", "--volume", "notes:data", "--", "sh", "-c", line]);
+    let append = |node: &Device, line: &str| {
+        Workplace::new(node).ok(&format!("rc-node exec --volume notes:data -- sh -c '{line}'"))
+    };
     for names in UPGRADED {
         let mut trio = old_cluster(&SERVING);
         let barn = &trio.nodes[1];

@@ -2,6 +2,7 @@
 
 use crate::client::{ClientError, TransferError};
 use rc_node_base::text::strip_os_error_code;
+use rc_node_map::MapError;
 use rc_node_model::problem::ApiProblem;
 use rc_node_tree::{TreeError, TreeFailure};
 use std::io;
@@ -53,6 +54,15 @@ impl FilesError {
 impl From<ApiProblem> for FilesError {
     fn from(problem: ApiProblem) -> Self {
         Self::Node(ClientError::Problem(Box::new(problem)))
+    }
+}
+
+impl From<MapError> for FilesError {
+    fn from(error: MapError) -> Self {
+        match error {
+            MapError::Usage { what, why, hint } => Self::failed(what, why, hint),
+            MapError::File { verb, name, source } => Self::File { verb, name, source },
+        }
     }
 }
 

@@ -9,14 +9,18 @@ mod database;
 mod decision;
 mod device_path;
 mod fetch;
+mod folder;
 mod inline;
 mod links;
 mod naming;
 mod preview;
+mod removal;
+mod rights;
 mod save;
 mod sent;
 mod spec;
 mod stager;
+mod stayed;
 mod trees;
 mod writer;
 
@@ -24,28 +28,28 @@ pub use arrival::{FetchedContent, FetchedFile, OverwriteBasis};
 pub use database::fuzz_database_log;
 pub use device_path::DevicePath;
 pub use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
+pub use folder::{folder_origin, folder_summary};
 pub use inline::read_inline;
 pub use links::write_link;
-pub use naming::{InputNaming, NamedInput, input_name, path_and_name};
+pub use naming::{input_name, path_and_name};
 pub use preview::describe_input;
 pub use rc_node_map::file_system::{database_log, hash_of};
+pub use rc_node_map::guess::InputNaming;
+pub use rc_node_map::input::{InputSource, NamedInput, is_below};
 pub use rc_node_map::layout::without_data;
+pub use removal::{RemovedPaths, is_database_part};
+pub use rights::move_rights;
 pub use save::{FileSaver, backup_notice, why_none};
 pub use sent::{NO_HASH, SentFile, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
-pub use stager::{InlineShare, InputSource, InputStager, STDIN};
+pub use stager::{InlineShare, InputStager, STDIN};
+pub use stayed::{COMPARED_BYTES, GivenFlags};
 pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup, name_drafts_after};
 
 use crate::client::ApiClient;
 use rc_node_base::file_details::out_pattern;
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::routes::INLINE_ROOM;
-use std::path::{Component, Path};
-
-/// Whether a path stays inside the directory that it is joined to.
-pub fn is_below(path: &Path) -> bool {
-    !path.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)))
-}
 
 /// Asks the node how much of a command's files may travel inside its task. An older node lacks the route, and any
 /// other problem shows at the next request.

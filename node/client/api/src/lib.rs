@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 pub mod client;
+pub mod env_file;
 mod error;
 pub mod files;
 pub mod notices;
@@ -35,4 +36,14 @@ pub struct LocalNode {
     pub socket: PathBuf,
     /// Gets notices and questions.
     pub user: &'static (dyn UserDialog + Sync),
+}
+
+impl LocalNode {
+    /// The directory that a walk from `top` leaves out. An agent, which has no socket, keeps the inputs of all members
+    /// beside its data directory.
+    pub fn private_dir(&self, top: &std::path::Path) -> &std::path::Path {
+        let is_agent = self.socket.as_os_str().is_empty();
+        let is_input = |dir: &std::path::Path| dir.canonicalize().is_ok_and(|dir| top.starts_with(dir));
+        self.data_dir.parent().filter(|dir| is_agent && !is_input(dir)).unwrap_or(&self.data_dir)
+    }
 }

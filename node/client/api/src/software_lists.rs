@@ -6,8 +6,10 @@ mod project;
 mod requirements;
 #[cfg(test)]
 mod tests;
+mod version;
 
 pub use project::ProjectChoice;
+pub use version::version_by_git;
 
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_lock::FileLock;
@@ -41,10 +43,15 @@ struct FileAccess<'a> {
     variable: &'a dyn Fn(&str) -> Option<String>,
     /// The sorted names in a directory.
     names: &'a dyn Fn(&Path) -> Vec<String>,
+    git_version: fn() -> Option<String>,
 }
 
-const LOCAL: FileAccess<'static> =
-    FileAccess { read: &read_bounded, variable: &|name| std::env::var(name).ok(), names: &names_in };
+const LOCAL: FileAccess<'static> = FileAccess {
+    read: &read_bounded,
+    variable: &|name| std::env::var(name).ok(),
+    names: &names_in,
+    git_version: version_by_git,
+};
 
 fn names_in(dir: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(dir.join(".")).into_iter().flatten().flatten();
@@ -105,7 +112,15 @@ impl ListedSoftware {
     #[doc(hidden)]
     pub fn of_allowed_file(path: &Path, find: impl Fn(&Path) -> io::Result<PathBuf>) -> Result<Self, InvalidSoftware> {
         let names = |dir: &Path| find(&dir.join(".")).map_or_else(|_| Vec::new(), |dir| names_in(&dir));
-        Self::read(path, &FileAccess { read: &|path| read_bounded(&find(path)?), variable: &|_| None, names: &names })
+        Self::read(
+            path,
+            &FileAccess {
+                read: &|path| read_bounded(&find(path)?),
+                variable: &|_| None,
+                names: &names,
+                git_version: || None,
+            },
+        )
     }
 
     /// Reads the header of a Python script (PEP 723).
@@ -216,8 +231,12 @@ impl ListedSoftware {
 
 /// Fuzz target: reads bytes as a requirements file, whose includes have the same content, and as entries.
 pub fn fuzz_requirements(bytes: &[u8]) {
-    let access =
-        FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| Some("1".to_owned()), names: &|_| Vec::new() };
+    let access = FileAccess {
+        read: &|_| Ok(bytes.to_vec()),
+        variable: &|_| Some("1".to_owned()),
+        names: &|_| Vec::new(),
+        git_version: || None,
+    };
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
     for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(SoftwareRequest::parse) {
@@ -231,7 +250,8 @@ pub fn fuzz_requirements(bytes: &[u8]) {
 
 /// Fuzz target: reads bytes as a script, as `pyproject.toml` and as `environment.yml`.
 pub fn fuzz_script(bytes: &[u8]) {
-    let access = FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| None, names: &|_| Vec::new() };
+    let access =
+        FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| None, names: &|_| Vec::new(), git_version: || None };
     let (path, choice) = (Path::new("a"), ProjectChoice { is_whole: true, ..ProjectChoice::default() });
     drop(metadata::of_script(path, &String::from_utf8_lossy(bytes)));
     drop((project::of_project(path, &choice, &access), environment::read(path, &access)));

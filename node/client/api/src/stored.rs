@@ -103,6 +103,12 @@ pub async fn store_transient(
     view_of(store_file(&TransientBlobs(node), &node.data_dir.join(HASHES_DIR), path, file, metadata).await)
 }
 
+/// Uploads bytes from memory. `is_transient`: as in [`store_transient`].
+pub async fn store_bytes(node: &LocalNode, content: Vec<u8>, is_transient: bool) -> Result<BlobView, TransferError> {
+    let bytes = content.len() as u64;
+    upload_as(&node.socket, Box::new(io::Cursor::new(content)), Some(bytes), is_transient).await
+}
+
 fn view_of(stored: Result<BlobRef, TreeFailure<ClientError>>) -> Result<BlobView, TransferError> {
     match stored {
         Ok(blob) => Ok(blob.into()),
@@ -153,9 +159,33 @@ impl SendOptions {
     }
 }
 
-/// Lists a directory, and says what stays here unasked. Asks nothing.
+/// Lists a directory without the targets of its links, if only those have caused this error.
+pub fn walk_without_targets(
+    node: &LocalNode,
+    path: &Path,
+    options: &WalkOptions,
+    error: TreeError,
+) -> Result<LocalTree, TreeError> {
+    let mut options = options.clone();
+    let had_targets = std::mem::take(&mut options.follows_links);
+    let Some(Ok(tree)) = had_targets.then(|| walk(node, path, &options)) else { return Err(error) };
+
+    let why = match error {
+        TreeError::Unconfirmed(doubt) => format!("with their targets it {doubt}; --yes sends them"),
+        error => error.to_string(),
+    };
+    node.user.notice(&format!("rc-node: the links of {} stay links: {why}", path.display()));
+    Ok(tree)
+}
+
+/// Lists a directory, and says what stays here or goes along unasked. Asks nothing.
 pub fn walk(node: &LocalNode, path: &Path, options: &WalkOptions) -> Result<LocalTree, TreeError> {
-    let mut tree = LocalTree::walk(path, options)?;
+    let mut tree = match LocalTree::walk(path, options) {
+        Err(error @ (TreeError::Read { .. } | TreeError::Limit(_))) => {
+            return walk_without_targets(node, path, options, error);
+        }
+        tree => tree?,
+    };
     let mut notices = NoticeLog::default();
     for text in tree.notices.drain(..) {
         notices.tell(node.user, (NoticeKind::Differs, text));
@@ -188,13 +218,20 @@ impl LocalSource {
         if !path.is_dir() {
             return Self::open_file(path);
         }
-        let mut options = options.walk(&node.data_dir);
+        let mut options = options.walk(node.private_dir(path));
         options.selection = selection;
         Ok(Self::Directory(match walk(node, path, &options) {
             Err(TreeError::Unconfirmed(doubt)) => {
-                confirm(node, &std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt)?;
-                options.is_confirmed = true;
-                walk(node, path, &options)?
+                match confirm(node, &std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt) {
+                    Err(unasked @ FilesError::Unconfirmed(_)) => {
+                        walk_without_targets(node, path, &options, TreeError::Unconfirmed(doubt)).or(Err(unasked))?
+                    }
+                    answer => {
+                        answer?;
+                        options.is_confirmed = true;
+                        walk(node, path, &options)?
+                    }
+                }
             }
             tree => tree?,
         }))

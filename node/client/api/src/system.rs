@@ -1,8 +1,8 @@
 //! Calls to the operating system that differ between Unix and Windows.
 
 pub use rc_node_map::file_system::*;
+pub use rc_node_map::input::split_name;
 
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 
@@ -18,22 +18,6 @@ pub fn stdin() -> io::Result<File> {
 pub fn stdin() -> io::Result<File> {
     use std::os::windows::io::AsHandle;
     Ok(File::from(io::stdin().as_handle().try_clone_to_owned()?))
-}
-
-/// The two parts of `FILE:NAME`.
-#[cfg(unix)]
-pub fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
-    use std::os::unix::ffi::OsStrExt;
-    let bytes = text.as_bytes();
-    let colon = bytes.iter().rposition(|byte| *byte == b':').filter(|colon| *colon > 0)?;
-    Some((OsStr::from_bytes(&bytes[..colon]), OsStr::from_bytes(&bytes[colon + 1..])))
-}
-
-/// The two parts of `FILE:NAME`. The colon after the letter of a drive belongs to the file.
-#[cfg(windows)]
-pub fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
-    let (file, name) = text.to_str()?.rsplit_once(':').filter(|(file, _)| file.len() > 1)?;
-    Some((file.as_ref(), name.as_ref()))
 }
 
 /// The device's name in its network.

@@ -38,7 +38,7 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
         } else {
             BootPrerequisite::Unless(
                 linger,
-                "it runs only while you are logged in; to change that, run: loginctl enable-linger",
+                "it runs only while you are logged in; to change that, run: sudo loginctl enable-linger $USER",
             )
         },
     }

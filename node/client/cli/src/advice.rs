@@ -5,10 +5,13 @@ use super::{grammar, manual};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;
+use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::shell_word;
 use std::error::Error as _;
 use std::ffi::OsString;
+use std::io::Read;
 use std::num::ParseIntError;
+use std::path::Path;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
 const ELSEWHERE: [(&str, &str); 46] = [
@@ -75,7 +78,9 @@ pub(super) fn of(error: &clap::Error, args: impl Iterator<Item = String>) -> Opt
     let args: Vec<_> = args.collect();
     match error.kind() {
         ErrorKind::InvalidSubcommand => unknown_command(error, &args).or_else(|| lookalike(error, &args)),
-        ErrorKind::UnknownArgument => lookalike(error, &args).or_else(|| unquoted(error, &args)),
+        ErrorKind::UnknownArgument => {
+            lookalike(error, &args).or_else(|| unquoted(error, &args)).or_else(|| submitted_program(error, &args))
+        }
         ErrorKind::ValueValidation => number(error),
         _ => None,
     }
@@ -127,6 +132,53 @@ fn unquoted(error: &clap::Error, args: &[String]) -> Option<CliError> {
     is_time.then(|| {
         CliError::usage("the times of a schedule must be one quoted argument, and its command must follow `--`", hint)
     })
+}
+
+/// The line that was probably meant by `submit` with an unknown task type.
+pub(super) fn instead_of_type(typed: &str) -> String {
+    match nearest(typed, BUILT_IN.iter().map(|known| known.name)) {
+        Some(known) if !Path::new(typed).is_file() => format!("for the type {known}, run: rc-node submit {known}"),
+        _ => format!("for a program, run: {}", as_command(&[typed.to_owned()])),
+    }
+}
+
+/// The `exec` for words that were given to `submit`.
+pub(super) fn as_command(words: &[String]) -> String {
+    let names_file = words.iter().any(|word| {
+        word.split_whitespace()
+            .chain([word.as_str()])
+            .any(|part| Path::new(part).is_relative() && Path::new(part).is_file())
+    });
+    let exec = if names_file { "rc-node exec --here --" } else { "rc-node exec --" };
+    let line = words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ");
+    match words {
+        [file, ..] if Path::new(file).is_file() => format!("{exec} {}{line}", launcher(Path::new(file))),
+        [script] if *script != line => format!("{exec} sh -c {line}"),
+        _ => format!("{exec} {line}"),
+    }
+}
+
+/// The text before a file's name that starts the file. Only this suggestion goes by the ending of a name.
+fn launcher(file: &Path) -> String {
+    let mut head = Vec::new();
+    drop(std::fs::File::open(file).and_then(|file| file.take(128).read_to_end(&mut head)));
+    let head = String::from_utf8_lossy(&head);
+    match (head.lines().next().and_then(|line| line.strip_prefix("#!")), file.extension().and_then(|it| it.to_str())) {
+        (Some(interpreter), _) => interpreter.split_whitespace().map(|word| shell_word(word) + " ").collect(),
+        (None, Some("py")) => "python3 ".to_owned(),
+        (None, Some("sh")) => "sh ".to_owned(),
+        _ if file.components().count() == 1 => "./".to_owned(),
+        _ => String::new(),
+    }
+}
+
+/// The error for `submit ls -la`, whose options are those of a program.
+fn submitted_program(error: &clap::Error, args: &[String]) -> Option<CliError> {
+    let words = &args[args.iter().position(|arg| arg == "submit").filter(|at| [0, 2].contains(at))? + 1..];
+    let is_program = words.first().is_some_and(|word| !word.starts_with('-') && built_in(word).is_none());
+    let what = format!("`submit` takes a task type, and has no option {}", error.get(ContextKind::InvalidArg)?);
+    (is_program && error.get(ContextKind::SuggestedArg).is_none())
+        .then(|| CliError::usage(what, format!("for a program, run: {}", as_command(words))))
 }
 
 /// The error for a wrong whole number, which clap explains in Rust's words: "0 is not in 1..=200".
@@ -195,6 +247,7 @@ mod tests {
             (&["list"][..], "rc-node ps"),
             (&["map", "wc", "-c", "a.txt"], "rc-node map 'wc -c'"),
             (&["schedule", "add", "x", "0", "2", "*", "*", "*", "--", "date"], "rc-node schedule add NAME '0 2 * * *'"),
+            (&["submit", "ls", "-la"], "rc-node exec -- ls -la"),
             (&["--data-dir", "d", "nodes"], "rc-node peers"),
             (&["flow", "cancel", "last"], "rc-node batch cancel ID"),
             (&["help", "taks"], "rc-node help task"),

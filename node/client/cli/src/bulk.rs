@@ -2,11 +2,13 @@
 //! so that a million of them take no more memory than their input. Errors name the place in the input.
 
 mod files;
+mod line;
 mod range;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use line::LineCommand;
 use range::NumberRange;
 use values::CommandValues;
 
@@ -16,10 +18,9 @@ use super::error::{CliError, ExitKind};
 use super::files::{CommandSpec, InputNaming, InputStager, STDIN};
 use super::input::InputText;
 use super::progress::ProgressReporter;
-use super::replacement::{is_in, left_in, values_in};
+use super::replacement::{is_in, left_in};
 use super::request::{RawObject, apply_flags};
 use rc_node_base::parse_error::json_cause;
-use rc_node_base::shell::values::{ValueSource, edited, protect, uses};
 use rc_node_base::text::{list_of, place_of};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{
@@ -37,8 +38,6 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Replaced with the line or the number in each command.
-const PLACEHOLDER: &str = "{}";
 /// Longest batch that is sent as one JSON value, bytes.
 const JSON_BYTES_MAX: usize = 64 << 20;
 
@@ -209,11 +208,10 @@ impl<'a> BatchInput<'a> {
         }
         let value = self.value(index);
         let number = index as u64 + 1;
-        // A request with a key must equal that of 0.2.0, which knew only `{}` in a command without files.
-        with_spec(words_for(argv, &value, number, flags.is_given() || !is_keyed)?, CommandValues::One(&value, number))
+        with_spec(LineCommand::new(self.args, &value, number, is_keyed)?.words, CommandValues::One(&value, number))
     }
 
-    /// Names the likely mistakes of the first command, whose directories are listed.
+    /// Names the likely mistakes of the first command, whose directories are listed, and the first ambiguous lines.
     pub(super) fn warn(&self, files: &InputStager) -> Result<(), CliError> {
         if !matches!(self.source, TaskSource::Json(..)) {
             let (payload, spec, naming) = self.command(0, files.options.is_keyed)?;
@@ -221,6 +219,15 @@ impl<'a> BatchInput<'a> {
                 .iter()
                 .for_each(|text| ProgressReporter::stderr().notice(&format!("rc-node: {text}")));
             warn_ahead(&spec, files, &payload);
+        }
+
+        let TaskSource::Lines(lines) = &self.source else { return Ok(()) };
+        let mut told = BTreeSet::new();
+        for line in lines {
+            let notice = LineCommand::new(self.args, line, 1, files.options.is_keyed)?.notice;
+            if let Some(notice) = notice.filter(|notice| told.insert(*notice)) {
+                ProgressReporter::stderr().notice(&format!("rc-node: a line such as {line:?} {notice}"));
+            }
         }
         Ok(())
     }
@@ -437,27 +444,4 @@ fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
         ProgressReporter::stderr().notice(&format!("rc-node: {why}"));
     }
     Ok(())
-}
-
-/// The words of the command for a line or a number.
-fn words_for(argv: &[String], value: &str, number: u64, has_all_strings: bool) -> Result<Vec<String>, CliError> {
-    let mut words = Vec::new();
-    let mut has_placeholder = false;
-    for (word, usage) in argv.iter().zip(uses(argv)) {
-        let mut values = values_in(word, value, number);
-        // `${#}` belongs to the shell.
-        values.retain(|(at, _)| {
-            &word[at.clone()] == PLACEHOLDER || (has_all_strings && !word[..at.start].ends_with('$'))
-        });
-        has_placeholder |= !values.is_empty();
-
-        let hint = "pass it in a variable: --env 'NAME={}'";
-        let assignments = protect(word, usage, &mut values, ValueSource::Lines);
-        let assignments = assignments.map_err(|error| CliError::usage(error.to_string(), hint))?;
-        words.push(assignments + &edited(word, values));
-    }
-    if !has_placeholder {
-        words.push(value.to_owned());
-    }
-    Ok(words)
 }

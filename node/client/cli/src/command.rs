@@ -1,5 +1,8 @@
 //! Lists the verbs and runs the chosen one; each verb has a file of its own.
 
+mod aftermath;
+mod allow;
+mod alone;
 mod attach;
 mod autostart;
 mod batch;
@@ -21,6 +24,7 @@ mod history;
 mod inside_task;
 mod invite;
 mod join;
+mod kept_folder;
 mod leave;
 mod logs;
 mod manpages;
@@ -46,6 +50,7 @@ mod sched;
 mod schedule;
 mod secret;
 mod serve;
+mod setup;
 mod show;
 mod software;
 mod stats;
@@ -80,9 +85,9 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
 
-/// Pools old laptops, phones and single-board computers into one cluster without a master.
+/// Pools old laptops, phones and small boards into one cluster without a master.
 ///
-/// Run `rc-node` on each device, then submit tasks on any of them: the best device runs each task.
+/// Run `rc-node setup` on each device, then submit tasks on any of them: the best device runs each task.
 #[derive(Parser, Debug)]
 #[command(
     name = "rc-node",
@@ -90,11 +95,9 @@ use std::pin::Pin;
     max_term_width = 100,
     after_help = "\
 Examples:
-  rc-node demo                             try it: three nodes on this device
-  rc-node --allow command                  run a node on this device, which may run commands
-  rc-node invite                           show three words for another device
-  rc-node join canal ozone lizard          on that device: join this cluster
-  rc-node exec -- uname -a                 run a command on the best device
+  rc-node setup                        on the first device; shows three words
+  rc-node setup canal ozone lizard     on every other device
+  rc-node exec --here -- make test
   rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
 
 `rc-node help COMMAND` shows the options of a command. Those of a node, such as --allow and --name, are in \
@@ -145,6 +148,9 @@ pub(super) enum CliVerb {
         after_help = "Examples:\n  rc-node run --name attic --tag nas --allow command\n  RC_NODE_HTTP=off rc-node"
     )]
     Run(Box<SettingsLayer>),
+    /// Set this device up: join, permissions, start at boot
+    #[command(after_help = setup::EXAMPLES)]
+    Setup(setup::SetupArgs),
     /// Try it out: run three nodes and a few tasks on this device
     Demo(DemoArgs),
     /// Invite another device to this cluster, with three words or with a ticket
@@ -155,6 +161,8 @@ pub(super) enum CliVerb {
     Leave(LeaveArgs),
     /// Start a node at every boot or login, and keep it running without a terminal
     Service(AutostartArgs),
+    /// Show or change what tasks may do on this device
+    Allow(allow::AllowArgs),
     /// Read and change the settings in the configuration file
     Config(config::ConfigArgs),
     /// Open the cluster's web page in the browser
@@ -176,11 +184,11 @@ Examples:
 Exits with 7 if the task is accepted but no device is suitable now; \
 it starts when a device becomes available.")]
     Submit(Box<SubmitArgs>),
-    /// Run a command on the best device, print its output, and exit with its code
+    /// Run a command on the best device, with its output and exit code here
     Exec(Box<ExecArgs>),
     /// Show a running command or map, and exit with its code; write the results of a detached map
     Attach(AttachArgs),
-    /// Run a shell command for each of many files, spread over the devices; the results come back
+    /// Run a command for each of many files, spread over the devices
     Map(Box<MapArgs>),
     /// Run a command for each new file in a directory
     Watch(Box<WatchArgs>),
@@ -323,6 +331,7 @@ pub(super) fn dispatch(
     match verb {
         None => run::run(&place?, run),
         Some(CliVerb::Run(layer)) => run::run(&place?, (*layer).over(run)),
+        Some(CliVerb::Setup(args)) => block(setup::setup(&place?, args)),
         Some(CliVerb::Demo(args)) => block(demo::demo(args)),
         Some(CliVerb::Invite(args)) => block(invite::invite(&place?, args)),
         Some(CliVerb::Open(args)) => block(open::open(&place?, args)),
@@ -353,6 +362,7 @@ pub(super) fn dispatch(
         Some(CliVerb::Serve(args)) => block(serve::serve(&place?, args)),
         Some(CliVerb::Forward(args)) => block(forward::forward(&place?, args)),
         Some(CliVerb::Service(args)) => block(autostart::service(&place?, args)),
+        Some(CliVerb::Allow(args)) => block(allow::allow(&place?, args)),
         Some(CliVerb::Config(args)) => block(config::config(&place?, args)),
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),

@@ -5,13 +5,16 @@ use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::files::{
-    CommandSpec, DataSpec, InlineShare, InputNaming, InputStager, NamedInput, inline_room, input_name, patterns,
+    CommandSpec, DataSpec, GivenFlags, InlineShare, InputNaming, InputStager, NamedInput, inline_room, input_name,
+    patterns,
 };
 use crate::key_values::texts;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::stored::SendOptions;
 use crate::width::shown_lines;
+use rc_node_base::file_details::out_matches;
+use rc_node_client::env_file::{EnvVariables, read_env_file};
 use rc_node_client::{FilesError, LocalNode};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
@@ -56,9 +59,19 @@ pub(crate) fn variable(text: &str) -> Result<String, CliError> {
 }
 
 impl CommandFlags {
+    /// Replaces `--env-file` with `--env`, for the variables that neither `--env` nor `--secret` sets.
+    pub(crate) fn expand_env_files(&mut self) -> Result<(), CliError> {
+        let mut variables = EnvVariables::new();
+        self.env_files.drain(..).try_for_each(|path| read_env_file(&path, &mut variables))?;
+        variables.retain(|name, _| !self.env.iter().chain(&self.secrets).any(|it| it.split('=').next() == Some(name)));
+        self.env.extend(variables.iter().map(|(name, value)| format!("{name}={value}")));
+        Ok(())
+    }
+
     /// The facts that the names of the inputs depend on, for a command with these words.
     pub(crate) fn naming(&self, words: &[String], is_keyed: bool) -> InputNaming {
-        let command = [words, &self.env, self.cwd.as_slice()].concat().join(" ");
+        let command =
+            if self.here { String::new() } else { [words, &self.env, self.cwd.as_slice()].concat().join(" ") };
         // From another directory, `..` means something else than here.
         InputNaming {
             command,
@@ -67,6 +80,23 @@ impl CommandFlags {
             may_climb: self.cwd.is_none(),
             may_save_above: false,
         }
+    }
+
+    pub(crate) const fn given(&self) -> GivenFlags {
+        GivenFlags { has_folder: self.here, has_software: self.project || !self.with.is_empty() }
+    }
+
+    /// Whether a path here is an input, a result, or in a directory that the device provides.
+    pub(crate) fn knows(&self, stager: &InputStager, path: &Path) -> bool {
+        let mut kept = self.caches.iter().chain(&self.volume).filter_map(|entry| entry.split_once(':'));
+        stager.sends(path)
+            || kept.any(|(_, dir)| path.starts_with(dir))
+            || patterns(&self.outs).iter().any(|out| out_matches(out.as_bytes(), &crate::system::path_bytes(path)))
+    }
+
+    /// The hint for a file here that a failed command names in its output, and has not got.
+    pub(crate) fn hint(&self, stager: &InputStager, output: &[u8]) -> Option<String> {
+        self.given().hint(output, |path| self.knows(stager, path)).map(|hint| format!("rc-node: {hint}"))
     }
 
     /// The spec without its standard input. `input` reads a value of `--in` or `--data`, and gets the flag's name.
@@ -96,6 +126,7 @@ impl CommandFlags {
             with: self.with.clone(),
             needs_gpu: self.needs_gpu,
             cwd: self.cwd.clone(),
+            folder: self.here.then(|| ".".into()),
             ..CommandSpec::default()
         })
     }

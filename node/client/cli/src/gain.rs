@@ -1,11 +1,11 @@
 //! Adds up the runs of a job, and estimates from them what the other devices have saved and what has limited the job.
 
 use crate::client::ApiClient;
-use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{GB_BYTES, PeerView, UsageView};
 use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
+pub(crate) use rc_node_outcome::task_end::TaskRun;
 use rc_scheduler::LARGE_DATA_BYTES;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -17,24 +17,6 @@ const COMPARED_MIN: f64 = 4.0;
 const MOST: f64 = 0.7;
 /// A shorter task costs about as much around it as in it, in seconds.
 const SHORT_SECONDS: f64 = 0.05;
-
-/// The last attempt of a task.
-#[derive(Clone, Debug)]
-pub(crate) struct TaskRun {
-    pub(crate) task: String,
-    pub(crate) device: String,
-    pub(crate) seconds: f64,
-    usage: Option<UsageView>,
-}
-
-impl TaskRun {
-    /// `None` for a task that has not run to an end.
-    pub(crate) fn new(task: &str, device: &str, times: [Option<&String>; 2], usage: Option<UsageView>) -> Option<Self> {
-        let [start, end] = times.map(|time| parse_rfc3339(time?));
-        let seconds = end?.saturating_sub(start?).max(1) as f64 / 1e3;
-        Some(Self { task: task.to_owned(), device: device.to_owned(), seconds, usage })
-    }
-}
 
 /// The runs on one device; times are seconds.
 #[derive(Clone, Copy, Debug, Default)]

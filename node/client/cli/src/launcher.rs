@@ -6,6 +6,7 @@ use futures_util::future::LocalBoxFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_config::{DaemonConfig, LogFormat};
 use rc_node_model::reports::NodeStatus;
+use rc_node_model::routes::DevicePermissions;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -47,8 +48,8 @@ pub trait RunningNode {
     /// A ticket to join the cluster; `None` if the node is stopping.
     fn ticket(&self) -> LocalBoxFuture<'_, Option<String>>;
 
-    /// Waits until a client has asked the node to stop.
-    fn stop_requested(&mut self) -> LocalBoxFuture<'_, ()>;
+    /// Waits until a client has asked the node to stop. If it is to start again, returns the permissions to go on with.
+    fn stop_requested(&mut self) -> LocalBoxFuture<'_, Option<DevicePermissions>>;
 
     /// Stops the node and its servers.
     fn stop(self: Box<Self>) -> LocalBoxFuture<'static, ()>;

@@ -9,8 +9,8 @@ mod bulk;
 mod command;
 mod command_files;
 mod dialog;
-mod error;
 mod gain;
+mod help;
 mod input;
 mod interrupt;
 mod key_values;
@@ -26,10 +26,11 @@ mod session;
 mod software;
 mod watch;
 mod watched;
-mod width;
 
 pub use error::{CliError, ExitKind};
 pub use launcher::EngineError;
+#[doc(hidden)]
+pub use rc_node_map::blocks::fuzz_blocks;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
@@ -37,6 +38,7 @@ use launcher::NodeLauncher;
 use rc_node_client::{client, files, notices, stored, system};
 use rc_node_manual::ManualText;
 use rc_node_map::replacement;
+use rc_node_outcome::{error, width};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -87,15 +89,16 @@ fn parse(pages: &dyn ManualText) -> Result<command::CliArgs, CliError> {
             match advice::of(&error, std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned())) {
                 Some(advice) => Err(advice),
                 None if error.use_stderr() => error.exit(),
-                None => Err(help_printed(&error)),
+                None if error.kind() == ErrorKind::DisplayVersion => Err(help_printed(&error.to_string())),
+                None => Err(help_printed(&help::text(pages))),
             }
         }
     }
 }
 
 /// Prints help or the version, which the user asked for. The result says that all is well, or that writing failed.
-fn help_printed(help: &clap::Error) -> CliError {
-    let written = help.print().and_then(|()| std::io::stdout().flush());
+fn help_printed(help: &str) -> CliError {
+    let written = std::io::stdout().write_all(help.as_bytes()).and_then(|()| std::io::stdout().flush());
     written
         .map_or_else(|error| CliError::output("standard output", &error), |()| CliError::new(ExitKind::Ok, "", "", ""))
 }

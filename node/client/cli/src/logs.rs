@@ -4,6 +4,7 @@ use super::error::{CliError, ExitKind};
 use super::output_writer::OutputWriter;
 use super::progress::ProgressReporter;
 use crate::client::ApiClient;
+use crate::files::COMPARED_BYTES;
 use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LOGS, LogsQuery};
@@ -21,6 +22,8 @@ pub(super) struct PrintedLog {
     pub(super) broken: Option<CliError>,
     /// The task has written something.
     pub(super) output: bool,
+    /// The end of both streams.
+    pub(super) tail: Vec<u8>,
     outlet: OutputWriter,
     attempts: u32,
     command: bool,
@@ -130,6 +133,8 @@ impl PrintedLog {
                 }
                 let bytes = view.bytes();
                 self.output |= !bytes.is_empty();
+                self.tail.extend(&bytes[bytes.len().saturating_sub(COMPARED_BYTES)..]);
+                self.tail.drain(..self.tail.len().saturating_sub(COMPARED_BYTES));
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream == "stdout" {
                     let unseen = self.unseen(&bytes);

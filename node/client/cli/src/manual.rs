@@ -15,13 +15,14 @@ const COLUMNS_MAX: usize = 120;
 const HELP_COLUMNS_MAX: usize = 100;
 
 /// The headings of the help, each with its verbs.
-const PURPOSES: [(&str, &str); 6] = [
-    ("Everyday commands", "exec map batch ps logs result cancel peers status open doctor"),
-    ("Set up devices", "demo run invite join service config policy name leave completions"),
-    ("More ways to run work", "submit watch schedule flow template serve forward mcp"),
-    ("Follow and examine tasks", "show wait attach retry workdir history explain plan sched"),
-    ("Software, secrets and data", "software secret volume task blob rm"),
-    ("Monitor the cluster", "notify events stats metrics"),
+const PURPOSES: [(&str, &str); 7] = [
+    ("Start here", "setup peers submit exec map"),
+    ("Every day", "batch ps logs result cancel status open doctor"),
+    ("Devices", "demo run invite join allow service config policy name leave"),
+    ("More work", "watch schedule flow template serve forward mcp"),
+    ("Examine", "show wait attach retry workdir history explain plan sched"),
+    ("Data", "software secret volume task blob rm"),
+    ("Other", "notify events stats metrics completions"),
 ];
 
 /// The page that these arguments ask for; `None` leaves them to clap, which knows the verbs.
@@ -50,7 +51,7 @@ pub(super) fn print(page: &ManualPage, text: &dyn ManualText) -> Result<u8, CliE
 }
 
 /// The visible verbs under their headings. A verb that [`PURPOSES`] lacks comes last.
-fn verbs_by_purpose(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
+pub(super) fn verbs_by_purpose(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
     let mut rest: Vec<_> = command.get_subcommands().filter(|verb| !verb.is_hide_set()).collect();
     let mut take = |name: &str| rest.iter().position(|verb| verb.get_name() == name).map(|at| rest.remove(at));
     let mut groups =
@@ -74,7 +75,6 @@ pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command 
     let template =
         format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{verbs}Options:\n{{options}}{{after-help}}");
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let short = format!("{help}\nManual: `rc-node help TOPIC`; `rc-node help` lists the topics.");
     let mut long = format!("{help}\n\nManual: rc-node help TOPIC");
     let width = topics().map(str::len).max().unwrap_or(0);
     for (section, pages) in sections() {
@@ -82,5 +82,5 @@ pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command 
         long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, text.title(page))));
     }
     let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
-    command.help_template(template).after_help(short).after_long_help(long)
+    command.help_template(template).after_long_help(long)
 }

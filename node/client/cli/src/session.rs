@@ -10,7 +10,10 @@ use crate::dialog::StderrDialog;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::LocalNode;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
+use rc_node_model::endpoint::ApiCall;
+use rc_node_model::problem::ErrorCode;
 use rc_scheduler::Capacity;
+use serde::de::DeserializeOwned;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -156,6 +159,22 @@ impl NodeSession {
         Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
     }
 
+    /// Connects to the running node, if there is one.
+    pub(super) async fn if_running(paths: &NodePaths) -> Result<Option<Self>, CliError> {
+        match Self::daemon(paths).await {
+            Err(error) if error.exit == ExitKind::NoDaemon => Ok(None),
+            session => session.map(Some),
+        }
+    }
+
+    /// Calls a route; `None` if the node lacks it, as one of an older version may.
+    pub(super) async fn call_if_known<A: DeserializeOwned>(&mut self, call: ApiCall<A>) -> Result<Option<A>, CliError> {
+        match self.client.call(call).await {
+            Err(ClientError::Problem(problem)) if *problem.code == *ErrorCode::NoRoute.word() => Ok(None),
+            answer => Ok(Some(answer?)),
+        }
+    }
+
     /// Connects to the running node, or starts one in this process.
     pub(super) async fn daemon_or_embedded(paths: &NodePaths, commands: CommandPermission) -> Result<Self, CliError> {
         let settings = || {
@@ -273,7 +292,7 @@ fn run_node(
 
         tokio::select! {
             _ = stopped => {}
-            () = node.stop_requested() => {}
+            _ = node.stop_requested() => {}
         }
         node.stop().await;
     });

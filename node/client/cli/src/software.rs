@@ -8,28 +8,23 @@ pub(super) use progress::{SoftwareProgress, preparing, resolving, unavailable};
 
 use crate::args::CommandFlags;
 use crate::client::{ApiClient, ApiResponse};
-use crate::error::{CliError, ExitKind};
+use crate::error::{CliError, ExitKind, SOFTWARE_HELP};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::text::mentions;
-use rc_node_client::software_lists::{ListedSoftware, ProjectChoice};
-use rc_node_model::api::{InvalidRequest, SoftwareResolveRequest, SoftwareView};
-use rc_node_model::compat;
+use rc_node_client::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
+use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
-use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Mutex;
 
-const TOO_OLD: &str = "the running node is too old to install software";
-const HELP: &str = "see `rc-node help software`";
-
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
-    CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), HELP)
+    CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), SOFTWARE_HELP)
 }
 
 /// Prints each notice once.
@@ -99,26 +94,6 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, place: Option<&NodePaths
     Ok(())
 }
 
-/// The version of the checkout as setuptools-scm counts it, if the project may ask for one.
-fn version_by_git() -> Option<String> {
-    let settings = String::from_iter(["pyproject.toml", "setup.py"].iter().flat_map(std::fs::read_to_string));
-    ["scm", "vcs", "dynamic-versioning", "pbr"].iter().find(|word| settings.contains(**word))?;
-    let said = std::process::Command::new("git")
-        .args(["describe", "--tags", "--long", "--abbrev=9", "--match=*[0-9]*"])
-        .output()
-        .ok()?;
-    let said = String::from_utf8(said.stdout).ok()?;
-    let [commit, distance, tag] = said.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
-
-    let tag = &tag[tag.find(|c: char| c.is_ascii_digit())?..];
-    if distance == "0" {
-        return Some(tag.to_owned());
-    }
-    let tag = tag.split(".dev").next()?;
-    let stem = tag.trim_end_matches(|c: char| c.is_ascii_digit());
-    Some(format!("{stem}{}.dev{distance}+{commit}", tag[stem.len()..].parse::<u64>().ok()?.saturating_add(1)))
-}
-
 /// Expands `~/`, which shells leave as it is after `@`.
 fn in_home(file: &str) -> PathBuf {
     file.strip_prefix("~/").and_then(|rest| Some(std::env::home_dir()?.join(rest))).unwrap_or_else(|| file.into())
@@ -182,15 +157,4 @@ pub(super) fn notices_in(answer: &ApiResponse) -> Vec<String> {
 /// A client for the progress of the software that a request names; `None` if it names none.
 pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> {
     mentions(request, b"\"with\"").then(|| client.another())
-}
-
-/// The error for an answer that refuses the software of `--with`, also because the node's version knows none.
-pub(super) fn refusal(problem: &ApiProblem) -> Option<CliError> {
-    if let Some(invalid) = InvalidRequest::parse(&problem.detail)
-        && ["payload.with", "with"].contains(&&*invalid.field)
-    {
-        return Some(CliError::new(ExitKind::Usage, "cannot install this software", invalid.message, HELP));
-    }
-    compat::knows_no_software(problem)
-        .then(|| CliError::usage(TOO_OLD, "restart it with this version of rc-node, and with --allow command,software"))
 }

@@ -9,7 +9,8 @@ use rc_node_base::units::show_duration;
 use rc_node_model::api::{ArrivalQuery, ResultView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
-use rc_node_model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
+use rc_node_model::routes::{NOT_LIVE, TASK, WAIT, WaitRequest};
+pub(super) use rc_node_outcome::task_end::{end_of, is_end};
 use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
 use std::cell::RefCell;
@@ -19,8 +20,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 const POLL: Duration = Duration::from_millis(500);
 /// Shorter tasks need no second connection for progress reports.
 const FIRST_POLL: Duration = Duration::from_millis(50);
-/// Length of one waiting request in seconds; it is repeated until the task ends.
-const ASK_SECONDS: f64 = 3_600.0;
 /// Time for devices to be found and to report their capabilities, before a task counts as one that no device can run.
 pub(super) const NO_FIT_AFTER: Duration = Duration::from_secs(5);
 
@@ -60,19 +59,22 @@ pub(super) enum WaitOutcome {
 #[derive(Debug, Default)]
 pub(super) struct NoFitReason {
     pub(super) words: String,
-    /// The closest device has never heard of the task's type.
-    pub(super) is_type_unknown: bool,
+    /// The task's type, if the closest device has never heard of it.
+    pub(super) unknown_type: Option<String>,
 }
 
 impl NoFitReason {
     pub(super) fn new(cause: Option<&CodedReason>, detail: Option<&String>) -> Self {
-        let is_unknown = |unmet: &CodedReason| matches!(unmet.kind(), ReasonKind::TypeUnknown { .. });
-        let is_type_unknown = match cause.map(CodedReason::kind) {
-            Some(ReasonKind::ClosestDevice { unmet, .. }) => unmet.iter().any(is_unknown),
-            _ => false,
+        let unknown = |unmet: &CodedReason| match unmet.kind() {
+            ReasonKind::TypeUnknown { task_type } => Some(task_type.clone()),
+            _ => None,
+        };
+        let unknown_type = match cause.map(CodedReason::kind) {
+            Some(ReasonKind::ClosestDevice { unmet, .. }) => unmet.iter().find_map(unknown),
+            _ => None,
         };
         let words = optional_words(cause, detail).unwrap_or("no device meets its requirements");
-        Self { words: words.to_owned(), is_type_unknown }
+        Self { words: words.to_owned(), unknown_type }
     }
 }
 
@@ -129,11 +131,6 @@ impl WatchedState {
     }
 }
 
-/// Whether a status is final.
-pub(super) fn is_end(status: Option<Status>) -> bool {
-    status.is_some_and(Status::is_terminal)
-}
-
 /// Whether a task with this status has no device now.
 pub(super) const fn waits_for_device(status: Option<Status>) -> bool {
     matches!(status, Some(Status::Pending | Status::Queued | Status::Retrying))
@@ -148,16 +145,6 @@ pub(super) fn timed_out(state: &WatchedState, hint: String) -> CliError {
         _ => ("was still running", state.progress.as_str()),
     };
     CliError::new(ExitKind::WaitTimedOut, format!("the task {had} when the wait ended"), why, hint)
-}
-
-/// Waits for a task's end, however long that takes.
-pub(super) async fn end_of(client: &mut ApiClient, id: &str) -> Result<ResultView, CliError> {
-    loop {
-        let view = client.call(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
-        if is_end(view.status()) {
-            return Ok(view);
-        }
-    }
 }
 
 /// Waits for one task and reports its progress.

@@ -10,7 +10,7 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let Some(me) = facts.me().filter(|_| !all.is_empty()) else { return found };
     let Some(own) = all.iter().find(|device| device.device_id == me.id) else {
         let cause = "this device installs no software, so tasks with --with use other devices";
-        let advice = "to let it, start its node with `rc-node --allow command,software`";
+        let advice = "to let it, run: rc-node allow software";
         let runs_commands = me.task_types.iter().any(|offered| offered == "command");
         return Vec::from_iter(runs_commands.then(|| DoctorFinding::note(CHECK, cause, advice)));
     };

@@ -218,7 +218,7 @@ fn the_sandbox_says_why_its_level_is_low() {
         facts.status.sandbox_lacks = vec!["no user namespaces".to_owned()];
         facts.status.sandbox_advice = Some("sysctl -w x=1".to_owned());
     });
-    leads_to("commands", false, &["--allow command"], |facts| {
+    leads_to("commands", false, &["rc-node allow command"], |facts| {
         facts.status.sandbox_level = None;
         facts.peers[0].task_types.clear();
     });

@@ -67,7 +67,7 @@ fn commands(facts: &DoctorInputs) -> Option<DoctorFinding> {
         let offers = facts.me().is_some_and(|me| me.task_types.iter().any(|offered| offered == "command"));
         return (!offers).then(|| {
             let cause = "this device runs no commands, so `exec` and `map` use other devices";
-            DoctorFinding::note("commands", cause, "to let it run them, start its node with `rc-node --allow command`")
+            DoctorFinding::note("commands", cause, "to change that, run: rc-node allow command")
         });
     };
     (level < LEVEL_MAX).then(|| {

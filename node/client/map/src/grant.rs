@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 pub struct FileGrant {
     /// The granted paths, without links.
     pub paths: Vec<PathBuf>,
+    /// The directory of all agents, which a granted one may contain.
+    pub state_dir: PathBuf,
     /// The directory with the inputs that came along.
     pub inputs: PathBuf,
     /// Whether the granted files may be changed.
@@ -21,7 +23,10 @@ fn reached(path: &Path) -> Option<PathBuf> {
 
 impl FileGrant {
     fn has(&self, path: &Path, further: Option<&PathBuf>) -> Result<(), String> {
-        let is_inside = |real: PathBuf| self.paths.iter().chain(further).any(|granted| real.starts_with(granted));
+        let is_inside = |real: PathBuf| {
+            let paths = self.paths.iter().filter(|_| !real.starts_with(&self.state_dir));
+            paths.chain(further).any(|granted| real.starts_with(granted))
+        };
         let why = "it leads out of the paths that the device's owner allows";
         if reached(path).is_some_and(is_inside) { Ok(()) } else { Err(why.to_owned()) }
     }
@@ -34,7 +39,10 @@ impl FileGrant {
     /// Says why a path may not be written or removed.
     pub fn check_write(&self, path: &Path) -> Result<(), String> {
         if !self.may_write {
-            return Err("the device's owner does not let tasks change files (--allow write_files)".to_owned());
+            return Err(
+                "the device's owner does not let tasks change files; on that device, run: rc-node allow write_files"
+                    .to_owned(),
+            );
         }
         self.has(path, None)
     }
@@ -50,17 +58,20 @@ mod tests {
     fn no_link_leads_out_of_a_grant() {
         let top = tempfile::tempdir().unwrap();
         let at = |path: &str| top.path().canonicalize().unwrap().join(path);
-        ["share/in", "private", "inputs"].iter().for_each(|dir| std::fs::create_dir_all(at(dir)).unwrap());
+        ["share/in", "share/own", "private", "inputs"].iter().for_each(|dir| std::fs::create_dir_all(at(dir)).unwrap());
         for (link, target) in [("share/out", "../private"), ("share/new", "../private/new"), ("share/near", "in")] {
             symlink(target, at(link)).unwrap();
         }
 
-        let grant = FileGrant { paths: vec![at("share")], inputs: at("inputs"), may_write: true };
+        let grant =
+            FileGrant { paths: vec![at("share")], state_dir: at("share/own"), inputs: at("inputs"), may_write: true };
         let allows = |path| (grant.check_read(&at(path)).is_ok(), grant.check_write(&at(path)).is_ok());
         for path in ["share/in", "share/a/b/c", "share/near/a"] {
             assert_eq!(allows(path), (true, true), "{path}");
         }
-        for path in ["private", "share/out", "share/out/a/b", "share/new", "share/../private/a", "share-2"] {
+        for path in
+            ["private", "share/own/a", "share/out", "share/out/a/b", "share/new", "share/../private/a", "share-2"]
+        {
             assert_eq!(allows(path), (false, false), "{path}");
         }
         assert_eq!(allows("inputs/a"), (true, false));

@@ -21,7 +21,7 @@ impl NameGroup {
     pub fn push(&mut self, name: OsString, template: &CommandTemplate, here: &Path) -> Option<Vec<OsString>> {
         let is_full = self.names.len() + 1 >= template.group_size();
         if !is_full {
-            let word = word_for(here, Path::new(&name)).unwrap_or_default();
+            let word = word_for(here, Path::new(&name)).unwrap_or_else(|_| name.as_encoded_bytes().to_vec());
             let is_beside_last =
                 self.names.last().is_some_and(|last| Path::new(last).parent() == Path::new(&name).parent());
             // The script names each directory twice, on a line that makes it.

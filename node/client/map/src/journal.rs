@@ -3,9 +3,11 @@
 //! JSON for each file. An entry is written at once, so that it survives a crash of this program, and confirmed when its
 //! results would survive a power cut, too.
 
+mod changed;
 mod entry;
 mod watched;
 
+pub use changed::ChangedFiles;
 pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, SyncMark, journal_path};
 
 use crate::error::MapError;

@@ -1,6 +1,7 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
+mod folder;
 mod stored;
 
 pub use stored::StoredLayout;
@@ -121,6 +122,13 @@ pub struct FileFlags {
     pub outs: Vec<String>,
 }
 
+impl FileFlags {
+    /// Whether the first of the common directories is the folder of `--here`.
+    pub fn has_folder(&self) -> bool {
+        self.common_trees.first().is_some_and(|tree| tree.selection.is_folder())
+    }
+}
+
 /// The files of the directory with this name, without the paths at which a command finds `data` instead.
 pub fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
     let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
@@ -175,9 +183,19 @@ impl JobLayout {
         template: &CommandTemplate,
         flags: &FileFlags,
     ) -> io::Result<Self> {
-        let words = typed.iter().map(|typed| word_for(here, typed.as_ref())).collect::<io::Result<Vec<_>>>()?;
-        let files = typed.iter().map(|typed| real_file(here, typed.as_ref())).collect::<io::Result<Vec<_>>>()?;
-        let (size, template) = (template.group_size(), template.for_group(words.len()));
+        let typed = crate::values::split(typed);
+        let is_file = |typed: &&OsString| !template.has_values() || here.join(typed).is_file();
+        let word = |typed: &OsString| match is_file(&typed) {
+            true => word_for(here, typed.as_ref()),
+            false => Ok(typed.as_encoded_bytes().to_vec()),
+        };
+        let words = typed.iter().map(word).collect::<io::Result<Vec<_>>>()?;
+        let files = typed
+            .iter()
+            .filter(is_file)
+            .map(|typed| real_file(here, typed.as_ref()))
+            .collect::<io::Result<Vec<_>>>()?;
+        let (size, template) = (template.positions(), template.for_group(words.len()));
         let filled = |texts: &[String]| -> Vec<_> {
             texts.iter().flat_map(|text| replaced_for_group(text, size, &words, number)).map(file_name).collect()
         };
@@ -185,7 +203,10 @@ impl JobLayout {
             filled(texts).iter().map(|path| PlacedInput::in_place(here, path.as_ref())).collect()
         };
         let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
-        let own_trees = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
+        let mut own_trees: Vec<_> = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
+        if flags.has_folder() {
+            folder::add_directories(&mut own_trees, &files);
+        }
         let [trees, data] =
             [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
                 let mut places = BTreeSet::new();
@@ -228,7 +249,8 @@ impl JobLayout {
                 is_common: false,
             });
         }
-        layout.own_count = layout.named.len();
+        // Several commands may have the same file among their values.
+        layout.own_count = if template.has_values() { 0 } else { layout.named.len() };
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
             layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
@@ -236,8 +258,9 @@ impl JobLayout {
         for PlacedInput { place: path, .. } in own_files {
             layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
-        for mention in template.mentions(&layout.words, number) {
-            let own = mention.file.map_or(&files[..], |at| &files[at..=at]);
+        let mentions = template.mentions(&layout.words, number);
+        for mention in if flags.has_folder() { folder::shared_logs(mentions) } else { mentions } {
+            let own = mention.file.filter(|_| !template.has_values()).map_or(&files[..], |at| &files[at..=at]);
             layout.mention(mention, own);
         }
         let logs = layout.named.iter().filter_map(|named| {
@@ -445,6 +468,9 @@ impl JobLayout {
     pub fn is_wanted(&self, path: &Path) -> bool {
         if !self.outs.is_empty() {
             return self.matches(path).any(|matches| matches);
+        }
+        if self.has_folder() && path.starts_with(&self.here) {
+            return true;
         }
         // The results of a hidden file are hidden, too.
         let is_own = |part: &[u8]| {

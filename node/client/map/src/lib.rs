@@ -3,10 +3,15 @@
 
 #![forbid(unsafe_code)]
 
+pub mod aliases;
+pub mod blocks;
+pub mod disks;
 mod error;
 pub mod file_system;
 pub mod grant;
 pub mod groups;
+pub mod guess;
+pub mod input;
 pub mod journal;
 pub mod layout;
 pub mod mirror;
@@ -14,6 +19,7 @@ pub mod presence;
 pub mod replacement;
 pub mod template;
 pub mod turns;
+pub mod values;
 pub mod walk;
 pub mod watch;
 

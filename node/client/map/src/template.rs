@@ -14,16 +14,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.
-pub const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
 /// Variables that a command has on every device, or that say nothing there.
 const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
-/// Programs for which it makes no difference what is in a directory that they name.
-const BLIND_TO_CONTENT: [&str; 6] = ["mkdir", "cd", "test", "[", "echo", "printf"];
-const TESTS: [&str; 3] = ["test", "[", "[["];
-/// Programs that look at the current directory if they get no other one.
-const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
-
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum FileAccess {
@@ -54,8 +46,12 @@ pub struct PathMention {
 #[derive(Clone, Debug)]
 pub struct CommandTemplate {
     command: String,
-    line: ShellLine<ReplacementString>,
+    pub(crate) line: ShellLine<ReplacementString>,
     group_size: usize,
+    /// The number of values in each [combination](crate::values).
+    lists: usize,
+    /// The words need not be files, and reach the command unchanged.
+    has_values: bool,
     /// The parts of the command that are repeated for each file of a group.
     repeated: Vec<Range<usize>>,
     /// Notices about replacement strings that GNU parallel treats in another way.
@@ -66,18 +62,23 @@ impl CommandTemplate {
     /// Reads a command that gets at most `group_size` files. Without any replacement string, their names become its
     /// last words.
     pub fn read(command: &str, group_size: usize) -> Result<Self, MapError> {
+        Self::read_for_lists(command, group_size, 0)
+    }
+
+    /// The same if the names [combine](crate::values) so many lists. `group_size` counts single values.
+    pub fn read_for_lists(command: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
         let command = command.trim_end();
         if command.is_empty() {
             return Err(MapError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
         }
-        let mut template = Self::read_exactly(command, group_size)?;
-        if template.line.placeholders.is_empty() {
-            template = Self::read_exactly(&format!("{command} {{}}"), group_size)?;
+        let mut template = Self::read_exactly(command, group_size, lists)?;
+        if template.line.placeholders.is_empty() && group_size > 0 {
+            template = Self::read_exactly(&format!("{command} {{}}"), group_size, lists)?;
         }
         template.check().map(|()| template)
     }
 
-    fn read_exactly(text: &str, group_size: usize) -> Result<Self, MapError> {
+    fn read_exactly(text: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
         let (mut unknown, mut command) = (Vec::new(), QuotedCommand { text, quotes: vec![None; text.len() + 1] });
         command.quotes[text.len()] = Some(ShellQuoting::Bare);
         let line = ShellLine::read(text, |at, quoting| {
@@ -86,7 +87,8 @@ impl CommandTemplate {
             // Other programs use `{2}`, too, and single quotes hold their code.
             let is_meant = |(string, _): &(ReplacementString, usize)| {
                 let is_plain = string.part == FileNamePart::Whole && string.position > Some(0);
-                !is_plain || (other.is_some() && matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double))
+                !is_plain
+                    || (other.is_some() && (lists > 0 || matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double)))
             };
             let found = ReplacementString::at(&text[at..], group_size).filter(is_meant);
             unknown.extend(other.filter(|_| found.is_none()).map(|string| (string, quoting)));
@@ -113,7 +115,7 @@ impl CommandTemplate {
                 repeated.push(part);
             }
         }
-        Ok(Self { command: text.to_owned(), line, group_size, repeated, left })
+        Ok(Self { command: text.to_owned(), line, group_size, lists: lists.max(1), has_values: false, repeated, left })
     }
 
     /// Refuses replacement strings in places where they cannot work.
@@ -142,16 +144,30 @@ impl CommandTemplate {
         if self.group_size > 1 && self.line.words.iter().any(is_redirected) {
             let hint = "name it after the group, as in > {#}.txt or > {1.}.txt; or loop: for f in {} ; do … > \"$f.txt\"; done";
             return Err(MapError::usage(
-                "< and > take one file, but with -N this word is repeated for each file",
+                "< and > take one file, but with -N or several lists this word is repeated",
                 hint,
             ));
         }
         Ok(())
     }
 
-    /// The most files that the command gets.
+    /// The most files or combinations of values that the command gets.
     pub const fn group_size(&self) -> usize {
+        self.group_size / self.lists
+    }
+
+    /// The most files or single values that the command gets.
+    pub const fn positions(&self) -> usize {
         self.group_size
+    }
+
+    /// The same command for values, which need not be files.
+    pub fn for_values(&self) -> Self {
+        Self { has_values: true, ..self.clone() }
+    }
+
+    pub(crate) const fn has_values(&self) -> bool {
+        self.has_values
     }
 
     /// The command for a group of `count` files, in which each replacement string has the position of its file.
@@ -178,7 +194,7 @@ impl CommandTemplate {
         }
         copy(done..self.command.len(), None);
         let line = ShellLine::read(&command, |at, _| strings.get(&at).copied());
-        Cow::Owned(Self { command, line, group_size: self.group_size, repeated: Vec::new(), left: Vec::new() })
+        Cow::Owned(Self { command, line, repeated: Vec::new(), left: Vec::new(), ..*self })
     }
 
     /// The replacement strings of the command.
@@ -196,93 +212,14 @@ impl CommandTemplate {
         self.line.needs_bash
     }
 
-    /// Whether the command may look at files that it does not name: by patterns, or by names that it computes.
-    pub fn has_unknown_paths(&self) -> bool {
-        self.line.words.iter().any(|word| word.is_pattern || word.pieces.contains(&WordPiece::Computed))
-    }
-
-    /// Whether `~/NAME` or `/tmp/NAME` means a place on this device to the command, and no temporary file.
-    pub fn means_local(&self, place: &str) -> bool {
-        // A temporary file is named again, when it is read.
-        let top: String = place.split_inclusive('/').take(2).collect();
-        let is_named_after_file = |word: &ShellWord<ReplacementString>| {
-            matches!(&word.pieces[..], [WordPiece::Text(start), WordPiece::Placeholder(_), ..]
-                if place.starts_with(start.as_str()) && start.starts_with(&top) && self.command.matches(&top).count() == 1)
-        };
-        place.starts_with('~')
-            || self.command.contains(place) && std::path::Path::new(place).is_dir()
-            || self.line.words.iter().any(is_named_after_file)
-    }
-
-    fn runs(&self, program: &str) -> bool {
+    pub(crate) fn runs(&self, program: &str) -> bool {
         self.line.programs().any(|named| named == program)
     }
 
-    fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
+    pub(crate) fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
         let is_it =
             |other: &&ShellWord<ReplacementString>| other.command == word.command && other.role == WordRole::Program;
         self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
-    }
-
-    /// Whether a program looks at the current directory without naming it.
-    fn lists_here(&self, program: &ShellWord<ReplacementString>) -> bool {
-        let is_own =
-            |word: &&ShellWord<ReplacementString>| word.command == program.command && word.role == WordRole::Argument;
-        let mut arguments = self.line.words.iter().filter(is_own);
-        program.text().is_some_and(|name| LISTERS.contains(&name))
-            && arguments.all(|word| word.text().is_some_and(|text| text.starts_with('-')))
-    }
-
-    /// The words of the command [for a group](Self::for_group) with these names. An option's value counts as a word, and so does the directory before a
-    /// part that only the shell knows.
-    pub fn mentions(&self, names: &[Vec<u8>], number: u64) -> Vec<PathMention> {
-        let mut all = Vec::new();
-        for (at, word) in self.line.words.iter().enumerate() {
-            let known = word.pieces.iter().map_while(|piece| match piece {
-                WordPiece::Text(text) => Some(text.clone().into_bytes()),
-                WordPiece::Placeholder(string) => Some(string.value(0, names, number).unwrap_or_default()),
-                WordPiece::Computed => None,
-            });
-            let mut path: Vec<u8> = known.flatten().collect();
-            let is_whole = !word.pieces.contains(&WordPiece::Computed);
-            if !is_whole {
-                path.truncate(path.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
-            }
-            let access = match word.role {
-                WordRole::Program if self.lists_here(word) => {
-                    all.push(PathMention {
-                        path: b".".to_vec(),
-                        access: FileAccess::Any,
-                        file: None,
-                        is_common: true,
-                        may_list: true,
-                    });
-                    continue;
-                }
-                WordRole::Program | WordRole::Keyword if !path.contains(&b'/') => continue,
-                // After `set -C`, the shell looks whether the file exists.
-                WordRole::Truncated if !self.runs("set") => FileAccess::Truncates,
-                WordRole::Appended => FileAccess::Appends,
-                _ => FileAccess::Any,
-            };
-            let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
-            let file = word.pieces.iter().find_map(|piece| match piece {
-                WordPiece::Placeholder(string) if string.part != FileNamePart::Number => string.index(0, names.len()),
-                _ => None,
-            });
-            let is_argument = |other: &ShellWord<ReplacementString>| {
-                other.command == word.command && other.role == WordRole::Argument
-            };
-            let program = self.program_of(word);
-            let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
-            let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
-            if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == FileAccess::Any) {
-                all.push(PathMention { path: path[equals + 1..].to_vec(), access, file, is_common, may_list: false });
-            }
-            all.push(PathMention { path, access, file, is_common, may_list });
-        }
-        all.retain(|mention| !mention.path.is_empty());
-        all
     }
 
     /// Notices about parts of the command that mean something else on the devices than here. `sent` has the names of the
@@ -309,24 +246,11 @@ impl CommandTemplate {
             }
         }
         for word in self.line.words.iter().filter(|word| word.role == WordRole::Argument) {
-            if word.is_pattern && !word.pieces.contains(&WordPiece::Computed) && !self.runs("case") {
-                all.push(
-                    "patterns with *, ? or [] match only files that go along, and those that the command writes"
-                        .to_owned(),
-                );
-            }
             let has_backslash =
                 |piece: &WordPiece<ReplacementString>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
             if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
                 all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
             }
-        }
-        let tests_computed = |pair: &[ShellWord<ReplacementString>]| {
-            let is_test = pair[0].text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
-            is_test && pair[1].pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(&pair[0]))
-        };
-        if self.line.words.windows(2).any(tests_computed) {
-            all.push("the command tests a file whose name it computes; only files that it names go along".to_owned());
         }
         if self.line.operators.contains("&")
             && !self.ends_in_background()

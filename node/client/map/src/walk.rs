@@ -1,11 +1,14 @@
 //! Lists the files below a directory for `map -r`, one directory at a time, so that the first are known at once.
 
+use crate::MapError;
+use crate::disks::KnownDisks;
 use crate::file_system::{FileId, file_id};
 use crate::watch::NameFilter;
 use std::ffi::OsString;
 use std::fs::{self, FileType};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// A finding, with its path as it follows from that of the top directory.
 #[derive(Debug)]
@@ -14,8 +17,48 @@ pub enum WalkedEntry {
     File(PathBuf),
     /// A link that leads to no file.
     Link(PathBuf),
+    /// Anything else that is left out.
+    Omitted(WalkOmission),
     /// A directory that cannot be listed.
     Unreadable(PathBuf, io::Error),
+    /// The mount point of a disk that is away.
+    Unmounted(PathBuf, MapError),
+}
+
+/// The reasons for which a walk leaves something out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum WalkOmission {
+    /// Its name begins with a dot.
+    HiddenFile,
+    /// The same, or a NAS keeps it for itself.
+    HiddenFolder,
+    /// It does not fit `--include` or `--exclude`.
+    UnmatchedFile,
+    /// `--exclude` names it.
+    ExcludedFolder,
+    /// It leads to a folder, or to nothing that may be read.
+    Link,
+    /// It is a pipe, a socket or a device.
+    Special,
+    /// The command has written it for another file.
+    Result,
+}
+
+impl WalkOmission {
+    /// So many of them in words, with the way to include them.
+    pub fn counted(self, count: usize) -> String {
+        let (noun, rest) = match self {
+            Self::HiddenFile => ("hidden file", " (see --hidden)"),
+            Self::HiddenFolder => ("hidden or system folder", " (see --hidden)"),
+            Self::UnmatchedFile => ("file", " by pattern"),
+            Self::ExcludedFolder => ("folder", " by pattern"),
+            Self::Link => ("link", " (-r LINK follows one)"),
+            Self::Special => ("special file", ""),
+            Self::Result => ("result", " of this command"),
+        };
+        format!("{count} {noun}{}{rest}", if count == 1 { "" } else { "s" })
+    }
 }
 
 /// The files of a tree in the order of their names, those of a directory before its subdirectories.
@@ -23,8 +66,10 @@ pub enum WalkedEntry {
 pub struct FileWalk {
     top: PathBuf,
     filter: NameFilter,
+    takes_hidden: bool,
     /// Files and directories that rc-node itself writes.
     own: Vec<FileId>,
+    disks: Arc<KnownDisks>,
     /// The directories that are still to be listed, the next one last; and the same for the files of the latest one.
     dirs: Vec<PathBuf>,
     files: Vec<(PathBuf, FileType)>,
@@ -32,8 +77,27 @@ pub struct FileWalk {
 
 impl FileWalk {
     /// A walk that leaves out the files and directories in `own`.
-    pub fn new(top: PathBuf, filter: NameFilter, own: Vec<FileId>) -> Self {
-        Self { top, filter, own, dirs: vec![PathBuf::new()], files: Vec::new() }
+    pub fn new(top: PathBuf, filter: NameFilter, own: Vec<FileId>, disks: Arc<KnownDisks>) -> Self {
+        Self { top, filter, takes_hidden: false, own, disks, dirs: vec![PathBuf::new()], files: Vec::new() }
+    }
+
+    /// Sets `--hidden`.
+    #[must_use]
+    pub fn with_hidden(self, takes_hidden: bool) -> Self {
+        Self { takes_hidden, ..self }
+    }
+
+    /// The reason for which the name of an entry leaves it out.
+    fn omission(&self, below: &Path, is_dir: bool) -> Option<WalkOmission> {
+        let is_hidden =
+            below.file_name()?.as_encoded_bytes().starts_with(b".") || (is_dir && NameFilter::is_of_system(below));
+        match is_dir {
+            true if self.filter.excludes_all_of(below) => Some(WalkOmission::ExcludedFolder),
+            false if !self.filter.takes(below) => Some(WalkOmission::UnmatchedFile),
+            _ if !is_hidden || self.takes_hidden => None,
+            true => Some(WalkOmission::HiddenFolder),
+            false => Some(WalkOmission::HiddenFile),
+        }
     }
 
     fn is_own(&self, path: &Path) -> bool {
@@ -46,11 +110,12 @@ impl FileWalk {
         let mut entries: Vec<(OsString, _)> = fs::read_dir(self.top.join(dir))?.map(entry).collect::<Result<_, _>>()?;
         entries.sort_unstable_by(|(one, _), (other, _)| other.cmp(one));
 
-        for (name, kind) in entries.into_iter().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b".")) {
+        // Backups, and results that are still arriving.
+        for (name, kind) in entries.into_iter().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b".rc-node-")) {
             let path = dir.join(name);
-            if !kind.is_dir() {
+            if !kind.is_dir() || self.omission(&path, true).is_some() {
                 self.files.push((path, kind));
-            } else if self.filter.enters(&path) && !self.is_own(&self.top.join(&path)) {
+            } else if !self.is_own(&self.top.join(&path)) {
                 self.dirs.push(path);
             }
         }
@@ -65,6 +130,9 @@ impl Iterator for FileWalk {
         loop {
             let Some((below, kind)) = self.files.pop() else {
                 let dir = self.dirs.pop()?;
+                if let Err(error) = self.disks.check(&self.top.join(&dir)) {
+                    return Some(WalkedEntry::Unmounted(self.top.join(dir), error));
+                }
                 match self.list(&dir) {
                     Ok(()) => continue,
                     Err(error) => return Some(WalkedEntry::Unreadable(self.top.join(dir), error)),
@@ -72,13 +140,13 @@ impl Iterator for FileWalk {
             };
 
             let path = self.top.join(&below);
-            let is_taken = self.filter.takes(&below);
-            if kind.is_symlink() && !path.is_file() && (is_taken || (path.is_dir() && self.filter.enters(&below))) {
-                return Some(WalkedEntry::Link(path));
-            }
-            if is_taken && (kind.is_file() || kind.is_symlink()) && !self.is_own(&path) {
-                return Some(WalkedEntry::File(path));
-            }
+            return Some(match self.omission(&below, kind.is_dir() || (kind.is_symlink() && path.is_dir())) {
+                Some(omission) => WalkedEntry::Omitted(omission),
+                None if kind.is_symlink() && !path.is_file() => WalkedEntry::Link(path),
+                None if !kind.is_symlink() && !kind.is_file() => WalkedEntry::Omitted(WalkOmission::Special),
+                None if self.is_own(&path) => continue,
+                None => WalkedEntry::File(path),
+            });
         }
     }
 }
@@ -103,11 +171,18 @@ mod tests {
 
         let filter = NameFilter::new(true, &["*.a".to_owned()], &[]).unwrap();
         let own = Vec::from_iter(file_id(&at("to").metadata().unwrap()));
-        let found = FileWalk::new(top.path().to_owned(), filter, own).map(|entry| match entry {
-            WalkedEntry::File(path) => path.strip_prefix(top.path()).unwrap().display().to_string(),
-            WalkedEntry::Link(path) => format!("({})", path.strip_prefix(top.path()).unwrap().display()),
-            WalkedEntry::Unreadable(..) => unreachable!(),
-        });
-        assert_eq!(Vec::from_iter(found).join(" "), "b.a l.a (loop) (m.a) z.a a/f.a d/e.a");
+        let found =
+            FileWalk::new(top.path().to_owned(), filter, own, KnownDisks::new(&at("none")).into()).map(|entry| {
+                match entry {
+                    WalkedEntry::File(path) => path.strip_prefix(top.path()).unwrap().display().to_string(),
+                    WalkedEntry::Link(path) => format!("({})", path.strip_prefix(top.path()).unwrap().display()),
+                    WalkedEntry::Omitted(omission) => format!("{omission:?}"),
+                    WalkedEntry::Unreadable(..) | WalkedEntry::Unmounted(..) => unreachable!(),
+                }
+            });
+        assert_eq!(
+            Vec::from_iter(found).join(" "),
+            "HiddenFolder HiddenFile HiddenFolder b.a UnmatchedFile l.a (loop) (m.a) z.a HiddenFolder a/f.a d/e.a"
+        );
     }
 }

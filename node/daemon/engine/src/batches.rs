@@ -16,6 +16,7 @@ mod submission;
 mod unfit;
 
 pub(crate) use accept::accept_batch;
+pub(crate) use maps::MapJob;
 pub use parts::unpack as unpack_part;
 pub(crate) use state::{BatchState, TaskFilter};
 
@@ -24,7 +25,6 @@ use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::submit::SubmitOptions;
 use crate::operations::task_list::open_statuses;
-use maps::MapJob;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,

@@ -63,7 +63,7 @@ struct DownloadsInner {
     blobs: BlobRepository,
     network: Arc<dyn PeerNetwork>,
     policy: PolicyHandle,
-    permit: Option<DownloadPermit>,
+    permit: Mutex<Option<DownloadPermit>>,
     index: Mutex<DownloadIndex>,
     /// The URLs that somebody waits for.
     searches: Mutex<HashMap<String, watch::Sender<DownloadState>>>,
@@ -88,7 +88,20 @@ impl UrlDownloader {
         permit: Option<DownloadPermit>,
     ) -> Self {
         let index = Mutex::new(DownloadIndex::open(file, &|hash| blobs.is_whole(hash)));
-        Self(Arc::new(DownloadsInner { me, blobs, network, policy, permit, index, searches: Mutex::default() }))
+        Self(Arc::new(DownloadsInner {
+            me,
+            blobs,
+            network,
+            policy,
+            permit: permit.into(),
+            index,
+            searches: Mutex::default(),
+        }))
+    }
+
+    /// Replaces the permission for further downloads.
+    pub(crate) fn set_permit(&self, permit: Option<DownloadPermit>) {
+        *locked(&self.0.permit) = permit;
     }
 
     /// The content of a URL, if it is on this disk.
@@ -162,7 +175,7 @@ impl UrlDownloader {
         };
         let mut error = match own {
             Err(error) if error == DownloadError::not_permitted() && wanted.token.is_some() => {
-                let message = "a device needs the secret and --allow command,network_access for that".to_owned();
+                let message = "on a device that has the secret, run: rc-node allow command,network_access".to_owned();
                 return Err(DownloadError::new(ErrorClass::UnsupportedOperation, message));
             }
             Err(error) if error.class == ErrorClass::PermissionDenied && wanted.token.is_none() => error,
@@ -234,7 +247,8 @@ impl UrlDownloader {
                 false
             });
         };
-        let mut claims = self.0.permit.is_some();
+        let permit = locked(&self.0.permit).clone();
+        let mut claims = permit.is_some();
         loop {
             set(if claims { DownloadState::Claiming } else { DownloadState::Idle });
             let others = self.look(wanted).await;
@@ -245,7 +259,7 @@ impl UrlDownloader {
 
             let with = |is_meant: fn(&DownloadState) -> bool| others.iter().find(|(_, state)| is_meant(state));
             let running = with(|state| matches!(state, DownloadState::Running(_)));
-            match (running, with(|state| matches!(state, DownloadState::Claiming)), &self.0.permit) {
+            match (running, with(|state| matches!(state, DownloadState::Claiming)), &permit) {
                 (Some((peer, _)), ..) => {
                     set(DownloadState::Idle);
                     let report = |progress| set(DownloadState::Following(progress));
@@ -376,7 +390,7 @@ impl UrlDownloader {
 
     /// Whether the owner lets this device download for others, and lets it work now.
     async fn works_for_others(&self) -> bool {
-        self.0.permit.as_ref().is_some_and(|permit| permit.for_others)
+        locked(&self.0.permit).as_ref().is_some_and(|permit| permit.for_others)
             && self.0.policy.show().await.is_ok_and(|report| report.reasons.is_empty())
     }
 }

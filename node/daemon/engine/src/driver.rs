@@ -66,7 +66,7 @@ pub use attempts::ResultBody;
 pub use attempts::with_blobs;
 pub(crate) use blob_staging::BlobStaging;
 pub(crate) use boot_summary::BootSummary;
-pub(crate) use capacity::{LatestSample, OwnerSettings, PublishedCapacity};
+pub(crate) use capacity::{GrantedOffer, LatestSample, OwnerSettings, PublishedCapacity};
 pub(crate) use device_records::DEVICE_CELL;
 pub(crate) use disk::DiskWriter;
 pub use handle::NodeHandle;
@@ -89,4 +89,6 @@ pub(crate) use submit::stage;
 pub(crate) use task_index::TaskIndex;
 pub(crate) use telemetry::DriverTelemetry;
 pub(crate) use timed_scheduler::TimedScheduler;
-pub(crate) use watch::{CapacityUpdate, SampleSignal, SamplingTask, first_capacity, watch as watch_capacity};
+pub(crate) use watch::{
+    CapacityUpdate, GrantChange, SampleSignal, SamplingTask, first_capacity, watch as watch_capacity,
+};

@@ -91,7 +91,9 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
+    /// The node, unless it is an imitation.
+    #[doc(hidden)]
+    pub fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
     }
 

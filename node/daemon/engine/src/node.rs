@@ -8,10 +8,13 @@ pub mod api;
 mod boot;
 mod command;
 mod error;
+mod handler_factory;
 mod hardware;
 mod hooks;
 mod local_device;
 mod multicast;
+mod own_files;
+mod permissions;
 mod start;
 mod streams;
 pub(crate) mod subsystems;
@@ -27,6 +30,7 @@ use rc_node_config::NodeConfig;
 use rc_p2p::Multiaddr;
 use rc_scheduler::DeviceId;
 use start::AssembledNode;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -48,17 +52,20 @@ impl Node {
     /// # Errors
     /// See [`NodeError`]; nothing is left running then.
     pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
-        Self::start_boxed(config).await
+        Self::start_hiding(config, Vec::new()).await
     }
 
+    /// The same, and keeps further files from tasks.
+    ///
     /// Each crate that awaits an `async fn` compiles its body, which here is the whole node. The box prevents that.
+    #[doc(hidden)]
     #[inline(never)]
-    fn start_boxed(config: NodeConfig) -> BoxFuture<'static, Result<Self, NodeError>> {
-        Box::pin(Self::assemble_and_spawn(config))
+    pub fn start_hiding(config: NodeConfig, private: Vec<PathBuf>) -> BoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::assemble_and_spawn(config, private))
     }
 
-    async fn assemble_and_spawn(mut config: NodeConfig) -> Result<Self, NodeError> {
-        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
+    async fn assemble_and_spawn(mut config: NodeConfig, private: Vec<PathBuf>) -> Result<Self, NodeError> {
+        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config, private).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
         let runners = crate::operations::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {

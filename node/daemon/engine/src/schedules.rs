@@ -31,7 +31,7 @@ use rc_scheduler::schedule::{Missed, Overlap, ScheduleEdit};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use runs::{SeenRun, make_way, seen_runs, with_ends};
 use trouble::ScheduleHealth;
-use work::{CheckedWork, check, devices, submit};
+use work::{CheckedWork, check, devices, first_release_to_submit, submit};
 
 /// Due times that an answer lists.
 const NEXT_SHOWN: usize = 5;
@@ -78,6 +78,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             late_ms: request.late.map(late_ms).transpose()?,
             first_ms: times.next(now_ms),
             added_by: Some(self.node().status().await?.name),
+            before_0_3: false,
         };
         if let Some(node) = self.node().driver_handle() {
             node.declare_volumes(&tasks, true).await?;
@@ -150,6 +151,23 @@ impl<N: NodeApi> ClusterOperations<N> {
         self.store_again(&schedule, &schedule.metadata, stamps).await.map(drop)
     }
 
+    /// Adds the mark that 0.3.0 has left out, without which older members refuse or misread the runs of a schedule.
+    async fn complete_mark(&self, seen: &ScheduleEntry, work: &ScheduledWork) -> Result<(), ApiProblem> {
+        let needs = first_release_to_submit(&seen.name, work)?;
+        let is_settled = seen.metadata.meaning().is_some() || seen.metadata.zone.ends_with(needs.schedule_mark());
+        // Stored again by a member, the schedule of a guest would get a member's rights.
+        if is_settled || self.is_of_guest(Some(seen.stored_as)).await? {
+            return Ok(());
+        }
+
+        let (schedule, stamps) = self.edit_schedule(&seen.name, EntryEdit::Merge).await?;
+        if schedule.stored_as == seen.stored_as {
+            let zone = format!("{}{}", schedule.metadata.zone_name(), needs.schedule_mark());
+            self.store_again(&schedule, &ScheduleSpec { zone, ..schedule.metadata.clone() }, stamps).await?;
+        }
+        Ok(())
+    }
+
     async fn store_again(
         &self,
         schedule: &ScheduleEntry,
@@ -208,7 +226,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         // Notifications know the schedule of a task by its key.
         let key = format!("schedule/{}/{}", spec.id, new_id());
-        let run = submit(self, (&schedule.name, schedule.stored_as), &work, Some(&key)).await?.run(None);
+        let run = submit(self, &schedule, &work, Some(&key)).await?.run(None);
         log.store(self, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
         Ok(SeenRun::of(self, spec, run).await.view)
     }

@@ -72,7 +72,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let (version, revision) = (next_version(before.as_ref()).max(stamps.defined), stamps.revision);
         let watched = template::is_watched(&request.task).then_some(revision);
-        let spec = ServiceSpec { version, revision, replicas, what, options, watched };
+        let spec = ServiceSpec { version, revision, replicas, what, options, watched, before_0_3: false };
         self.store_service(&name, (spec, stamps), &template, before).await
     }
 

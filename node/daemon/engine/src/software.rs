@@ -37,8 +37,8 @@ use rc_node_software::{PackageSources, SoftwarePlatform};
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, DeviceId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use tokio::sync::Notify;
+use std::sync::{Arc, Mutex, OnceLock};
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// The name of the note with the platform of a device that installs software.
@@ -62,13 +62,14 @@ pub(crate) struct SoftwareProvisioner {
     cache: LockCache,
     jobs: SoftwareJobs,
     pip_files_dir: std::path::PathBuf,
-    /// `None` unless the owner allows software.
-    local: Option<LocalSoftware>,
+    /// Set when the owner first allows software.
+    local: OnceLock<LocalSoftware>,
+    is_allowed: watch::Sender<bool>,
 }
 
 /// The parts that need the owner's permission.
 struct LocalSoftware {
-    sources: PackageSources,
+    sources: Mutex<PackageSources>,
     /// Whether the last try reached the package sources.
     has_reached: Mutex<Option<bool>>,
     extending: tokio::sync::Mutex<()>,
@@ -76,7 +77,13 @@ struct LocalSoftware {
     platform: SoftwarePlatform,
     provides: Vec<String>,
     #[cfg(unix)]
-    installer: Option<installer::SoftwareInstaller>,
+    installer: OnceLock<installer::SoftwareInstaller>,
+}
+
+impl LocalSoftware {
+    fn sources(&self) -> PackageSources {
+        locked(&self.sources).clone()
+    }
 }
 
 /// The news that the driver has for the service.
@@ -102,34 +109,60 @@ impl std::fmt::Debug for SoftwareProvisioner {
 }
 
 impl SoftwareProvisioner {
-    /// Reads the list of packs, if the owner allows software.
-    pub(crate) async fn open(
+    pub(crate) fn new(config: &NodeConfig, me: DeviceId, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
+        let pip_files_dir = config.data_dir.join(rc_node_base::pip_files::PIP_FILES_DIR);
+        let (signals, cache, jobs, local, is_allowed) = Default::default();
+        Arc::new(Self { me, network, signals, cache, jobs, pip_files_dir, local, is_allowed })
+    }
+
+    /// Follows the owner's permissions. Reads the list of packs when they first allow software.
+    pub(crate) async fn regrant(
+        &self,
         config: &NodeConfig,
-        (me, network): (DeviceId, Arc<dyn PeerNetwork>),
         blobs: &BlobRepository,
         environments: Option<LocalEnvironments>,
-    ) -> Result<Arc<Self>, tokio::task::JoinError> {
-        let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
+    ) -> Result<(), tokio::task::JoinError> {
+        let is_allowed = config.allow.contains(Capacity::SOFTWARE_PERMISSION);
+        if is_allowed && self.local.get().is_none() {
+            let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
+            let open = move || LocalSoftware {
+                sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba).into(),
+                has_reached: Mutex::default(),
+                extending: tokio::sync::Mutex::default(),
+                shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
+                platform: SoftwarePlatform::detect(),
+                provides: settings.provides,
+                #[cfg(unix)]
+                installer: OnceLock::new(),
+            };
+            let opened = tokio::task::spawn_blocking(open).await?;
+            self.local.get_or_init(|| opened);
+        }
+
         #[cfg(not(unix))]
         let None = environments;
-        let pip_files_dir = data_dir.join(rc_node_base::pip_files::PIP_FILES_DIR);
-        let sources = PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba);
         #[cfg(unix)]
-        let sources = sources.with_builder(environments.clone());
-        let open = move || LocalSoftware {
-            sources,
-            has_reached: Mutex::default(),
-            extending: tokio::sync::Mutex::default(),
-            shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
-            platform: SoftwarePlatform::detect(),
-            provides: settings.provides,
-            #[cfg(unix)]
-            installer: environments.map(installer::SoftwareInstaller::new),
-        };
-        let is_allowed = config.allow.contains(Capacity::SOFTWARE_PERMISSION);
-        let local = if is_allowed { Some(tokio::task::spawn_blocking(open).await?) } else { None };
-        let (signals, cache, jobs) = Default::default();
-        Ok(Arc::new(Self { me, network, signals, cache, jobs, pip_files_dir, local }))
+        if let Some(local) = self.local.get() {
+            let sources = local.sources().with_builder(environments.clone());
+            *locked(&local.sources) = sources;
+            if let Some(environments) = environments {
+                local.installer.get_or_init(|| installer::SoftwareInstaller::new(environments));
+            }
+        }
+        self.is_allowed.send_replace(is_allowed);
+        Ok(())
+    }
+
+    /// `None` unless the owner allows software.
+    fn local(&self) -> Option<&LocalSoftware> {
+        self.local.get().filter(|_| *self.is_allowed.borrow())
+    }
+
+    /// `None` unless the owner allows commands, too.
+    #[cfg(unix)]
+    fn installer(&self) -> Option<(&LocalSoftware, &installer::SoftwareInstaller)> {
+        let local = self.local().filter(|local| locked(&local.sources).can_build())?;
+        Some((local, local.installer.get()?))
     }
 
     pub(crate) const fn me(&self) -> DeviceId {
@@ -143,8 +176,8 @@ impl SoftwareProvisioner {
     /// The software that this device has, and its notes about other software.
     pub(crate) fn offer(&self) -> SoftwareOffer {
         #[cfg(unix)]
-        if let Some(LocalSoftware { installer: Some(installer), platform, .. }) = &self.local {
-            return installer.offer(platform);
+        if let Some((local, installer)) = self.installer() {
+            return installer.offer(&local.platform);
         }
         SoftwareOffer::default()
     }

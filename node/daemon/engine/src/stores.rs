@@ -140,7 +140,7 @@ impl StoreExchange {
         let answer = |request| async move {
             let mut answer = self.answer(request).await;
             if let (Ok(answer), true) = (&mut answer, is_guest) {
-                // The hash of a volume's snapshot would let the guest read it.
+                // An older device would give the guest a volume's snapshot for its hash.
                 answer.store.blobs.retain(|holding| holding.task_id.is_some());
             }
             Ok(answer)

@@ -133,7 +133,6 @@ pub enum ExecutorEvent {
 type RunningAttempts = HashMap<(Arc<str>, u64), Arc<RunningAttempt>>;
 
 struct ExecutorInner {
-    registry: HandlerRegistry,
     limits: ExecutorLimits,
     events: mpsc::Sender<ExecutorEvent>,
     blobs: Option<Arc<dyn BlobAccess>>,
@@ -184,6 +183,7 @@ impl Drop for ExecutorInner {
 
 /// Runs tasks. Dropping it stops none of them; call [`stop_all`](Self::stop_all) first.
 pub struct TaskExecutor {
+    registry: HandlerRegistry,
     inner: Arc<ExecutorInner>,
     runtime: Handle,
 }
@@ -203,16 +203,16 @@ impl TaskExecutor {
     ) -> Self {
         let runtime = Handle::current();
         let wake = Arc::new(Notify::new());
-        let inner = Arc::new(ExecutorInner { registry, limits, events, blobs, running: Mutex::default(), wake });
+        let inner = Arc::new(ExecutorInner { limits, events, blobs, running: Mutex::default(), wake });
         boxed::spawn_on(&runtime, watchdog::watch(Arc::downgrade(&inner), Arc::clone(&inner.wake)));
-        Self { inner, runtime }
+        Self { registry, inner, runtime }
     }
 
     /// Starts an attempt and returns at once. Exactly one `Finished` follows, even if the task type is unknown or there
     /// is no room. Returns `false` and does nothing if this task already runs here in this epoch.
     pub fn start(&self, assignment: AttemptAssignment) -> bool {
         let inner = Arc::clone(&self.inner);
-        let handler = inner.registry.get(&assignment.task_type).cloned();
+        let handler = self.registry.get(&assignment.task_type).cloned();
         let run = Arc::new(RunningAttempt::new(&inner, &assignment));
         let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
@@ -289,7 +289,12 @@ impl TaskExecutor {
 
     /// The handlers, by task type.
     pub fn registry(&self) -> &HandlerRegistry {
-        &self.inner.registry
+        &self.registry
+    }
+
+    /// Replaces the handlers. Running attempts keep theirs.
+    pub fn set_registry(&mut self, registry: HandlerRegistry) {
+        self.registry = registry;
     }
 }
 

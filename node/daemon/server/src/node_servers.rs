@@ -13,6 +13,8 @@ use rc_node_config::{DaemonConfig, HttpSetting};
 use rc_node_engine::driver::NodeHandle;
 use rc_node_manual::ManualText;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -20,6 +22,8 @@ use tokio::task::JoinSet;
 pub struct NodeServers {
     /// Changes when a client asks the node to stop.
     pub stopped: watch::Receiver<bool>,
+    /// Whether that client wants the node to start again.
+    pub restarts: Arc<AtomicBool>,
     /// The HTTP port, if it is open.
     pub http: Option<HttpServer>,
     /// Warnings about the start, for the user.
@@ -50,6 +54,8 @@ impl NodeServers {
     ) -> LocalBoxFuture<'a, Result<Self, ServerStartError>> {
         Box::pin(async move {
             let (app, stopped) = AppState::new(node.clone());
+            let restarts =
+                if settings.can_restart { Arc::clone(app.restart().get_or_init(Arc::default)) } else { Arc::default() };
             tokio::spawn(app.clone().record_series());
             let mut tunnels = JoinSet::new();
             tunnels.spawn(serve_tunnels(node.tunnels().clone(), agent_frontend(app.clone()), stopped.clone()));
@@ -60,7 +66,7 @@ impl NodeServers {
             // The socket comes last, so that a node that answers has started for good.
             let socket = serve_socket(socket, socket_frontend(app, manual), stopped.clone()).await;
             let socket = socket.map_err(ServerStartError::Socket)?;
-            Ok(Self { stopped, http, notices, _socket: socket, _tunnels: tunnels })
+            Ok(Self { stopped, restarts, http, notices, _socket: socket, _tunnels: tunnels })
         })
     }
 }

@@ -20,6 +20,7 @@ mod metrics;
 mod name;
 mod notify;
 mod page;
+mod permissions;
 mod plan;
 mod policy;
 mod schedules;
@@ -83,6 +84,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         name::register,
         notify::register,
         page::register,
+        permissions::register,
         plan::register,
         policy::register,
         schedules::register,

@@ -9,7 +9,8 @@ use rc_node_engine::operations::ClusterOperations;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
 /// The shared state; cheap to clone. Has all methods of the [`ClusterOperations`] in it.
@@ -19,6 +20,8 @@ pub struct AppState<N>(Arc<AppStateInner<N>>);
 struct AppStateInner<N> {
     cluster: ClusterOperations<N>,
     stop: watch::Sender<bool>,
+    /// Set if the program can start the node again. It is true once a client has asked for that.
+    restart: OnceLock<Arc<AtomicBool>>,
     page: Arc<WebPage>,
     bridge: Arc<TaskBridge>,
     series: MetricSeries,
@@ -40,6 +43,7 @@ impl<N: NodeApi> AppState<N> {
         let shared = AppStateInner {
             cluster: ClusterOperations::new(node),
             stop,
+            restart: OnceLock::new(),
             page: Arc::default(),
             bridge: Arc::default(),
             series: MetricSeries::default(),
@@ -71,6 +75,10 @@ impl<N: NodeApi> AppState<N> {
 
     pub(super) fn series(&self) -> &MetricSeries {
         &self.0.series
+    }
+
+    pub(super) fn restart(&self) -> &OnceLock<Arc<AtomicBool>> {
+        &self.0.restart
     }
 
     pub(super) fn stop(&self) {

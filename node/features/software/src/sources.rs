@@ -5,6 +5,7 @@ mod builds;
 mod cache;
 mod conda;
 mod download;
+mod dynamic_versions;
 mod failure;
 mod projects;
 mod pylock;
@@ -42,6 +43,9 @@ pub struct PackageSources {
     attachments: Option<PathBuf>,
     is_for_gpu: bool,
 }
+
+/// The packaged micromamba needs one of these, which a system with the static rc-node may lack.
+const GLIBC_LOADERS: [&str; 2] = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1"];
 
 /// Windows builds nothing.
 #[cfg(not(unix))]
@@ -121,7 +125,11 @@ impl PackageSources {
         let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
         // Installers put programs there, and a service's PATH lacks these directories.
         let dirs = dirs.chain(self.variables.home().map(|home| home.join(".local/bin")));
-        let dirs = dirs.chain(std::env::current_exe().ok().and_then(|own| Some(own.parent()?.to_owned())));
+        let own = std::env::current_exe().unwrap_or_default();
+        // Our packages keep their micromamba apart, so that it conflicts with no other package.
+        let packaged = own.ancestors().nth(2).map(|prefix| prefix.join("libexec/rc-node"));
+        let runs_here = |_: &PathBuf| GLIBC_LOADERS.iter().any(|loader| Path::new(loader).exists());
+        let dirs = dirs.chain(own.parent().map(Path::to_owned)).chain(packaged.filter(runs_here));
         dirs.filter(|dir| dir.is_absolute()).map(|dir| dir.join(name)).find(|path| path.is_file())
     }
 
@@ -248,7 +256,7 @@ fn micromamba_advice() -> String {
     };
     let url = format!("https://github.com/mamba-org/micromamba-releases/releases/latest/download/micromamba-{subdir}");
     format!(
-        "install it there, unless --micromamba is to name another one: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
+        "unless --micromamba is to name another one, run: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
     )
 }
 

@@ -75,6 +75,14 @@ impl TerminalClient {
         self.epoch
     }
 
+    /// Connects the standard streams of this process to a command that has pipes.
+    ///
+    /// # Errors
+    /// Standard input cannot be read, or standard output cannot be written.
+    pub async fn run_with_pipes(self) -> io::Result<SessionEnd> {
+        crate::pipes::converse(self.frames, self.writer).await
+    }
+
     /// Gives the terminal to the command. It is restored on return, and when the future is dropped.
     ///
     /// # Errors

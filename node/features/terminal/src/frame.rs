@@ -29,6 +29,10 @@ pub(crate) enum TerminalFrame {
     Ack(u64),
     /// The session has closed its side, and the link has sent everything.
     Bye,
+    /// The standard error of a command with pipes.
+    Errors(Vec<u8>),
+    /// The end of the standard input of a command with pipes.
+    InputEnd,
 }
 
 impl TerminalFrame {
@@ -45,6 +49,8 @@ impl TerminalFrame {
             Self::Resume(bytes) => (8, bytes.to_be_bytes().into()),
             Self::Ack(bytes) => (9, bytes.to_be_bytes().into()),
             Self::Bye => (10, Vec::new()),
+            Self::Errors(bytes) => (11, bytes.clone()),
+            Self::InputEnd => (12, Vec::new()),
         };
         // Only a `TERM` can be longer.
         let length = u16::try_from(body.len()).unwrap_or(u16::MAX);
@@ -69,6 +75,8 @@ impl TerminalFrame {
             8 => Self::Resume(number()?),
             9 => Self::Ack(number()?),
             10 => Self::Bye,
+            11 => Self::Errors(body.to_vec()),
+            12 => Self::InputEnd,
             _ => return None,
         })
     }

@@ -6,7 +6,7 @@
 //!
 //! The payload of the task has the hash of a random key, which only the submitting process knows. The command starts when
 //! the key is shown, and that happens once, so no later attempt starts it again. The link between the two nodes goes on
-//! over a new stream when theirs breaks.
+//! over a new stream when theirs breaks. A command may have three pipes in place of the pseudo-terminal.
 
 #![forbid(unsafe_code)]
 
@@ -15,6 +15,8 @@ mod client;
 mod frame;
 mod hub;
 mod link;
+#[cfg(unix)]
+mod pipes;
 #[cfg(unix)]
 mod session;
 #[cfg(test)]
@@ -25,7 +27,7 @@ pub use client::{SessionEnd, SessionStart, TerminalClient};
 pub use frame::fuzz_frames;
 pub use hub::{RESUME_TIME, TaskLocator, TaskPlace, TerminalHub};
 #[cfg(unix)]
-pub use session::TerminalSession;
+pub use session::{CommandStreams, TerminalSession};
 
 /// Makes the key of a new terminal.
 ///

@@ -59,6 +59,7 @@ impl ResumableLink {
                 _ => self.is_read_to_end = true,
             },
             written = self.writer.write(waiting), if !waiting.is_empty() => {
+                self.is_read_to_end |= written.is_err() && self.side == LinkSide::Client;
                 // Bytes that nobody reads any more are dropped.
                 let length = written.unwrap_or(waiting.len());
                 self.inbox.drain(..length);

@@ -90,7 +90,9 @@ impl Volume {
     }
 
     pub(crate) async fn discard(&self, id: u64) -> Result<(), String> {
-        let paths = [self.path(id).await?, self.hashes_dir()];
+        let dir = self.path(id).await?;
+        // A crash in the update of a kept folder leaves the first one.
+        let paths = [dir.with_extension("incoming"), dir, self.hashes_dir()];
         on_disk("remove its directory", move || paths.iter().try_for_each(|path| remove(path))).await
     }
 }

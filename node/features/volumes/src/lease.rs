@@ -22,6 +22,8 @@ const COPY_PATIENCE: Duration = Duration::from_secs(45);
 pub struct VolumeLease {
     volume: Arc<Volume>,
     dir: PathBuf,
+    /// The subdirectory that the command works in; empty for the whole volume.
+    pub part: PathBuf,
     /// Keeps snapshots away while processes start or end.
     pause: Mutex<Option<OwnedMutexGuard<()>>>,
 }
@@ -48,7 +50,12 @@ impl VolumeRegistry {
             }
         };
 
-        let lease = VolumeLease { dir: volume.path(id).await?, volume: Arc::clone(&volume), pause: Mutex::default() };
+        let lease = VolumeLease {
+            dir: volume.path(id).await?,
+            part: PathBuf::new(),
+            volume: Arc::clone(&volume),
+            pause: Mutex::default(),
+        };
         volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: None });
         volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
         volume.node.offer_changed.notify_one();
@@ -81,7 +88,7 @@ impl VolumeLease {
     /// Lets snapshots go on. `running` has the processes, if there are any, and the path under which they see the directory.
     pub fn resume_snapshots(&self, running: Option<(TaskProcesses, PathBuf)>) {
         if let Some(user) = &mut self.volume.data().user {
-            user.running = running.map(|(processes, seen)| RunningCommand { processes, seen });
+            user.running = running.map(|(processes, seen)| RunningCommand { processes, seen, part: self.part.clone() });
         }
         *locked(&self.pause) = None;
     }

@@ -6,7 +6,7 @@ use rc_node_checkpoint::{SnapshotError, StateDirectory};
 use rc_node_sandbox::{FreezeGuard, TaskProcesses, WriteAccess};
 use std::collections::BTreeSet;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,8 @@ const FROZEN_SHARE: u32 = 20;
 pub(crate) struct RunningCommand {
     pub(crate) processes: TaskProcesses,
     pub(crate) seen: PathBuf,
+    /// The subdirectory that `seen` stands for; empty for the whole volume.
+    pub(crate) part: PathBuf,
 }
 
 impl std::fmt::Debug for RunningCommand {
@@ -64,7 +66,9 @@ impl RunningCommand {
 
     fn mapped(&self) -> Option<BTreeSet<PathBuf>> {
         let files = self.processes.written_files(&self.seen)?.into_iter().filter(|it| it.access == WriteAccess::Mapped);
-        Some(files.filter_map(|file| file.path.strip_prefix(&self.seen).map(Path::to_owned).ok()).collect())
+        Some(
+            files.filter_map(|file| file.path.strip_prefix(&self.seen).map(|path| self.part.join(path)).ok()).collect(),
+        )
     }
 }
 

@@ -109,6 +109,7 @@ fn roots(state: &VolumeState) -> Vec<BlobHash> {
 
 impl Volume {
     pub(crate) fn new(name: String, state: VolumeState, node: Arc<NodeContext>) -> Self {
+        node.blobs.withhold(&name, roots(&state));
         let data = Mutex::new(VolumeData { state, ..VolumeData::default() });
         let (plan, changing, files) = Default::default();
         Self { name, node, data, plan, changing, files }
@@ -196,6 +197,7 @@ impl Volume {
             return (Vec::new(), if state == before { Ok(()) } else { written });
         }
 
+        node.blobs.withhold(&self.name, roots(&state));
         let dropped = self.claims().replace(&node.blobs, roots(&before), &roots(&state));
         let has_news = news(&state.ledger) != news(&before.ledger);
         let homes = [home_of(&before), home_of(&state)];

@@ -12,7 +12,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 /// The name of the directory with the kept ones, beside the work directories.
@@ -88,11 +88,22 @@ struct KeptDirsInner {
 /// The kept directories, one for each task at most; a cheap clone. The default keeps none. Functions that change them
 /// block.
 #[derive(Debug, Clone, Default)]
-pub struct KeptDirs(Arc<KeptDirsInner>);
+pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>);
 
 impl KeptDirs {
     /// Finds the directories that earlier runs have kept beside the work directories in `work_root`.
     pub fn open(work_root: &Path, limits: KeptLimits) -> Self {
+        let dirs = Self::default();
+        dirs.open_once(work_root, limits);
+        dirs
+    }
+
+    /// The same for a default value and all its clones. Later calls do nothing.
+    pub fn open_once(&self, work_root: &Path, limits: KeptLimits) {
+        if self.0.get().is_some() {
+            return;
+        }
+
         let (root, mut entries) = (work_root.join(KEPT_DIR), Vec::new());
         for found in fs::read_dir(&root).into_iter().flatten().flatten() {
             match found.file_name().to_str().and_then(KeptEntry::parse) {
@@ -101,27 +112,31 @@ impl KeptDirs {
             }
         }
         entries.sort_by_key(|entry| entry.wall_ms);
-        let dirs = Self(Arc::new(KeptDirsInner {
+        self.0.get_or_init(|| KeptDirsInner {
             root,
             limits,
             entries: Mutex::new(entries.into()),
             #[cfg(unix)]
             caches: crate::CacheDirs::open(work_root.join(CACHES_DIR)),
             ..KeptDirsInner::default()
-        }));
-        dirs.make_room(0);
-        dirs
+        });
+        self.make_room(0);
+    }
+
+    fn inner(&self) -> &KeptDirsInner {
+        static NONE: LazyLock<KeptDirsInner> = LazyLock::new(KeptDirsInner::default);
+        self.0.get().unwrap_or(&NONE)
     }
 
     /// No code that can panic runs under the lock.
     fn entries(&self) -> MutexGuard<'_, VecDeque<KeptEntry>> {
-        locked(&self.0.entries)
+        locked(&self.inner().entries)
     }
 
     /// The directories of `--cache`.
     #[cfg(unix)]
     pub fn caches(&self) -> &crate::CacheDirs {
-        &self.0.caches
+        &self.inner().caches
     }
 
     /// Whether a task has a directory here.
@@ -134,17 +149,17 @@ impl KeptDirs {
     }
 
     pub(crate) fn path(&self, entry: &KeptEntry) -> PathBuf {
-        self.0.root.join(entry.name())
+        self.inner().root.join(entry.name())
     }
 
     /// When a directory is removed at the latest, in milliseconds since 1970.
     pub(crate) fn until_ms(&self, entry: &KeptEntry) -> u64 {
-        entry.wall_ms.saturating_add(self.0.limits.time_max.as_millis().try_into().unwrap_or(u64::MAX))
+        entry.wall_ms.saturating_add(self.inner().limits.time_max.as_millis().try_into().unwrap_or(u64::MAX))
     }
 
     /// The most that all directories may take, if they take `kept` bytes of a disk that has `free` more.
     fn budget(&self, kept: u64, free: u64) -> u64 {
-        self.0.limits.bytes_max.min(free.saturating_add(kept).saturating_sub(BLOB_SPARE_BYTES) / DISK_SHARE)
+        self.inner().limits.bytes_max.min(free.saturating_add(kept).saturating_sub(BLOB_SPARE_BYTES) / DISK_SHARE)
     }
 
     /// Takes over a directory in which no process works any more, in place of an earlier one of the task. Its largest
@@ -154,7 +169,7 @@ impl KeptDirs {
     pub fn keep(&self, task: TaskId, dir: &Path, reason: KeptReason) -> bool {
         self.remove_if(|other| *other == task);
         let kept = || {
-            let KeptLimits { bytes_max, count_max, time_max } = self.0.limits;
+            let KeptLimits { bytes_max, count_max, time_max } = self.inner().limits;
             let is_empty = || fs::read_dir(dir).is_ok_and(|mut names| names.next().is_none());
             if bytes_max == 0 || count_max == 0 || time_max.is_zero() || is_empty() {
                 return Ok(false);
@@ -163,7 +178,7 @@ impl KeptDirs {
             let budget = |own: u64| self.budget(others.saturating_add(own), free_bytes(dir));
             let Some((bytes, dropped)) = crate::walk::shrink(dir, budget)? else { return Ok(false) };
             let entry = KeptEntry { task, wall_ms: system_ms(), bytes, dropped, reason };
-            directory_builder(0o700).recursive(true).create(&self.0.root)?;
+            directory_builder(0o700).recursive(true).create(&self.inner().root)?;
             fs::rename(dir, self.path(&entry))?;
             self.entries().push_back(entry);
             self.make_room(0);
@@ -182,13 +197,13 @@ impl KeptDirs {
     /// disk if there are none.
     pub fn make_room(&self, needed: u64) {
         #[cfg(unix)]
-        self.0.caches.make_room(needed);
+        self.inner().caches.make_room(needed);
 
-        let KeptLimits { count_max, time_max, .. } = self.0.limits;
+        let KeptLimits { count_max, time_max, .. } = self.inner().limits;
         loop {
             let mut entries = self.entries();
             let Some(oldest) = entries.front().copied() else { return };
-            let (kept, free) = (entries.iter().map(|entry| entry.bytes).sum(), free_bytes(&self.0.root));
+            let (kept, free) = (entries.iter().map(|entry| entry.bytes).sum(), free_bytes(&self.inner().root));
             // A clock that was set back must not keep a directory for years.
             let is_old = Duration::from_millis(system_ms().abs_diff(oldest.wall_ms)) >= time_max;
             if !is_old && entries.len() <= count_max && kept <= self.budget(kept, free) && free >= needed {
@@ -208,7 +223,7 @@ impl KeptDirs {
     pub async fn give_way(&self, bytes: u64) {
         let is_empty = self.entries().is_empty();
         #[cfg(unix)]
-        let is_empty = is_empty && self.0.caches.is_empty();
+        let is_empty = is_empty && self.inner().caches.is_empty();
         if !is_empty {
             let (dirs, needed) = (self.clone(), bytes.saturating_add(BLOB_SPARE_BYTES));
             // An error means that the runtime is shutting down.
@@ -218,20 +233,20 @@ impl KeptDirs {
 
     /// Removes the directories of these tasks.
     pub fn remove(&self, tasks: &[TaskId]) {
-        let _alone = locked(&self.0.removing);
-        self.0.removed_bytes.fetch_add(self.remove_if(|task| tasks.contains(task)), Ordering::Relaxed);
+        let _alone = locked(&self.inner().removing);
+        self.inner().removed_bytes.fetch_add(self.remove_if(|task| tasks.contains(task)), Ordering::Relaxed);
     }
 
     /// The bytes that [`Self::remove`] has freed since the start.
     pub fn removed_bytes(&self) -> u64 {
-        self.0.removed_bytes.load(Ordering::Relaxed)
+        self.inner().removed_bytes.load(Ordering::Relaxed)
     }
 
     /// Removes all directories, and returns the bytes that they took.
     pub fn remove_all(&self) -> u64 {
         let bytes = self.remove_if(|_| true);
         #[cfg(unix)]
-        let bytes = bytes + self.0.caches.make_room(u64::MAX);
+        let bytes = bytes + self.inner().caches.make_room(u64::MAX);
         bytes
     }
 

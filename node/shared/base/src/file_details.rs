@@ -195,6 +195,19 @@ pub fn out_matches(pattern: &[u8], path: &[u8]) -> bool {
         || pattern.strip_suffix(b"/**").is_some_and(|dir| dir == path)
 }
 
+/// Whether a pattern of `out` may match nothing: it has a wildcard, so it names no particular file.
+pub fn is_optional_out(pattern: &[u8]) -> bool {
+    let mut bytes = pattern.iter();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'*' | b'?' | b'[' | b'{' => return true,
+            _ => {}
+        }
+    }
+    false
+}
+
 /// Whether the target of a symbolic link stays inside a tree, if those of all other links do. `path` is that of the link
 /// in the tree.
 pub fn link_stays_inside(path: &[u8], target: &[u8]) -> bool {
@@ -222,6 +235,14 @@ pub fn glob_escaped(text: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_pattern_with_a_wildcard_is_optional() {
+        for pattern in ["*.png", "a/**", "a?", "[ab]", "{a,b}", "a\\\\*"] {
+            assert!(is_optional_out(pattern.as_bytes()), "{pattern}");
+            assert!(!is_optional_out(&glob_escaped(pattern.as_bytes())), "{pattern}");
+        }
+    }
 
     #[test]
     fn a_directory_is_matched_however_it_is_typed() {

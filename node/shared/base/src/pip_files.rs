@@ -12,6 +12,8 @@ pub const PIP_FILES_BYTES_MAX: u64 = 32 << 20;
 pub const PROJECT_BASE_VARIABLE: &str = "RCNODE_PROJECT_BASE";
 /// The variable of a command with the version for a build that would ask git, whose files do not travel.
 pub const PROJECT_VERSION_VARIABLE: &str = "RCNODE_PROJECT_VERSION";
+/// The version of a project that only its build can tell: late enough for the plugins that depend on it.
+pub const UNKNOWN_VERSION: &str = "9999";
 
 /// The name of a Python project or of an extra in the spelling of PEP 503.
 #[must_use]
@@ -63,6 +65,9 @@ pub struct LocalProject {
     pub name: String,
     /// Its version, for other projects that depend on it.
     pub version: String,
+    /// For [`UNKNOWN_VERSION`]: the version in the file or the tag that its build reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probable_version: Option<String>,
     /// Its requirements; those of an extra have that as a marker.
     pub requires: Vec<String>,
     /// All of its extras.

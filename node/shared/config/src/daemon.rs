@@ -21,6 +21,10 @@ pub struct DaemonConfig {
     pub tasks_without_token: bool,
     /// The log format.
     pub log_format: LogFormat,
+    /// The configuration file, which need not exist.
+    pub file: Option<PathBuf>,
+    /// Whether the program starts the node again when a client asks for that.
+    pub can_restart: bool,
 }
 
 impl DaemonConfig {
@@ -28,6 +32,15 @@ impl DaemonConfig {
     pub(super) fn new(node: NodeConfig) -> Self {
         let page = PageReach::default();
         let http = HttpSetting::On { address: page.default_address(), chosen: false };
-        Self { node, http, page, page_cert: Vec::new(), tasks_without_token: false, log_format: LogFormat::Text }
+        Self {
+            node,
+            http,
+            page,
+            page_cert: Vec::new(),
+            tasks_without_token: false,
+            log_format: LogFormat::Text,
+            file: None,
+            can_restart: false,
+        }
     }
 }

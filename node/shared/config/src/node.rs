@@ -5,6 +5,7 @@ use super::telemetry::CollectorAddress;
 use rc_node_device::capabilities::memory_total_bytes;
 use rc_node_device::policy::LimitStrings;
 use rc_node_handler::TaskHandler;
+use rc_node_model::routes::DevicePermissions;
 use rc_node_model::task_types::offered;
 use rc_node_store::blobs::StoreLimits;
 use rc_p2p::Multiaddr;
@@ -170,6 +171,23 @@ pub struct PolicySources {
 }
 
 impl NodeConfig {
+    /// The permissions beyond the harmless task types.
+    #[doc(hidden)]
+    pub fn permissions(&self) -> DevicePermissions {
+        let mut permissions = DevicePermissions::default();
+        permissions.allow = &self.allow - &offered(true).map(str::to_owned).collect();
+        permissions.allowed_paths.clone_from(&self.allowed_paths);
+        permissions
+    }
+
+    /// Replaces those permissions.
+    #[doc(hidden)]
+    pub fn set_permissions(&mut self, permissions: DevicePermissions) {
+        self.allow.retain(|word| offered(true).any(|harmless| harmless == word));
+        self.allow.extend(permissions.allow);
+        self.allowed_paths = permissions.allowed_paths;
+    }
+
     /// Default values for everything except the data directory and the name.
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>, name: impl Into<String>) -> Self {

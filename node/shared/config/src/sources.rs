@@ -39,10 +39,11 @@ pub fn load_config(
     let name_from = match (&flags.name, &vars.name, &file.name) {
         (Some(_), ..) => Some("the option --name".to_owned()),
         (_, Some(_), _) => Some("the variable RC_NODE_NAME".to_owned()),
-        (.., Some(_)) => path.map(|path| path.display().to_string()),
+        (.., Some(_)) => path.as_ref().map(|path| path.display().to_string()),
         _ => None,
     };
     let mut config = flags.over(vars).over(file).over(guess).resolve(data_dir, host.map(str::to_owned))?;
     config.node.name_from = name_from;
+    config.file = path;
     Ok(config)
 }

@@ -3,6 +3,8 @@
 //! Knows nothing about tasks. [`join`] reads the log only to see whether the cluster has other members.
 
 mod leave;
+#[doc(hidden)]
+pub mod pending;
 mod private;
 pub mod statements;
 
@@ -21,6 +23,9 @@ pub const IDENTITY_FILE: &str = "identity";
 pub const CLUSTER_FILE: &str = "cluster";
 /// The targets of notifications and the recent troubles, sealed to the device's key.
 pub const NOTIFICATIONS_FILE: &str = "notifications";
+/// The open invitation, with its words.
+#[doc(hidden)]
+pub const INVITATION_FILE: &str = "invitation";
 /// The directory of the log.
 pub const LOG_DIR: &str = "log";
 /// The directory of the blobs.
@@ -206,6 +211,7 @@ pub fn join_certified(data_dir: &Path, ticket: &JoinTicket, certified: Option<&S
     if is_new {
         write(&data_dir.join(CLUSTER_FILE), ticket.secret().as_bytes())?;
     }
+    pending::discard(data_dir);
     Ok(())
 }
 

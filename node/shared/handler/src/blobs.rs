@@ -8,6 +8,10 @@ use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;
 use tokio::io::AsyncRead;
 
+/// The variable of an attempt that a guest may have asked for.
+#[doc(hidden)]
+pub const GUEST_VARIABLE: &str = "RC_FOR_GUEST";
+
 /// Access to a node's blobs.
 #[async_trait]
 pub trait BlobAccess: Send + Sync {
@@ -63,7 +67,20 @@ impl TaskContext {
     /// No reachable device has the blob, or there is no room for it: both retryable. A context without a node has no
     /// blobs.
     pub async fn blob(&self, hash: BlobHash) -> Result<PathBuf, TaskError> {
+        self.check_readable(hash)?;
         self.access()?.file(hash).await.map_err(failed)
+    }
+
+    /// Refuses the snapshot of a volume to a guest.
+    #[doc(hidden)]
+    pub fn check_readable(&self, hash: BlobHash) -> Result<(), TaskError> {
+        let is_for_guest = self.env().iter().any(|(name, _)| name == GUEST_VARIABLE);
+        if is_for_guest && self.access()?.repository().is_some_and(|blobs| blobs.is_withheld(&hash)) {
+            let why =
+                format!("{hash} is the snapshot of a volume, and a guest may have asked for this task; use --volume");
+            return Err(TaskError::new(ErrorClass::PermissionDenied, why));
+        }
+        Ok(())
     }
 
     /// Stores a blob of any length, in little memory, by reading `source` to its end. The blob is kept with the task

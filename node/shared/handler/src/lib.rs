@@ -7,7 +7,7 @@ mod blobs;
 mod context;
 mod suspension;
 
-pub use blobs::BlobAccess;
+pub use blobs::{BlobAccess, GUEST_VARIABLE};
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
 pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
 

@@ -60,7 +60,7 @@ pub use checkpoint::CheckpointView;
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub use command_line::{input, is_long, shorten};
 pub use event::EventView;
-pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow};
+pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow, parse_stored_flow};
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
 pub use health::{BreakageView, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
 pub use log::{LogLines, LogView};

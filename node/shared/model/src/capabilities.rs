@@ -3,7 +3,7 @@
 //! versions keep it away from older devices.
 
 use crate::command_payload::CommandPayload;
-use crate::compat::Release;
+use crate::compat::NodeRelease;
 use crate::request::TaskRequest;
 use crate::task_types::checkpoint;
 use rc_node_base::shell::is_shell_or_script;
@@ -20,17 +20,24 @@ pub const SECRETS_CAPABILITY: &str = "secrets";
 /// The capability of a device that makes and restores checkpoints.
 pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
 
-/// The capability of a device that installs projects and builds for GPUs, and downloads with a login.
+/// The capability of a device that installs projects and builds for GPUs, and downloads with a login. It also
+/// stands for [the way in which 0.3.0 runs commands](crate::compat::difference_before_0_3).
 pub const PROJECTS_CAPABILITY: &str = "projects";
 
 /// The capability of a device that keeps the directories of `--cache`.
 pub const CACHE_CAPABILITY: &str = "cache";
 
 /// The capability of a device that runs the [agents](crate::map_job) for its granted files.
-pub const MAP_CAPABILITY: &str = "map";
+pub const MAP_CAPABILITY: &str = rc_scheduler::retention::AGENT_PERMISSION;
 
 /// The capability of a device that keeps volumes, takes a single file as a checkpoint, and reads files in pieces.
 pub const VOLUME_CAPABILITY: &str = "volume";
+
+/// The capability of a device that runs a command in a copy of the submitter's folder.
+pub const HERE_CAPABILITY: &str = "here";
+
+/// The capability of a device that gets such a folder although the task does not name it. A `worker-only` one lacks it.
+pub const PRIVATE_FILES_CAPABILITY: &str = "private_files";
 
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
@@ -50,7 +57,7 @@ enum SupportedSystems {
 }
 
 struct Capability {
-    since: Release,
+    since: NodeRelease,
     systems: SupportedSystems,
     guard: CapabilityGuard,
     /// The fields that came with it, as JSON pointers into a flow or the request for a task.
@@ -60,7 +67,7 @@ struct Capability {
 /// A new field needs a new row: the rows of a released version never change.
 const CAPABILITIES: &[Capability] = {
     use CapabilityGuard::{Field, Rule, Unguarded};
-    use Release::{V0_2, V0_3};
+    use NodeRelease::{V0_2, V0_3, V0_4};
     use SupportedSystems::{All, Unix};
     macro_rules! table {
         ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
@@ -81,6 +88,9 @@ const CAPABILITIES: &[Capability] = {
         V0_3 All  Rule(Capacity::LANES_CAPABILITY) => ;
         V0_3 All  Rule(PROJECTS_CAPABILITY)        => ;
         V0_3 All  Unguarded                        => "/requirements/cores";
+        V0_4 All  Field(HERE_CAPABILITY)           => "/payload/here";
+        V0_4 All  Rule(PRIVATE_FILES_CAPABILITY)   => ;
+        V0_4 Unix Field("pipes")                   => "/payload/pipes";
     }
 };
 
@@ -110,7 +120,7 @@ pub fn own() -> impl Iterator<Item = &'static str> {
 }
 
 /// The first release that knows all fields of a flow or a task as the user wrote it, and of the requests read from it.
-pub fn first_release_to_read(written: &RawValue, requests: &[TaskRequest]) -> Release {
+pub fn first_release_to_read(written: &RawValue, requests: &[TaskRequest]) -> NodeRelease {
     let written = serde_json::from_str(written.get()).ok();
     let requests = requests.iter().filter_map(|request| serde_json::to_value(request).ok());
 
@@ -124,7 +134,7 @@ pub fn first_release_to_read(written: &RawValue, requests: &[TaskRequest]) -> Re
 }
 
 /// The first release that has all capabilities which these tasks require.
-pub fn first_release_to_run(tasks: &[NewTask]) -> Release {
+pub fn first_release_to_run(tasks: &[NewTask]) -> NodeRelease {
     let is_required = |name| tasks.iter().any(|task| task.spec.required_permissions.contains(name));
     first_release_with(|row| row.permission().is_some_and(is_required))
 }
@@ -134,7 +144,7 @@ pub(crate) fn without_schedule_mark(zone: &str) -> &str {
     CAPABILITIES.iter().find_map(|row| zone.strip_suffix(row.since.schedule_mark())).unwrap_or(zone)
 }
 
-fn first_release_with(is_used: impl Fn(&Capability) -> bool) -> Release {
+fn first_release_with(is_used: impl Fn(&Capability) -> bool) -> NodeRelease {
     CAPABILITIES.iter().filter(|row| is_used(row)).map(|row| row.since).max().unwrap_or_default()
 }
 

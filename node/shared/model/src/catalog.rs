@@ -44,7 +44,7 @@ pub const LARGE_BATCH_KEPT_AS: &str = "large_batch";
 pub const BATCH_PART_KEPT_AS: &str = "large_batch_part";
 
 /// The type of the tasks that store the [job of a `map`](crate::map_job).
-pub const MAP_JOB_KEPT_AS: &str = "map_job";
+pub const MAP_JOB_KEPT_AS: &str = rc_scheduler::retention::HOLD_TYPE;
 
 /// The types of all tasks that only store something: the kinds of entries, and the tasks of large batches and of jobs.
 const HIDDEN_TASK_TYPES: &[&str] = &[
@@ -108,6 +108,20 @@ pub trait CatalogKind {
             .map_err(|error| InvalidRequest::new(Self::NOUN, format!("cannot be read: {error}")))
     }
 
+    /// Reads the metadata of an entry's task.
+    fn metadata_of(spec: &TaskSpec) -> Option<Self::Metadata> {
+        let extra = TaskMetadata::of(spec);
+        // A kind without metadata has `()`, which is read from `null`.
+        let mut metadata = extra.metadata.read_as().or_else(|| serde_json::from_str("null").ok())?;
+        if !stamps::has_stamps(extra) {
+            Self::note_before_0_3(&mut metadata);
+        }
+        Some(metadata)
+    }
+
+    /// Notes that a release before 0.3.0 has stored a version, so that later versions of its definition say so, too.
+    fn note_before_0_3(_metadata: &mut Self::Metadata) {}
+
     /// Gives a version the setting of another one.
     fn take_setting(_metadata: &mut Self::Metadata, _from: &Self::Metadata) {}
 
@@ -149,7 +163,7 @@ impl ScheduleKind {
     /// The schedule in a task of this kind.
     #[doc(hidden)]
     pub fn stored_by(spec: &TaskSpec) -> Option<ScheduleSpec> {
-        TaskMetadata::of(spec).metadata.read_as()
+        Self::metadata_of(spec)
     }
 }
 
@@ -159,6 +173,10 @@ impl CatalogKind for ScheduleKind {
     const LIST_COMMAND: &'static str = "rc-node schedule ls";
     type Metadata = ScheduleSpec;
     type Payload = ScheduledWork;
+
+    fn note_before_0_3(metadata: &mut ScheduleSpec) {
+        metadata.before_0_3 = true;
+    }
 
     fn take_setting(metadata: &mut ScheduleSpec, from: &ScheduleSpec) {
         metadata.set_paused(from.paused, from.after_ms);
@@ -232,9 +250,7 @@ impl<K: CatalogKind> CatalogEntry<K> {
     /// have heard of that end yet.
     pub fn of(report: &TaskReport) -> Option<Self> {
         let spec = open_spec(report)?;
-        let TaskMetadata { name, metadata, .. } = TaskMetadata::of(spec);
-        // A kind without metadata has `()`, which is read from `null`.
-        let (name, metadata) = (name.read()?, metadata.read_as().or_else(|| serde_json::from_str("null").ok())?);
+        let (name, metadata) = (TaskMetadata::of(spec).name.read()?, K::metadata_of(spec)?);
         Some(Self { stored_as: report.id, replaces: Vec::new(), name, metadata, blobs: spec.blobs.clone() })
     }
 }

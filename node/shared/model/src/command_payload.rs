@@ -44,6 +44,9 @@ pub struct CommandPayload<'a> {
     /// Seconds without the device of `volume` after which another one continues from a snapshot.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub failover: LazyField<'a, f64>,
+    /// Marks the first directory of `in` as the submitter's current one.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub here: LazyField<'a, crate::task_types::folder::FolderOrigin>,
     /// Files and directories to copy into the work directory.
     #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
     pub files: LazyField<'a, Vec<CommandFile>>,
@@ -62,6 +65,9 @@ pub struct CommandPayload<'a> {
     /// Leaves out the files of `in` that the command has not touched, although `out` matches them.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out_changed: LazyField<'a, bool>,
+    /// Whether the key of `terminal` connects three pipes in place of a terminal, as in `exec -T`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub pipes: LazyField<'a, bool>,
     /// Whether the files of `volume` may be used on any architecture.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub portable: LazyField<'a, bool>,

@@ -91,6 +91,9 @@ pub struct ResultFiles {
     /// Modes, dates, directories and removals; `None` from an older version.
     #[serde(rename = "files_details", skip_serializing_if = "Option::is_none")]
     pub details: Option<OutputDetails>,
+    /// For a command with `here`: the first directories whose changes are no results, such as `.git`.
+    #[serde(rename = "files_withheld", skip_serializing_if = "Option::is_none")]
+    pub withheld: Option<Vec<String>>,
     /// See [`KEPT_FIELD`], which is set after the result is complete.
     #[serde(rename = "workdir_kept", skip_serializing)]
     pub is_kept: bool,

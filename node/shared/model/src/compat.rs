@@ -6,19 +6,29 @@
 //! | format | needed by |
 //! |---|---|
 //! | `RCNODE_FILES`, `RCNODE_WARM` and `RCNODE_SERVE` in a command's `env` | 0.1.0 refuses unknown fields; 0.2.0 reads these |
-//! | [a mark](Release::schedule_mark) after the zone of a schedule | each release that cannot read its work |
+//! | [a mark](NodeRelease::schedule_mark) after the zone of a schedule | each release that cannot read its work |
 //! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
 
+use crate::command_payload::CommandPayload;
 use crate::command_result::MissingSoftware;
+use crate::interpolate::has_result_in_script;
 use crate::problem::{ApiProblem, ErrorCode};
 use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
-use rc_scheduler::Capacity;
+use crate::task_types::data::{LINK_AWARE, names_any};
+use rc_scheduler::reservation::Reservation;
+use rc_scheduler::{Capacity, TaskSpec};
+
+/// Tells the runner that `checkpoint` is a directory, whatever its name. Commands do not see it.
+pub const CHECKPOINT_DIRECTORY_VARIABLE: &str = "RC_CHECKPOINT_DIRECTORY";
+/// Tells the runner that the work directory is `HOME` and `TMPDIR`, too, and that `data` can be moved, as in 0.2.0.
+/// Commands do not see it.
+pub const OLD_LAYOUT_VARIABLE: &str = "RC_LAYOUT_0_2";
 
 /// A release that has added capabilities, oldest first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Release {
+pub enum NodeRelease {
     /// 0.1.0+b447ad51, the first with schedules.
     #[default]
     V0_1,
@@ -26,9 +36,11 @@ pub enum Release {
     V0_2,
     /// 0.3.0.
     V0_3,
+    /// 0.4.0.
+    V0_4,
 }
 
-impl Release {
+impl NodeRelease {
     /// Follows the zone of a schedule whose work needs this release. Earlier ones would refuse each run and count its
     /// due time as done, but they leave a schedule with an unknown zone to the other devices.
     pub fn schedule_mark(self) -> &'static str {
@@ -36,12 +48,57 @@ impl Release {
             Self::V0_1 => "",
             Self::V0_2 => " (with data)",
             Self::V0_3 => " (needs 0.3.0)",
+            Self::V0_4 => " (needs 0.4.0)",
         }
     }
 }
 
 fn is_before_0_2(version: &str) -> bool {
     version.starts_with("0.1.")
+}
+
+/// Whether this version runs some commands [in another way](difference_before_0_3).
+pub fn is_before_0_3(version: &str) -> bool {
+    is_before_0_2(version) || version.starts_with("0.2.")
+}
+
+/// Whether this version submits the runs of a schedule that needs 0.3.0, and lets older devices have them.
+pub fn submits_unguarded_runs(version: &str) -> bool {
+    version.starts_with("0.3.")
+}
+
+/// How sure it is that a device before 0.3.0 runs a command in another way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RunDifference {
+    /// It depends on a script among the inputs, or on the result of another task.
+    Possible,
+    /// The task itself shows it.
+    Certain,
+}
+
+/// Such a device reserves nothing and sets no variables for that, gives `data` as a symbolic link, and inserts results
+/// into scripts as text.
+pub fn difference_before_0_3(spec: &TaskSpec, payload: &[u8]) -> Option<RunDifference> {
+    if spec.task_type != CommandPayload::TASK_TYPE {
+        return None;
+    }
+    let reserved = Reservation::of(spec);
+    let command = CommandPayload::decode(payload);
+    let has_data = command.data.read().is_some_and(|data| !data.is_empty());
+    let mut words = command.argv.read().into_iter().flatten().chain(command.command.read());
+    if reserved.cores_milli > 0 || reserved.memory_bytes > 0 || has_data && words.any(|it| names_any(&it, LINK_AWARE)) {
+        return Some(RunDifference::Certain);
+    }
+
+    let has_result = !spec.uses.is_empty() && has_result_in_script(&String::from_utf8_lossy(payload));
+    (has_result || has_data && !command.files.is_unset()).then_some(RunDifference::Possible)
+}
+
+/// The capability of the devices that run a task as this version does. It orders the devices for a task that cannot require
+/// it, for example because that would change the id that follows from its key.
+pub fn preferred_capability(spec: &TaskSpec, payload: &[u8]) -> Option<&'static str> {
+    difference_before_0_3(spec, payload).map(|_| crate::capabilities::PROJECTS_CAPABILITY)
 }
 
 /// Whether this version gives a timeout to every task that has none.
@@ -99,4 +156,34 @@ pub fn missing_software(message: &str) -> Option<MissingSoftware> {
     let named = |start: &str| Some(message.strip_prefix(start)?.split_once('`')?.0.to_owned());
     let module = named("Python cannot find the module `").map(MissingSoftware::Module);
     module.or_else(|| named("the shell cannot find `").map(MissingSoftware::Program))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::{flow_tasks, parse_flow, unseen_device};
+
+    #[test]
+    fn only_some_commands_differ_before_0_3() {
+        use RunDifference::{Certain, Possible};
+        let data = r#""data": [{"url": "http://localhost/d", "path": "d"}]"#;
+        for (payload, requirements, expected) in [
+            (r#""command": "tar c d""#, "", None),
+            (r#""command": "true""#, r#""cores": 1"#, Some(Certain)),
+            (r#""command": "true""#, r#""min_memory_gb": 1"#, Some(Certain)),
+            (r#""command": "tar c d", DATA"#, "", Some(Certain)),
+            (r#""command": "cat d", DATA"#, "", None),
+            (r#""command": "sh job", "in": "{{tasks.a.result.files}}", DATA"#, "", Some(Possible)),
+            (r#""command": "echo {{tasks.a.stdout}}""#, "", Some(Possible)),
+            (r#""argv": ["echo", "{{tasks.a.stdout}}"]"#, "", None),
+        ] {
+            let task =
+                format!(r#""task_type": "command", "payload": {{{payload}}}, "requirements": {{{requirements}}}"#);
+            let flow =
+                format!(r#"{{"tasks": {{"a": {{"task_type": "echo"}}, "b": {{{task}}}}}}}"#).replace("DATA", data);
+            let request = flow_tasks(&parse_flow(flow.as_bytes()).unwrap()).unwrap().remove(1);
+            let new = request.into_task(&unseen_device).unwrap();
+            assert_eq!(difference_before_0_3(&new.spec, &new.payload), expected, "{task}");
+        }
+    }
 }

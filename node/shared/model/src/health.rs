@@ -167,7 +167,7 @@ pub fn of_service(service: &ServiceView) -> Option<TroubleView> {
 #[must_use]
 pub fn of_service_files(ServiceView { name, unsaved_file, .. }: &ServiceView) -> Option<TroubleView> {
     let cause = format!("it has written {}, which goes when it is restarted, updated or moved", unsaved_file.as_ref()?);
-    let advice = "to keep its files, let it write them into the DIR of a --volume NAME:DIR";
+    let advice = "to keep its files, add it with --here, or let it write them into the DIR of a --volume NAME:DIR";
     let files = TroubleView {
         key: unsaved_file.clone(),
         ..trouble(TroubleKind::FilesWithoutVolume, TroubleSeverity::Note, name)

@@ -144,6 +144,29 @@ pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Re
 /// Such a result stands where nothing protects it.
 #[doc(hidden)]
 pub fn with_protected_results(json: &str, left: &BTreeMap<String, String>) -> Result<Option<String>, UnsafeValue> {
+    // `fill` names the results that are missing.
+    protected_results(json, |reference| value(reference, left).and_then(as_text).ok())
+}
+
+/// Whether a command's script splits a result with quotes into words, which those quotes do not group.
+#[doc(hidden)]
+pub fn splits_quoted_result(json: &str, left: &BTreeMap<String, String>) -> bool {
+    let has_quotes = |text: String| text.contains(['"', '\'']);
+    // Two plain words need protection exactly where the shell splits them.
+    let words =
+        |it: &ResultReference| value(it, left).and_then(as_text).is_ok_and(has_quotes).then(|| "a b".to_owned());
+    matches!(protected_results(json, words), Ok(Some(_)))
+}
+
+/// Whether a command's script uses a result as a value.
+pub(crate) fn has_result_in_script(json: &str) -> bool {
+    !matches!(protected_results(json, |_| Some("'$(a)".to_owned())), Ok(None))
+}
+
+fn protected_results(
+    json: &str,
+    text_of: impl Fn(&ResultReference) -> Option<String>,
+) -> Result<Option<String>, UnsafeValue> {
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
     let words = match (fields.get("command"), fields.get("argv")) {
         (Some(line), _) if line.get() != "null" => vec![(*line, WordUse::Script)],
@@ -153,9 +176,8 @@ pub fn with_protected_results(json: &str, left: &BTreeMap<String, String>) -> Re
             words.into_iter().zip(uses(&texts)).collect()
         }
     };
-    // `fill` names the results that are missing.
     let result = |part: &StringPart| match part {
-        StringPart::Result(reference) => value(reference, left).and_then(as_text).ok(),
+        StringPart::Result(reference) => text_of(reference),
         _ => None,
     };
 

@@ -3,6 +3,9 @@
 //!
 //! The head is open while that process runs on a user's terminal, and cancelling it stops the process. For the files of
 //! another device the process is a task, the *agent*, whose state counts instead.
+//!
+//! If results wait for `attach`, the last report stays open as a [hold](rc_scheduler::retention). It is then the `task_id`
+//! of the [job](MapJobView), and cancelling it lets the retention begin.
 
 use crate::api::{BatchView, InvalidRequest};
 use rc_node_base::units::show_duration;
@@ -12,6 +15,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+pub use rc_scheduler::retention::job_of_agent;
 
 /// The `kind` of a job in the list of batches.
 pub const MAP_KIND: &str = "map";
@@ -43,15 +48,6 @@ pub fn detached_batch_name(job: BatchId) -> String {
 #[must_use]
 pub fn job_of_batch(name: &str) -> Option<BatchId> {
     name.strip_prefix(DETACHED_PREFIX)?.parse().ok()
-}
-
-/// The job of an agent, which has the same id as its task.
-#[must_use]
-pub fn job_of_agent(task: TaskId) -> BatchId {
-    let mut id = task.0;
-    // One id in millions would look like that of a large batch.
-    id[11] ^= u8::from(BatchId(id).part().is_some());
-    BatchId(id)
 }
 
 /// The devices with the number of their files, the busiest first.

@@ -152,6 +152,10 @@ pub struct TaskRequest {
     #[serde(skip)]
     #[doc(hidden)]
     pub tolerates_limits: bool,
+    /// For the run of a schedule: its [meaning](crate::catalog::ScheduleSpec::meaning).
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub meaning: Option<crate::compat::NodeRelease>,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -274,10 +278,17 @@ impl TaskRequest {
         let key = self.idempotency_key.map(|key| text("idempotency_key", key, WORD_BYTES_MAX)).transpose()?;
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
-        let capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
+        let mut capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
+        if self.meaning == Some(crate::compat::NodeRelease::V0_2) {
+            // Each checkpoint was a directory.
+            capabilities.retain(|name| *name != crate::capabilities::VOLUME_CAPABILITY);
+        }
         if capabilities.contains(&crate::capabilities::VOLUME_CAPABILITY) {
             let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
             permissions.extend(volume.map(|volume| volume.permission()));
+        }
+        if capabilities.contains(&crate::capabilities::HERE_CAPABILITY) && self.requirements.only_devices.is_empty() {
+            capabilities.push(crate::capabilities::PRIVATE_FILES_CAPABILITY);
         }
         permissions.extend(capabilities.into_iter().map(str::to_owned));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);

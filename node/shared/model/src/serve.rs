@@ -63,6 +63,10 @@ impl CatalogKind for ServiceKind {
     type Metadata = ServiceSpec;
     type Payload = ReplicaTemplate;
 
+    fn note_before_0_3(metadata: &mut ServiceSpec) {
+        metadata.before_0_3 = true;
+    }
+
     fn take_setting(metadata: &mut ServiceSpec, from: &ServiceSpec) {
         metadata.replicas = from.replicas;
     }
@@ -84,13 +88,16 @@ pub struct ServiceSpec {
     /// The revision whose author waited for it at a terminal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watched: Option<u64>,
+    /// A release before 0.3.0 has defined it, so its commands keep the meaning that they had then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub before_0_3: bool,
 }
 
 impl ServiceSpec {
     /// The name and the metadata of the service that a task stores.
     pub fn of(spec: &TaskSpec) -> Option<(String, Self)> {
         let extra = (spec.task_type == ServiceKind::TASK_TYPE).then(|| TaskMetadata::of(spec))?;
-        Some((extra.name.read()?, extra.metadata.read_as()?))
+        Some((extra.name.read()?, ServiceKind::metadata_of(spec)?))
     }
 }
 

@@ -7,6 +7,7 @@ pub mod command;
 pub mod data;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
+pub mod folder;
 #[cfg(feature = "http")]
 pub mod http;
 #[cfg(feature = "python")]

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::SandboxReport;
 use super::WORK;
 use super::groups::{CgroupController, CgroupFactory, TaskCgroup};
+use super::own_paths::OwnPaths;
 use super::platform::{SpawnerClient, guards_signals};
 use super::report::advice;
 use super::sys::{is_transient, kernel_version};
@@ -50,6 +51,7 @@ pub struct Sandbox {
     counted: Mutex<Option<(Instant, u64)>>,
     /// The control groups that work here, and what they limit.
     groups: Option<(CgroupFactory, GroupSupport)>,
+    own_paths: Mutex<Arc<OwnPaths>>,
 }
 
 /// Limits that control groups can enforce on this device.
@@ -72,8 +74,9 @@ impl Sandbox {
         let plain = Arc::new(plain.map_err(io::Error::other)??);
         let (tier, shortfalls, spawners) = (SandboxTier::Limits, Vec::new(), Mutex::default());
         let (user, counted) = (task_user(), Mutex::default());
-        let (own_network, groups) = (false, None);
-        let mut shelter = Self { config, plain, tier, shortfalls, own_network, user, spawners, counted, groups };
+        let (own_network, groups, own_paths) = (false, None, Mutex::default());
+        let mut shelter =
+            Self { config, plain, tier, shortfalls, own_network, user, spawners, counted, groups, own_paths };
         if shelter.config.tier_max == SandboxTier::Limits {
             return Ok(shelter);
         }
@@ -117,6 +120,18 @@ impl Sandbox {
             Ok(supported) => self.groups = Some((groups, supported)),
             Err(why) => self.shortfalls.push(format!("control groups: {why}")),
         }
+    }
+
+    /// Keeps these paths from all programs, as far as the tier can.
+    #[doc(hidden)]
+    pub fn protect(&self, own_paths: Arc<OwnPaths>) {
+        *locked(&self.own_paths) = own_paths;
+    }
+
+    /// The paths that it keeps from programs.
+    #[doc(hidden)]
+    pub fn own_paths(&self) -> Arc<OwnPaths> {
+        Arc::clone(&locked(&self.own_paths))
     }
 
     /// Whether CPU time can be limited.
@@ -236,7 +251,9 @@ impl Sandbox {
             return launched.map(|process| process.spared(channels.is_spared));
         }
         // Root owns the kernel's settings there, and needs no capability to change them.
-        let channels = ProgramChannels { writes_proc: channels.writes_proc && self.user.uid != 0, ..channels };
+        let writes_proc = channels.writes_proc && self.user.uid != 0;
+        let channels =
+            ProgramChannels { writes_proc, guards: self.own_paths().guards(&hold.read, &hold.write), ..channels };
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
         match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels.clone()).await {

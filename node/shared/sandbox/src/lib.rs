@@ -37,6 +37,7 @@ mod linux;
 mod memory;
 #[cfg(unix)]
 mod own_network;
+pub mod own_paths;
 #[cfg(unix)]
 mod plain;
 #[cfg(unix)]
@@ -143,6 +144,21 @@ pub use windows::{
 };
 pub use worker::{WorkerGrants, WorkerRestrictions};
 
+/// Programs and libraries of common distributions. Read-only.
+const SYSTEM_DIRS: [&str; 11] = [
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/libx32",
+    "/opt",
+    "/nix/store",
+    "/run/current-system",
+    "/gnu/store",
+];
+
 /// Path of the work directory, as a program with its own file system sees it. `/tmp` is a link to it.
 #[cfg(unix)]
 const WORK: &str = "/task";
@@ -151,6 +167,9 @@ pub const TASK_DIRS: [&str; 3] = ["task", "home", "tmp"];
 /// The directory in which a program with its own file system finds the [`TASK_DIRS`]. They share one mount, so that
 /// files can be renamed from one to another.
 pub const NESTED_WORK: &str = "/rc-node";
+
+/// Appears in the temporary directory of such a program if it has left files in its `/dev/shm`, which ends with it.
+pub const SHM_MARK: &str = "rc-node-shm";
 
 /// The name of the directory with the read-only data of commands. A program with its own file system sees a granted
 /// `HASH/NAME` in it in a top-level directory of this name, so the node's directories, which may lie in `/tmp`, stay
@@ -185,6 +204,28 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
         [name, ..] if name.as_encoded_bytes().ends_with(VOLUME_SUFFIX.as_bytes()) => PathBuf::from("/rc-node-volume"),
         _ => path.to_owned(),
     }
+}
+
+/// Whether a program with its own file system and these granted paths can find a directory of its own at `path`,
+/// without losing anything else that it needs.
+#[must_use]
+pub fn can_alias(path: &std::path::Path, granted: &[PathBuf]) -> bool {
+    use std::path::{Component, Path};
+    let is_name = |part| matches!(part, Component::Normal(name) if name.len() < 256);
+    let bytes = path.as_os_str().as_encoded_bytes();
+    let is_plain =
+        path.has_root() && path.components().skip(1).all(is_name) && bytes.len() < 1024 && !bytes.contains(&0);
+    let is_reserved = bytes.starts_with(NESTED_WORK.as_bytes())
+        || ["/task", NESTED_WORK, "/dev", "/proc", "/sys", "/etc"].iter().any(|dir| path.starts_with(dir));
+
+    let covers = |dir: &&str| Path::new(dir).starts_with(path);
+    let is_real = || own_paths::trace(path).0 == path;
+    let suits = |dir: &PathBuf| if path.starts_with(dir) { path.is_dir() && is_real() } else { !dir.starts_with(path) };
+    is_plain
+        && !is_reserved
+        && !SYSTEM_DIRS.iter().chain(&["/tmp", "/var/tmp", "/var/lib", "/var/cache"]).any(covers)
+        && SYSTEM_DIRS.iter().all(|dir| !path.starts_with(dir) || is_real())
+        && granted.iter().all(suits)
 }
 
 /// The kind of the process that starts programs, as passed to `worker_main`.
@@ -272,10 +313,16 @@ pub struct ProgramChannels {
     pub writes_proc: bool,
     /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
     ///
-    /// This field and the next one count only for [`SandboxTier::Namespaces`].
+    /// This field and the next two count only for [`SandboxTier::Namespaces`].
     pub is_nested: bool,
     /// Readable paths that it also finds in its work directory, each with the existing path there that it covers.
     pub mounts: Vec<(PathBuf, PathBuf)>,
+    /// A path below its work directory, and an absolute one that [`can_alias`] at which it finds the same.
+    pub alias: Option<(PathBuf, PathBuf)>,
+    /// The granted paths that its task has chosen. It does not start if another task has put a link into one meanwhile.
+    pub chosen: Vec<PathBuf>,
+    /// The node's own paths among those that it sees. The sandbox fills them in.
+    pub guards: Vec<(PathBuf, own_paths::PathGuard)>,
 }
 
 /// A process could not be started. Nothing of it is left running.

@@ -27,5 +27,6 @@ mod worker;
 pub(super) use self::landlock::guards_signals;
 pub(super) use client::{SpawnedProgram, SpawnerClient};
 pub(super) use refusals::survive;
+pub(crate) use remount::other_mounts;
 pub(super) use server::serve;
 pub use worker::restrict_worker;

@@ -82,3 +82,8 @@ pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> 
     set(libc::RLIMIT_FSIZE as RlimitResource, Some(0))?;
     Ok(WorkerRestrictions { files: false, calls: false })
 }
+
+/// No further mounts of a path are known here.
+pub(crate) fn other_mounts() -> impl Fn(&std::path::Path) -> Vec<std::path::PathBuf> {
+    |_| Vec::new()
+}

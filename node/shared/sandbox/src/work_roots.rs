@@ -37,18 +37,27 @@ pub fn volume_root(place: &Path) -> io::Result<PathBuf> {
     } else {
         let within = place.parent().unwrap_or(place);
         std::fs::create_dir_all(within)?;
-        let within = within.canonicalize()?;
-        let is_open = |dir: &Path| dir.metadata().is_ok_and(|dir| dir.mode() & 0o001 != 0);
-        let open =
-            within.ancestors().skip(2).find(|dir| dir.ancestors().all(is_open)).filter(|dir| dir.parent().is_some());
-
-        let name = blake3::hash(within.as_os_str().as_encoded_bytes()).to_hex();
-        let target = open.unwrap_or(Path::new("/var/lib")).join(format!("rc-node-volumes-{}", &name[..16]));
+        let target = open_volume_root(&within.canonicalize()?);
         make_own(&target)?;
         // Another volume may have been faster.
         std::os::unix::fs::symlink(&target, place).or_else(|error| if place.exists() { Ok(()) } else { Err(error) })?;
     }
     place.canonicalize()
+}
+
+/// The directory that a node of root makes for the files of the volumes whose ledgers are in `within`.
+fn open_volume_root(within: &Path) -> PathBuf {
+    let is_open = |dir: &Path| dir.metadata().is_ok_and(|dir| dir.mode() & 0o001 != 0);
+    let open = within.ancestors().skip(2).find(|dir| dir.ancestors().all(is_open)).filter(|dir| dir.parent().is_some());
+
+    let name = blake3::hash(within.as_os_str().as_encoded_bytes()).to_hex();
+    open.unwrap_or(Path::new("/var/lib")).join(format!("rc-node-volumes-{}", &name[..16]))
+}
+
+/// The directories for commands and volumes that a node has outside of its data directory, or will make there.
+pub fn outside(data_dir: &Path) -> Vec<PathBuf> {
+    let volumes = || open_volume_root(&crate::own_paths::trace(&data_dir.join("volumes")).0);
+    shared_roots(data_dir).chain(rustix::process::geteuid().is_root().then(volumes)).collect()
 }
 
 /// The directory for work directories, unless root has none yet.

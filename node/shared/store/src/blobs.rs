@@ -33,6 +33,7 @@ mod traffic;
 mod tree;
 mod upload_limit;
 mod wire;
+mod withheld;
 
 #[doc(hidden)]
 pub use arrival::fuzz_decode_arrival;

@@ -106,6 +106,18 @@ impl TreeEntry {
         self.file().filter(|content| !content.is_packed && content.pieces.is_empty()).map(|content| content.blob)
     }
 
+    /// Whether it is a file with further names in the tree.
+    #[must_use]
+    pub fn is_hard_link(&self) -> bool {
+        self.file().is_some_and(|content| content.link_group > 0)
+    }
+
+    /// Its share of [`TreeRoot::disk_bytes`].
+    #[must_use]
+    pub fn disk_bytes(&self) -> u64 {
+        self.file().map_or(0, |content| content.blob.bytes).saturating_add(BLOCK_BYTES)
+    }
+
     pub(crate) fn packed_bytes(&self) -> u64 {
         self.file().filter(|content| content.is_packed).map_or(0, |content| content.blob.bytes)
     }

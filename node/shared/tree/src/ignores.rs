@@ -1,7 +1,9 @@
 //! Decides which files of a directory are left out: those that `.gitignore` names and git does not track, and `.git`.
-//! `.rcignore` has the same syntax, and wins over both.
+//! `.rcignore` has the same syntax, and wins over both. The folder of `--here` lacks the directories that mark
+//! themselves instead.
 
 use crate::error::TreeError;
+use crate::walk::TreeSelection;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -51,8 +53,15 @@ impl DirectoryRules {
 pub(crate) struct IgnoreStack {
     levels: Vec<DirectoryRules>,
     reads_git: bool,
+    is_folder: bool,
     /// Notices about patterns that have no effect.
     pub(crate) notices: Vec<String>,
+}
+
+/// Whether a directory declares itself a cache (<https://bford.info/cachedir/>) or a virtual environment.
+#[must_use]
+pub fn marks_itself(dir: &Path) -> bool {
+    ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| dir.join(mark).is_file())
 }
 
 fn is_repository(dir: &Path) -> bool {
@@ -71,6 +80,16 @@ fn tracked_files(top: &Path) -> Option<BTreeSet<PathBuf>> {
     git.args(["-c", "core.fsmonitor=", "ls-files", "-z"]).env_remove("GIT_DIR").env_remove("GIT_INDEX_FILE");
     let listed = git.current_dir(top).stdin(Stdio::null()).output().ok().filter(|done| done.status.success())?;
     Some(listed.stdout.split(|byte| *byte == 0).map(crate::system::path_of).collect())
+}
+
+/// The text with a line feed for each carriage return that ends a line alone.
+fn with_line_feeds(mut text: Vec<u8>) -> Vec<u8> {
+    for at in 0..text.len() {
+        if text[at] == b'\r' && text.get(at + 1) != Some(&b'\n') {
+            text[at] = b'\n';
+        }
+    }
+    text
 }
 
 /// A pattern of git as the crate `ignore` needs it, for which braces list alternatives.
@@ -93,8 +112,9 @@ fn translated(line: &str) -> String {
 impl IgnoreStack {
     /// The patterns above a directory, up to the top of its repository. Outside of one there are none, and neither for a
     /// directory that they leave out: the user has named it.
-    pub(crate) fn above(top: &Path, reads_git: bool) -> Result<Self, TreeError> {
-        let mut stack = Self { reads_git, ..Self::default() };
+    pub(crate) fn above(top: &Path, selection: &TreeSelection) -> Result<Self, TreeError> {
+        let reads_git = matches!(selection, TreeSelection::Sources(_));
+        let mut stack = Self { reads_git, is_folder: selection.is_folder(), ..Self::default() };
         let chain: Vec<_> = top.ancestors().collect();
         let repository = chain.iter().position(|dir| is_repository(dir)).unwrap_or(0);
         for at in (0..repository).rev() {
@@ -114,6 +134,10 @@ impl IgnoreStack {
             let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut text));
             if read.map_err(TreeError::read(file))? as u64 > FILE_BYTES_MAX {
                 return Err(TreeError::Limit(format!("{} is longer than 1 MiB", file.display())));
+            }
+            // Git reads its own files as they are.
+            if file.ends_with(".rcignore") {
+                text = with_line_feeds(rc_node_base::text::decode(text.clone()).map_or(text, String::into_bytes));
             }
             // PowerShell's `>>` adds lines in UTF-16 to any file.
             if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") || text.contains(&0) {
@@ -159,13 +183,17 @@ impl IgnoreStack {
 
     /// Whether an entry of the directory that was entered last is left out.
     pub(crate) fn is_ignored(&mut self, path: &Path, is_dir: bool) -> bool {
-        self.own_verdict(path, is_dir).unwrap_or_else(|| self.matches_git(path, is_dir) && !self.is_tracked(path))
+        match self.own_verdict(path, is_dir) {
+            Some(verdict) => verdict,
+            None if self.is_folder => is_dir && marks_itself(path),
+            None => self.matches_git(path, is_dir) && !self.is_tracked(path),
+        }
     }
 
     /// Whether `.rcignore` leaves an entry out, if it says anything.
     fn own_verdict(&self, path: &Path, is_dir: bool) -> Option<bool> {
         let own = self.levels.iter().rev().find_map(|level| level.verdict(level.own.as_ref(), path, is_dir));
-        own.or_else(|| path.ends_with(".git").then_some(true))
+        own.or_else(|| (!self.is_folder && path.ends_with(".git")).then_some(true))
     }
 
     /// The index of the first level of the innermost repository.

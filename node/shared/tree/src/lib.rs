@@ -7,6 +7,7 @@ mod cache;
 mod error;
 mod format;
 mod ignores;
+pub mod kept;
 mod listed;
 mod pieces;
 mod read;
@@ -20,8 +21,9 @@ mod walk;
 
 pub use error::{TreeError, TreeFailure};
 pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, TreeRoot, fuzz_decode};
+pub use ignores::marks_itself;
 pub use listed::{FileList, ListedContents};
-pub use read::{BlobSource, find_entries};
+pub use read::{BlobSource, TreeListing, find_entries, find_paths};
 pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};

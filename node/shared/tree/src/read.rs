@@ -45,6 +45,19 @@ impl TreeRoot {
     }
 }
 
+async fn read_index<S: BlobSource>(source: &S, blob: BlobRef) -> Result<SegmentIndex, TreeFailure<S::Error>> {
+    if blob.bytes > INDEX_BYTES_MAX {
+        return Err(TreeError::damaged("its list of files is too long").into());
+    }
+    let file = source.file(blob.hash).await.map_err(TreeFailure::Blobs)?;
+    let read = move || {
+        let mut content = Vec::new();
+        open_member(file.as_ref(), blob)?.read_to_end(&mut content).map_err(unread)?;
+        SegmentIndex::decode(&content)
+    };
+    Ok(blocking(read).await?)
+}
+
 /// Hands out the indexes of a tree. Their paths ascend, and they stay within the totals of the root.
 pub(crate) struct IndexSequence {
     indexes: std::vec::IntoIter<BlobRef>,
@@ -70,16 +83,7 @@ impl IndexSequence {
         source: &S,
     ) -> Result<Option<SegmentIndex>, TreeFailure<S::Error>> {
         let Some(blob) = self.indexes.next() else { return Ok(None) };
-        if blob.bytes > INDEX_BYTES_MAX {
-            return Err(TreeError::damaged("its list of files is too long").into());
-        }
-        let file = source.file(blob.hash).await.map_err(TreeFailure::Blobs)?;
-        let read = move || {
-            let mut content = Vec::new();
-            open_member(file.as_ref(), blob)?.read_to_end(&mut content).map_err(unread)?;
-            SegmentIndex::decode(&content)
-        };
-        let index = blocking(read).await?;
+        let index = read_index(source, blob).await?;
         self.check(&index)?;
         Ok(Some(index))
     }
@@ -115,4 +119,56 @@ pub async fn find_entries<S: BlobSource>(
         found.extend(index.entries.into_iter().filter(|entry| is_wanted(&entry.path)));
     }
     Ok(found)
+}
+
+/// The entries of a stored directory at these paths. Bisects the indexes, so a few paths take few of them.
+///
+/// # Errors
+/// The source fails, or the blobs are not a directory.
+pub async fn find_paths<S: BlobSource>(
+    source: &S,
+    root: BlobHash,
+    mut paths: Vec<&[u8]>,
+) -> Result<Vec<TreeEntry>, TreeFailure<S::Error>> {
+    let root = TreeRoot::fetch(source, root).await?;
+    paths.sort_unstable_by(|one, other| path_order(one, other));
+
+    let mut found = Vec::new();
+    let mut open = vec![(&root.members[..root.indexes], &paths[..])];
+    while let Some((indexes, paths)) = open.pop() {
+        let (before, [middle, after @ ..]) = indexes.split_at(indexes.len() / 2) else { continue };
+        let entries = read_index(source, *middle).await?.entries;
+        let Some((first, last)) = entries.first().zip(entries.last()) else { continue };
+        let (lower, rest) = paths.split_at(paths.partition_point(|path| path_order(path, &first.path).is_lt()));
+        let (inside, higher) = rest.split_at(rest.partition_point(|path| path_order(path, &last.path).is_le()));
+        open.extend([(before, lower), (after, higher)].into_iter().filter(|(_, paths)| !paths.is_empty()));
+        found.extend(
+            entries.into_iter().filter(|it| inside.binary_search_by(|path| path_order(path, &it.path)).is_ok()),
+        );
+    }
+    Ok(found)
+}
+
+/// All indexes of a stored directory, from which a copy can be [repaired](Self::unpack_some).
+#[derive(Debug, Default)]
+pub struct TreeListing(pub(crate) Vec<SegmentIndex>);
+
+impl TreeListing {
+    /// Reads the indexes.
+    ///
+    /// # Errors
+    /// The source fails, or the blobs are not a directory.
+    pub async fn fetch<S: BlobSource>(source: &S, root: BlobHash) -> Result<Self, TreeFailure<S::Error>> {
+        let mut indexes = IndexSequence::new(&TreeRoot::fetch(source, root).await?);
+        let mut all = Vec::new();
+        while let Some(index) = indexes.next(source).await? {
+            all.push(index);
+        }
+        Ok(Self(all))
+    }
+
+    /// The entries in order, each directory right before its content.
+    pub fn entries(&self) -> impl Iterator<Item = &TreeEntry> {
+        self.0.iter().flat_map(|index| &index.entries)
+    }
 }

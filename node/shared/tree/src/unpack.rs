@@ -4,8 +4,8 @@
 //! only under a name that is free, so no link is followed. No other process may change the copy meanwhile.
 
 use crate::error::{TreeError, TreeFailure, blocking};
-use crate::format::{EntryKind, FileContent, TreeEntry, TreeRoot, split_path};
-use crate::read::{BlobSource, IndexSequence, open_member};
+use crate::format::{EntryKind, FileContent, SegmentIndex, TreeEntry, TreeRoot, split_path};
+use crate::read::{BlobSource, IndexSequence, TreeListing, open_member};
 use crate::system;
 use rc_node_base::file_details::to_nanoseconds;
 use rc_node_base::windows_names::check_name;
@@ -57,9 +57,10 @@ struct TreeWriter {
     unfinished: Option<(TreeEntry, File, usize)>,
 }
 
-/// A file with the contents of entries, and the position of the next one.
-struct ContentReader {
-    file: File,
+/// A file with the contents of entries, and the position of one of them.
+#[derive(Clone, Copy)]
+struct ContentReader<'a> {
+    file: &'a File,
     at: u64,
 }
 
@@ -75,43 +76,81 @@ pub async fn unpack<S: BlobSource>(
     options: UnpackOptions,
 ) -> Result<(), TreeFailure<S::Error>> {
     let root = TreeRoot::fetch(source, root).await?;
-    let now_ns = to_nanoseconds(SystemTime::now() - OLDER).unwrap_or(0);
-    let (open, linked, unfinished) = Default::default();
-    let mut writer = TreeWriter { top: dir.to_owned(), options, now_ns, open, linked, unfinished };
+    let mut writer = TreeWriter::new(dir, options);
     let mut indexes = IndexSequence::new(&root);
     while let Some(index) = indexes.next(source).await? {
-        let (mut pack, mut _pack_file) = (None, None);
-        if let Some(blob) = index.pack {
-            let file = source.file(blob.hash).await.map_err(TreeFailure::Blobs)?;
-            pack = Some(ContentReader { file: open_member(file.as_ref(), blob)?, at: 0 });
-            _pack_file = Some(file);
-        }
-        // Only the last entry of a run needs further blobs.
-        let needs_more = |entry: &TreeEntry| entry.large().is_some() || !entry.pieces().is_empty();
-        for run in Vec::from_iter(index.entries.split_inclusive(needs_more).map(<[_]>::to_vec)) {
-            let large = match run.last().and_then(TreeEntry::large) {
-                Some(blob) => Some((source.file(blob.hash).await.map_err(TreeFailure::Blobs)?, blob)),
-                None => None,
-            };
-            let pieces = run.last().map(|entry| entry.pieces().to_vec()).unwrap_or_default();
-            let write = move || {
-                let file = large.as_ref().map(|(file, blob)| open_member(file.as_ref(), *blob)).transpose()?;
-                let mut own = file.map(|file| ContentReader { file, at: 0 });
-                for entry in run {
-                    let content = if entry.large().is_some() { own.as_mut() } else { pack.as_mut() };
-                    writer.add(entry, content)?;
-                }
-                Ok((writer, pack))
-            };
-            (writer, pack) = blocking(write).await?;
-
-            for piece in if writer.unfinished.is_some() { pieces } else { Vec::new() } {
-                let file = source.file(piece.hash).await.map_err(TreeFailure::Blobs)?;
-                writer = blocking(move || writer.append(&open_member(file.as_ref(), piece)?).map(|()| writer)).await?;
-            }
-        }
+        writer = write_segment(source, writer, &index, &vec![true; index.entries.len()]).await?;
     }
     Ok(blocking(move || writer.close_down_to(0)).await?)
+}
+
+impl TreeListing {
+    /// As [`unpack`], for the entries whose positions are wanted. The directories above such an entry must be, too.
+    ///
+    /// # Errors
+    /// See [`unpack`].
+    pub async fn unpack_some<S: BlobSource>(
+        &self,
+        source: &S,
+        dir: &Path,
+        options: UnpackOptions,
+        mut wanted: &[bool],
+    ) -> Result<(), TreeFailure<S::Error>> {
+        let mut writer = TreeWriter::new(dir, options);
+        for index in &self.0 {
+            if let Some(wanted) = wanted.split_off(..index.entries.len()).filter(|wanted| wanted.contains(&true)) {
+                writer = write_segment(source, writer, index, wanted).await?;
+            }
+        }
+        Ok(blocking(move || writer.close_down_to(0)).await?)
+    }
+}
+
+async fn write_segment<S: BlobSource>(
+    source: &S,
+    mut writer: TreeWriter,
+    index: &SegmentIndex,
+    wanted: &[bool],
+) -> Result<TreeWriter, TreeFailure<S::Error>> {
+    // Each with its position in the pack.
+    let mut entries = Vec::new();
+    let mut offset = 0;
+    for (entry, is_wanted) in index.entries.iter().zip(wanted) {
+        entries.extend(is_wanted.then(|| (entry.clone(), offset)));
+        offset += entry.packed_bytes();
+    }
+
+    let (mut pack, mut _pack_file) = (None, None);
+    if let Some(blob) = index.pack.filter(|_| entries.iter().any(|(entry, _)| entry.packed_bytes() > 0)) {
+        let file = source.file(blob.hash).await.map_err(TreeFailure::Blobs)?;
+        pack = Some(open_member(file.as_ref(), blob)?);
+        _pack_file = Some(file);
+    }
+
+    // Only the last entry of a run needs further blobs.
+    let needs_more = |(entry, _): &(TreeEntry, u64)| entry.large().is_some() || !entry.pieces().is_empty();
+    for run in Vec::from_iter(entries.split_inclusive(needs_more).map(<[_]>::to_vec)) {
+        let large = match run.last().and_then(|(entry, _)| entry.large()) {
+            Some(blob) => Some((source.file(blob.hash).await.map_err(TreeFailure::Blobs)?, blob)),
+            None => None,
+        };
+        let pieces = run.last().map(|(entry, _)| entry.pieces().to_vec()).unwrap_or_default();
+        let write = move || {
+            let own = large.as_ref().map(|(file, blob)| open_member(file.as_ref(), *blob)).transpose()?;
+            for (entry, at) in run {
+                let (file, at) = if entry.large().is_some() { (&own, 0) } else { (&pack, at) };
+                writer.add(entry, file.as_ref().map(|file| ContentReader { file, at }))?;
+            }
+            Ok((writer, pack))
+        };
+        (writer, pack) = blocking(write).await?;
+
+        for piece in if writer.unfinished.is_some() { pieces } else { Vec::new() } {
+            let file = source.file(piece.hash).await.map_err(TreeFailure::Blobs)?;
+            writer = blocking(move || writer.append(&open_member(file.as_ref(), piece)?).map(|()| writer)).await?;
+        }
+    }
+    Ok(writer)
 }
 
 fn unwritten(entry: &TreeEntry) -> impl Fn(io::Error) -> TreeError {
@@ -131,11 +170,17 @@ fn append_sparsely(mut piece: &File, copy: &mut File) -> io::Result<()> {
 }
 
 impl TreeWriter {
+    fn new(dir: &Path, options: UnpackOptions) -> Self {
+        let now_ns = to_nanoseconds(SystemTime::now() - OLDER).unwrap_or(0);
+        let (open, linked, unfinished) = Default::default();
+        Self { top: dir.to_owned(), options, now_ns, open, linked, unfinished }
+    }
+
     fn local(&self, entry: &TreeEntry) -> PathBuf {
         self.top.join(system::path_of(&entry.path))
     }
 
-    fn add(&mut self, entry: TreeEntry, content: Option<&mut ContentReader>) -> Result<(), TreeError> {
+    fn add(&mut self, entry: TreeEntry, content: Option<ContentReader<'_>>) -> Result<(), TreeError> {
         let (parent, name) = split_path(&entry.path);
         let is_dir = entry.kind == EntryKind::Directory;
         // `Some(true)` if a directory has the place already, `Some(false)` if anything else has.
@@ -157,13 +202,10 @@ impl TreeWriter {
             (EntryKind::Symlink(target), None) => {
                 system::symlink(target, &local).and_then(|()| self.finish(&entry, &local))
             }
-            (EntryKind::File(file), None) => self.write(&entry, file, &local, content.as_deref()),
+            (EntryKind::File(file), None) => self.write(&entry, file, &local, content),
             _ => Ok(()),
         };
         written.map_err(unwritten(&entry))?;
-        if let Some(content) = content {
-            content.at += entry.packed_bytes();
-        }
         if is_dir {
             self.open.push(OpenDirectory { entry, taken: names, is_skipped: taken == Some(false) });
         }
@@ -193,7 +235,7 @@ impl TreeWriter {
         entry: &TreeEntry,
         file: &FileContent,
         local: &Path,
-        content: Option<&ContentReader>,
+        content: Option<ContentReader<'_>>,
     ) -> io::Result<()> {
         if self.linked.get(&file.link_group).is_some_and(|first| fs::hard_link(first, local).is_ok()) {
             return Ok(());
@@ -204,9 +246,9 @@ impl TreeWriter {
             return Ok(());
         }
         let mut copy = system::create_private(local)?;
-        if let Some(content) = content.filter(|_| file.blob.bytes > 0 && file.pieces.is_empty()) {
-            (&content.file).seek(SeekFrom::Start(content.at))?;
-            if io::copy(&mut (&content.file).take(file.blob.bytes), &mut copy)? != file.blob.bytes {
+        if let Some(mut content) = content.filter(|_| file.blob.bytes > 0 && file.pieces.is_empty()) {
+            content.file.seek(SeekFrom::Start(content.at))?;
+            if io::copy(&mut content.file.take(file.blob.bytes), &mut copy)? != file.blob.bytes {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

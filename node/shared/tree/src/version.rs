@@ -28,6 +28,9 @@ pub struct InputVersion {
     source: BytePath,
     /// `None` for data.
     left_out: Option<Vec<BytePath>>,
+    /// It is the folder of `--here`. New files there do not count: they may be the inputs of other commands.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_folder: bool,
     /// By their paths below it; a single file has an empty one.
     files: Vec<(BytePath, ListedState)>,
 }
@@ -64,10 +67,10 @@ impl InputVersion {
         let source = BytePath(system::bytes_of(source));
         let left_out = match selection {
             TreeSelection::Sources(paths) => Some(paths.iter().map(|path| BytePath(system::bytes_of(path))).collect()),
-            TreeSelection::Data => None::<Vec<_>>,
+            TreeSelection::Data | TreeSelection::Folder(_) => None::<Vec<_>>,
         };
         let input = short_hash(serde_json::to_vec(&(&source, &left_out, &files)).unwrap_or_default());
-        Self { input, source, left_out, files }
+        Self { input, source, left_out, is_folder: selection.is_folder(), files }
     }
 
     /// A file that was `about` when it was stored as this blob.
@@ -99,6 +102,9 @@ impl InputVersion {
         }
         let paths = self.left_out.map(|paths| paths.iter().map(|path| system::path_of(&path.0)).collect());
         walk.selection = paths.map_or(TreeSelection::Data, TreeSelection::Sources);
+        if self.is_folder {
+            walk.selection = walk.selection.into_folder();
+        }
         let Ok(tree) = LocalTree::walk(&source, &walk) else {
             return (!is_ours(&source)).then_some((source, "cannot be read"));
         };
@@ -109,6 +115,7 @@ impl InputVersion {
             let content = || Some(state(entry, &entry.file().and_then(|_| content_at(&full(&entry.path)))?)?.content);
             match known.remove(&BytePath(entry.path.clone())) {
                 Some(known) if known.stamp == now.stamp => {}
+                None if self.is_folder => {}
                 _ if is_ours(&full(&entry.path)) => {}
                 Some(known) if content().as_ref() == Some(&known.content) => {}
                 Some(_) => return Some((full(&entry.path), "has changed")),

@@ -10,7 +10,7 @@ use crate::stamp::FileStamp;
 use crate::system;
 use rc_node_base::file_details::{MODE_BITS, is_system_path, link_stays_inside};
 use rc_node_base::units::show_size;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -59,6 +59,8 @@ pub enum TreeSelection {
     Sources(Vec<PathBuf>),
     /// All files: models and data sets are just what `.gitignore` names.
     Data,
+    /// `--here`: all files, also `.git`, without the directories that mark themselves and these paths below the directory.
+    Folder(Arc<BTreeSet<PathBuf>>),
 }
 
 impl Default for TreeSelection {
@@ -68,8 +70,28 @@ impl Default for TreeSelection {
 }
 
 impl TreeSelection {
+    /// Whether it is that of `--here`.
+    #[must_use]
+    pub const fn is_folder(&self) -> bool {
+        matches!(self, Self::Folder(_))
+    }
+
+    /// The selection of `--here` that lacks the same paths.
+    #[must_use]
+    pub fn into_folder(self) -> Self {
+        match self {
+            Self::Sources(paths) => Self::Folder(Arc::new(paths.into_iter().collect())),
+            Self::Data => Self::Folder(Arc::default()),
+            Self::Folder(_) => self,
+        }
+    }
+
     fn leaves_out(&self, path: &[u8]) -> bool {
-        matches!(self, Self::Sources(paths) if paths.iter().any(|other| *other == system::path_of(path)))
+        match self {
+            Self::Sources(paths) => paths.iter().any(|other| *other == system::path_of(path)),
+            Self::Data => false,
+            Self::Folder(paths) => paths.contains(&system::path_of(path)),
+        }
     }
 }
 
@@ -86,7 +108,7 @@ pub struct LocalTree {
     pub(crate) is_exact: bool,
     pub(crate) cuts_files: bool,
     pub(crate) owner: Option<u32>,
-    /// The sentences for the user about things that are left out unasked.
+    /// The sentences for the user about things that are left out or sent unasked.
     pub notices: Vec<String>,
     /// The files and directories that patterns leave out, by their paths for messages.
     pub ignored: Vec<PathBuf>,
@@ -130,7 +152,7 @@ impl LocalTree {
         let about = fs::metadata(&top).map_err(TreeError::read(dir))?;
         let ignores = match options.is_exact {
             true => IgnoreStack::default(),
-            false => IgnoreStack::above(&top, options.selection != TreeSelection::Data)?,
+            false => IgnoreStack::above(&top, &options.selection)?,
         };
         let tree = Self {
             shown: dir.to_owned(),
@@ -150,7 +172,7 @@ impl LocalTree {
         let TreeWalker { mut tree, mut ignores, linked, .. } = walker;
         group_links(&mut tree.entries, linked);
         tree.notices.append(&mut ignores.notices);
-        let has_ignored = tree.ignored.iter().any(|path| !path.ends_with(".git"));
+        let has_ignored = !options.selection.is_folder() && tree.ignored.iter().any(|path| !path.ends_with(".git"));
         if has_ignored && tree.entries.iter().all(|entry| entry.kind == EntryKind::Directory) {
             tree.notices.push(format!(
                 "no file of {} goes along, because .gitignore or .rcignore names them all; `!*` in a .rcignore there sends them",
@@ -229,6 +251,10 @@ impl TreeWalker<'_> {
         let kind = if about.is_dir() {
             EntryKind::Directory
         } else if about.is_file() {
+            if !self.detours.is_empty() {
+                // The caller can still do without the link's target, which it cannot once the files are being read.
+                fs::File::open(local).map_err(TreeError::read(&self.tree.shown(&path)))?;
+            }
             self.bytes = self.bytes.saturating_add(about.len());
             if let (id, true) = system::identity(about) {
                 self.linked.push((self.tree.entries.len(), id));
@@ -310,6 +336,11 @@ impl TreeWalker<'_> {
             return Ok(());
         }
 
+        self.tree.notices.push(format!(
+            "the link {} goes along as a copy of {}; to keep that here, name the link in .rcignore",
+            self.tree.shown(&path).display(),
+            real.display()
+        ));
         Arc::make_mut(&mut self.tree.followed).insert(path.clone(), real.clone());
         self.detours.push((path.len(), real));
         let added = self.add(path, local, &metadata);

@@ -8,6 +8,7 @@ use super::{database_log, hash_of, move_to_backup};
 use crate::error::FilesError;
 use crate::system;
 use rc_node_base::file_details::{BytePath, MODE_BITS};
+use std::io::{BufRead, Read};
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -37,6 +38,7 @@ pub struct FetchedFile {
     /// Its content.
     pub content: FetchedContent,
     pub(super) device_mode: Option<u32>,
+    pub(super) device_date_ns: Option<i64>,
     /// For a new file.
     pub attributes: FileAttributes,
     /// It went with the command, which has not touched it.
@@ -141,6 +143,37 @@ impl FetchedFile {
             Some(old) => draft.place_with_backup(&self.path, &old, method, attributes).map(Some),
             None => draft.place(&self.path, method, attributes).map(|()| None),
         }
+    }
+
+    /// Reduces the result to the lines that the command has added to the file that it got, if it has done nothing else,
+    /// and if the file here still begins as that one. Returns whether it has; then write it as
+    /// [`OverwriteBasis::Appended`].
+    pub fn keep_added_lines(&mut self, sent: &SentFile) -> bool {
+        let Some(lines) = self.added_lines(&sent.blob) else { return false };
+        let Ok(draft) = TempDownload::write(&self.path, &lines) else { return false };
+        self.content = FetchedContent { blob: blake3::hash(&lines).to_hex().to_string(), draft: Some(draft) };
+        true
+    }
+
+    fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
+        const LINES_BYTES_MAX: u64 = 64 << 20;
+        let sent: blake3::Hash = sent.parse().ok()?;
+        let draft = self.content.draft.as_ref().filter(|_| !self.is_replaced)?;
+        let after_sent = |path: &PathBuf| {
+            let mut file = io::BufReader::new(fs::File::open(path).ok()?);
+            let mut hasher = blake3::Hasher::new();
+            while hasher.finalize() != sent {
+                let mut line = Vec::new();
+                (&mut file).take(LINES_BYTES_MAX).read_until(b'\n', &mut line).ok()?;
+                hasher.update(line.ends_with(b"\n").then_some(&line)?);
+            }
+            Some(file.take(LINES_BYTES_MAX))
+        };
+
+        let mut rest = after_sent(&self.path).and(after_sent(&draft.0))?;
+        let mut lines = Vec::new();
+        rest.read_to_end(&mut lines).ok()?;
+        (rest.limit() > 0 && lines.ends_with(b"\n") && !lines.contains(&0)).then_some(lines)
     }
 
     /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.

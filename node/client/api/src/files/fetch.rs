@@ -15,6 +15,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
+use rc_node_model::task_types::folder::repository_of;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -111,6 +112,17 @@ impl OutputFiles {
             .then(|| format!("not fetched, because no --out matches: {}{more}{rescue}", names.join(", ")))
     }
 
+    /// Names the directories of the folder of `--here` whose changes do not come back.
+    pub fn withheld_notices(&self) -> impl Iterator<Item = PendingNotice> {
+        self.withheld.iter().flatten().map(|dir| {
+            let why = match repository_of(dir.as_ref()) {
+                Some(_) => String::new(),
+                None => format!(", because yours was left out; a line !{dir} in .rcignore sends and updates it"),
+            };
+            (NoticeKind::NotFetched, format!("the command's changes in {dir} do not come back{why}"))
+        })
+    }
+
     /// The end of a message about files that stayed on the device of this task, if that keeps them.
     pub fn rescue(&self, task: &str) -> String {
         if self.is_kept { format!("; to get the files: rc-node workdir get {task}") } else { String::new() }
@@ -129,6 +141,10 @@ impl OutputFiles {
     ) -> Result<Vec<FetchedFile>, FilesError> {
         let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
+        if self.withheld.is_some() {
+            // Files get the time at which they are written here, and `make` compares those.
+            all.sort_by_key(|file| file.device_date_ns);
+        }
 
         let drafts: BTreeSet<_> = all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.0.clone())).collect();
         if let Some(first) = all.first() {
@@ -234,6 +250,7 @@ impl OutputFiles {
             path,
             content,
             device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
+            device_date_ns: file.modified_ns,
             attributes: self.attributes(file, usual),
             is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
             is_replaced: details.is_some_and(|details| details.replaced.binary_search(&name).is_ok()),
@@ -274,14 +291,20 @@ pub struct ArrivedDirectory {
 
 impl ArrivedDirectory {
     /// Call it before the files are written.
-    pub fn new(path: PathBuf, attributes: FileAttributes, is_seen: bool) -> Self {
+    pub fn new(path: PathBuf, mut attributes: FileAttributes, is_seen: bool) -> Self {
+        if let Some(above) = path.ancestors().find(|above| above.exists()).filter(|above| *above != path) {
+            attributes.mode = attributes.mode.map(|mode| super::rights::new_mode(above, mode));
+        }
         Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
     }
 
     /// Call it after the files are written, because they change its date and its mode may forbid them.
     pub fn make(&self) -> Result<(), FilesError> {
         fs::create_dir_all(&self.path).map_err(|error| FilesError::file("create", self.path.display(), &error))?;
-        self.attributes.inspect(|attributes| attributes.apply(&self.path));
+        // A shared folder passes its group on by the set-group-ID bit.
+        let special = self.path.metadata().ok().and_then(|about| system::mode(&about)).unwrap_or(0) & 0o3000;
+        self.attributes
+            .inspect(|it| FileAttributes { mode: it.mode.map(|mode| mode | special), ..*it }.apply(&self.path));
         Ok(())
     }
 }

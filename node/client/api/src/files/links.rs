@@ -63,7 +63,7 @@ fn is_harmless(path: &Path, target: &Path, top: &Path) -> io::Result<bool> {
 
     let dir = dir.canonicalize()?;
     let below = dir.strip_prefix(top.canonicalize()?).unwrap_or(Path::new(""));
-    let reached = super::sent::resolved(below, &target.to_string_lossy());
+    let reached = rc_node_map::input::resolved(below, &target.to_string_lossy());
     let is_hidden = path_bytes(&reached).starts_with(b".") && reached.iter().next() != below.iter().next();
     Ok(link_stays_inside(&path_bytes(&below.join("link")), &path_bytes(target)) && !is_hidden)
 }

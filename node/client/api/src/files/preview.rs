@@ -1,11 +1,11 @@
 //! Tells the user what would travel with a command, and what it will probably miss. The directories are listed by then.
 
-use super::naming::{InputNaming, NamedInput};
-use super::sent::{named_files, resolved};
 use super::spec::{CommandSpec, DataSpec};
 use super::stager::{InputStager, StagedInput};
 use crate::stored::LocalSource;
 use rc_node_base::units::show_size;
+use rc_node_map::guess::{InputNaming, named_files};
+use rc_node_map::input::{NamedInput, resolved};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::{DataEntry, without_login};
 use rc_node_tree::EntryKind;
@@ -72,6 +72,9 @@ impl CommandSpec {
 
     /// The files here that a payload's command names and does not get.
     pub fn unsent(&self, stager: &InputStager, payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
+        if self.folder.is_some() {
+            return BTreeSet::new();
+        }
         let mut unsent = named_files(payload, &self.here);
         unsent.retain(|path| {
             let there = self.here.join(path);
@@ -97,13 +100,16 @@ impl CommandSpec {
             .iter()
             .map(|input| stager.staged(&self.key_of(input)))
             .chain(data().map(|input| stager.whole(&input.source)));
-        let ignored = staged.filter(|_| naming.has_any(&super::naming::ARCHIVERS)).filter_map(|staged| {
+        let ignored = staged.filter(|_| naming.archives()).filter_map(|staged| {
             let LocalSource::Directory(tree) = staged.listed.as_deref()? else { return None };
             let first = tree.ignored.first()?.display();
             Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
         });
         let split = self.data.iter().filter_map(|data| split_notice(data, naming));
-        misplaced.chain(copied).chain(ignored).chain(split).collect()
+        let all = || self.ins.iter().chain(data());
+        let is_twice = |input: &NamedInput| all().filter(|other| other.typed == input.typed).count() > 1;
+        let guessed = all().find_map(|input| naming.place_notice(input, is_twice(input)));
+        misplaced.chain(guessed).chain(copied).chain(ignored).chain(split).collect()
     }
 
     /// The notice for a directory that has `data` under another name, and so copies it for each task.

@@ -1,11 +1,13 @@
 //! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
 
+mod folder;
+
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::decision::{FileVersions, SaveAction, decide};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
 use super::sent::sent_files;
 use super::trees::sent_in_trees;
-use super::{CommandSpec, SentFile, device_path, hash_of, write_link};
+use super::{CommandSpec, InputSource, RemovedPaths, SentFile, device_path, hash_of, write_link};
 use crate::LocalNode;
 use crate::client::{ApiClient, ClientError};
 use crate::error::FilesError;
@@ -13,16 +15,18 @@ use crate::notices::{NoticeKind, NoticeLog};
 use crate::stored::SendOptions;
 use crate::system::{self, path_bytes};
 use rc_node_base::durable;
-use rc_node_base::file_details::{BytePath, FileLink, from_nanoseconds, out_matches};
+use rc_node_base::file_details::{BytePath, FileLink, from_nanoseconds, is_optional_out, out_matches};
 use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_map::disks::KnownDisks;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
-use rc_node_tree::{EntryKind, LocalTree};
+use rc_node_model::task_types::folder::repository_of;
+use rc_node_tree::{EntryKind, LocalTree, TreeSelection};
 use rc_scheduler::Status;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,10 +40,12 @@ const NAMED_MAX: usize = 5;
 pub struct FileSaver<'a> {
     node: &'a LocalNode,
     backup: bool,
+    is_confined: bool,
     /// If this process has submitted the tasks: their spec, and the time before it read their files.
     own: Option<(&'a CommandSpec, SystemTime)>,
     /// The date of files that the commands have merely written; `None` for now.
-    date: Option<SystemTime>,
+    date: OnceCell<Option<SystemTime>>,
+    disks: OnceCell<KnownDisks>,
     state: RefCell<SaveReport>,
 }
 
@@ -55,24 +61,38 @@ struct SaveReport {
     unsynced: Vec<PathBuf>,
     /// Several tasks have left different files with one name.
     has_clash: bool,
+    /// A pattern with wildcards has matched nothing.
+    has_optional: bool,
     notices: NoticeLog,
 }
 
 impl<'a> FileSaver<'a> {
     /// With `backup`, no content is lost that a command has not seen.
     pub fn new(node: &'a LocalNode, backup: bool) -> Self {
-        Self { node, backup, own: None, date: None, state: RefCell::default() }
+        Self {
+            node,
+            backup,
+            is_confined: false,
+            own: None,
+            date: OnceCell::new(),
+            disks: OnceCell::new(),
+            state: RefCell::default(),
+        }
     }
 
     /// For tasks whose files this process has read after `began`. Dates the results back to then if an input was edited
     /// since, because `make` would take them for newer than the edit.
     #[must_use]
-    pub fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
-        let mut paths = spec.ins.iter().filter_map(|input| input.source.path());
-        self.date =
-            (!spec.outs.is_empty() && paths.any(|path| is_edited_since(self.node, path, began))).then_some(began);
+    pub const fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
         self.own = Some((spec, began));
         self
+    }
+
+    fn date(&self) -> Option<SystemTime> {
+        *self.date.get_or_init(|| {
+            let (spec, began) = self.own?;
+            spec.ins.iter().any(|input| is_edited_since(self.node, spec.key_of(input), began)).then_some(began)
+        })
     }
 
     fn tell(&self, kind: NoticeKind, text: String) {
@@ -82,8 +102,8 @@ impl<'a> FileSaver<'a> {
     /// The path here of a result, unless nobody has asked for it.
     fn destination(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<PathBuf, FilesError> {
         let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
-        if self.own.is_none_or(|(spec, _)| is_asked(&spec.outs)) {
-            Ok(dir.path_of(name))
+        if self.own.is_none_or(|(spec, _)| is_asked(&spec.outs)) && !(dir.is_folder && repository_of(name).is_some()) {
+            self.check_inside(dir, name).map(|()| dir.path_of(name))
         } else {
             Err(not_requested(name))
         }
@@ -96,38 +116,66 @@ impl<'a> FileSaver<'a> {
             return Err(files_removed(&view.task_id).into());
         }
 
-        let dir = &SaveTarget { dir, results_in: self.results_in(&mut client, view, &left).await? };
+        let dir = &self.target(&mut client, view, &left, dir).await?;
 
         // A task that keeps its files names them.
         let is_awaited = view.blobs.is_empty();
-        let mut router = |name: &Path, _: Option<&str>| self.destination(dir, name).map(FileDestination::At);
+        let mut router = |name: &Path, _: Option<&str>| {
+            // Before any result changes the inputs.
+            self.date();
+            let path = self.destination(dir, name)?;
+            let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
+            disks.check(path.parent().unwrap_or(&path))?;
+            Ok(FileDestination::At(path))
+        };
         let fetched = left.fetch(self.node, &mut router).await;
         let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
 
         let directories = left.directories()?;
-        let existing = existing_names(&arrivals, directories.iter().map(|(name, _)| name.as_path()), dir);
+        let removed = self.removed(&left, dir)?;
+        let mut existing = existing_names(&arrivals, directories.iter().map(|(name, _)| name.as_path()), dir);
+        existing.extend(removed.values().cloned());
         let (seen, began) = self.seen(&mut client, view, existing, dir.dir).await?;
         arrivals.retain(|arrival| !is_second_name(arrival, &seen));
+
+        let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
+        let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
+        let paths = RemovedPaths::new(dir.dir, removed.keys().cloned().collect(), &mut arrivals, made);
+        let remove = |path: &PathBuf, backs_up| self.remove(&paths, path, seen.get(&removed[path]), backs_up).err();
+        let mut missing: Vec<_> = paths.paths(true).filter_map(|path| remove(path, true)).collect();
+
         let arrived = |(name, attributes): (PathBuf, _)| {
             ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
         };
         let directories: Vec<_> = directories.into_iter().map(arrived).collect();
 
-        let has_unseen = arrivals.iter().any(|arrival| !seen.contains_key(&arrival.name) && arrival.path.is_file());
-        let mut missing = Vec::new();
-        for arrival in arrivals {
-            let sent = seen.get(&arrival.name);
-            missing.extend(self.write(arrival, sent, began, has_unseen).err());
+        let has_unseen = !dir.is_folder
+            && arrivals.iter().any(|arrival| !seen.contains_key(&arrival.name) && arrival.path.is_file());
+        for mut arrival in arrivals {
+            let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
+            let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
+            let written = match sent {
+                Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
+                Some(sent) if is_shared && arrival.keep_added_lines(sent) => self.append(arrival),
+                _ => self.write(arrival, sent, began, has_unseen),
+            };
+            missing.extend(written.err());
         }
         for link in left.links() {
             missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
         }
+        let backs_up = self.backup || !missing.is_empty();
+        if !backs_up && !removed.is_empty() {
+            self.sync()?;
+        }
+        missing.extend(paths.paths(false).filter_map(|path| remove(path, backs_up)));
+        left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
         directories.iter().try_for_each(ArrivedDirectory::make)?;
         self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
 
         let may_release = is_awaited && missing.is_empty();
         self.state.borrow_mut().missing.append(&mut missing);
-        self.tell_differences(&left, view);
+        self.tell_differences(&left, view, dir);
         if may_release {
             self.sync()?;
             release_blobs(&mut client, &left).await;
@@ -135,22 +183,24 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// The directory on the device that the results are relative to.
-    async fn results_in(
+    /// Reads from the command's payload what its results stand for in `dir`.
+    async fn target<'d>(
         &self,
         client: &mut ApiClient,
         view: &ResultView,
         left: &OutputFiles,
-    ) -> Result<PathBuf, FilesError> {
-        let results_in = match self.own {
-            Some((spec, _)) => spec.results_in(),
-            None if !left.are_listed() => None,
+        dir: &'d Path,
+    ) -> Result<SaveTarget<'d>, FilesError> {
+        let (results_in, is_folder) = match self.own {
+            Some((spec, _)) => (spec.results_in(), spec.folder.is_some()),
+            None if !left.are_listed() => (None, false),
             None => {
                 let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
-                task.payload.and_then(|payload| CommandPayload::decode(payload.get().as_bytes()).details().results_in)
+                let payload = CommandPayload::decode(task.payload.as_ref().map_or("", |json| json.get()).as_bytes());
+                (payload.details().results_in, !payload.here.is_unset())
             }
         };
-        Ok(system::file_name(results_in.unwrap_or_default().0).into())
+        Ok(SaveTarget { dir, results_in: system::file_name(results_in.unwrap_or_default().0).into(), is_folder })
     }
 
     /// The files that went with a task, of its directories only those with these names; and the time before that.
@@ -166,7 +216,8 @@ impl<'a> FileSaver<'a> {
         }
 
         let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
-        let sent = task.payload.map(|payload| sent_files(&payload)).unwrap_or_default();
+        let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
+        sent.extend(folder::passed_files(client, &task).await?);
         let submitted = Duration::from_millis(task.submitted_at.as_deref().and_then(parse_rfc3339).unwrap_or(0));
 
         names.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
@@ -185,7 +236,7 @@ impl<'a> FileSaver<'a> {
     ) -> Result<(), String> {
         let path = arrival.path.clone();
         let blob = arrival.content.blob.clone();
-        arrival.attributes.modified = arrival.attributes.modified.or(self.date);
+        arrival.attributes.modified = arrival.attributes.modified.or(self.date());
 
         let first = self.state.borrow().files.get(&path).cloned();
         if let Some(first) = first {
@@ -253,7 +304,8 @@ impl<'a> FileSaver<'a> {
             .map_err(|error| FilesError::file("write", "the results", &error))
     }
 
-    fn tell_differences(&self, left: &OutputFiles, view: &ResultView) {
+    fn tell_differences(&self, left: &OutputFiles, view: &ResultView, dir: &SaveTarget<'_>) {
+        left.withheld_notices().for_each(|(kind, text)| self.tell(kind, text));
         for skipped in left.stayed() {
             self.tell(NoticeKind::NotFetched, format!("not fetched: {skipped}"));
         }
@@ -265,7 +317,7 @@ impl<'a> FileSaver<'a> {
         let outs = self.own.map_or(&[][..], |(spec, _)| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
         let Some(details) = &left.details else {
-            if !outs.is_empty() && is_empty {
+            if !outs.is_empty() && is_empty && !dir.is_folder {
                 self.tell(NoticeKind::Unmatched, format!("{}: {}", outs.join(", "), why_none(left)));
             }
             return;
@@ -273,26 +325,27 @@ impl<'a> FileSaver<'a> {
         for out in &details.unmatched {
             self.tell(NoticeKind::Unmatched, format!("no file of the command matches --out '{out}'"));
         }
-        for name in &details.removed {
+        self.state.borrow_mut().has_optional |= details.unmatched.iter().any(|out| is_optional_out(out.as_bytes()));
+        for name in details.removed.iter().filter(|_| !dir.is_folder) {
             self.tell(NoticeKind::NotRemoved, format!("the command has removed its copy of {name}; yours stays"));
         }
 
         let has_succeeded = view.status() == Some(Status::Completed);
         if let Some(text) = left.leftovers(view).filter(|_| has_succeeded || left.are_listed()) {
-            // The user probably means one of these files by the pattern.
-            let is_missed = details.unmatched.iter().any(|out| is_empty || !out.contains(['*', '?', '[', '{']));
-            if has_succeeded && is_missed && !details.left.is_empty() {
-                self.state.borrow_mut().missing.push(text);
+            // The user probably means one of these files by the name.
+            let missed = details.unmatched.iter().find(|out| !is_optional_out(out.as_bytes()));
+            if let Some(out) = missed.filter(|_| has_succeeded && !details.left.is_empty()) {
+                self.state.borrow_mut().missing.push(format!("{text}\nif {out} is optional, write --out '{out}*'"));
             } else if self.state.borrow_mut().last_left.replace(details.left.clone()).as_ref() != Some(&details.left) {
                 self.tell(NoticeKind::NotFetched, text);
             }
         }
     }
 
-    /// Whether the commands have made files, and no pattern has asked for any of them.
+    /// Whether the commands have made files, and nobody has asked for any of them or for optional ones.
     pub fn has_only_leftovers(&self) -> bool {
         let state = self.state.borrow();
-        state.files.is_empty() && state.last_left.is_some()
+        state.files.is_empty() && state.last_left.is_some() && !state.has_optional
     }
 
     /// Whether several tasks have left different files with one name.
@@ -320,6 +373,8 @@ struct SaveTarget<'a> {
     dir: &'a Path,
     /// The directory on the device that `dir` stands for.
     results_in: PathBuf,
+    /// The command has run with `--here`.
+    is_folder: bool,
 }
 
 impl SaveTarget<'_> {
@@ -377,12 +432,14 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
 }
 
 /// Whether a file, or one that goes along with a directory, has a date between `began` and now.
-fn is_edited_since(node: &LocalNode, path: &Path, began: SystemTime) -> bool {
+fn is_edited_since(node: &LocalNode, (source, selection): (InputSource, TreeSelection), began: SystemTime) -> bool {
+    let Some(path) = source.path() else { return false };
     let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
     if !path.is_dir() {
         return path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(is_new);
     }
-    let options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
+    let mut options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
+    options.selection = selection;
     LocalTree::walk(path, &options).is_ok_and(|tree| {
         let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
         files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)

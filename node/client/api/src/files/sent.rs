@@ -1,20 +1,14 @@
 //! Describes in a command's payload the files and directories that go with it.
 
-use super::is_below;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
-use rc_node_base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
-use rc_node_map::template::COPIERS;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
 use std::fs::Metadata;
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 /// Placeholder for a blob's hash until the blob is uploaded.
 pub const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
-/// Words after which a directory has to exist.
-const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 
@@ -67,8 +61,9 @@ pub fn stand_in(at: usize) -> String {
 /// The files that a payload lists.
 pub(super) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
     let payload = CommandPayload::decode(payload.get().as_bytes());
-    let (details, files) = (payload.details(), payload.files.read().unwrap_or_default());
-    let details = details.files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
+    // In a flow, an entry may be a placeholder.
+    let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
+    let details = payload.details().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
     let sent =
         |(CommandFile { path, blob, executable, directory, bytes }, details): (CommandFile, FileDetails)| SentFile {
             tree_bytes: (directory == Some(true)).then(|| bytes.unwrap_or(0)),
@@ -77,7 +72,8 @@ pub(super) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
             executable: executable.unwrap_or(false),
             details,
         };
-    files.into_iter().zip(details).map(sent).collect()
+    let read = |(entry, details)| Some((serde_json::from_value(entry).ok()?, details));
+    entries.into_iter().zip(details).filter_map(read).map(sent).collect()
 }
 
 /// Lists files and directories in a payload whose `env` is set already.
@@ -109,76 +105,4 @@ pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], director
         }
     }
     payload.set_details(&details);
-}
-
-/// The words of a payload's command, and of its line for a shell. None unless it runs in `here`, which
-/// stands for the current directory.
-fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
-    if payload.cwd.clone().read().is_some_and(|cwd| Path::new(&cwd) != here) {
-        return Vec::new();
-    }
-    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
-    let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
-    let mut words = line.map(|line| ShellLine::plain(&line).words).unwrap_or_default();
-    words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
-        pieces: vec![WordPiece::Text(word)],
-        role: if at == 0 { WordRole::Program } else { WordRole::Argument },
-        command: usize::MAX,
-        is_pattern: false,
-    }));
-    words
-}
-
-/// The path that `path` leads to from `dir`, without `.`, and with `..` only above the beginning of `dir`.
-pub(super) fn resolved(dir: &Path, path: &str) -> PathBuf {
-    let mut whole = dir.to_owned();
-    for part in Path::new(path).components() {
-        match part {
-            Component::CurDir => {}
-            Component::ParentDir if whole.file_name().is_some() => drop(whole.pop()),
-            part => whole.push(part),
-        }
-    }
-    whole
-}
-
-/// The files below the current directory that a payload's command names.
-pub(super) fn named_files(payload: &CommandPayload<'_>, here: &Path) -> BTreeSet<PathBuf> {
-    let words = words_of(payload, here);
-    let named =
-        words.iter().filter_map(|word| word.text().filter(|text| word.role != WordRole::Program || text.contains('/')));
-    named.map(|text| resolved(Path::new(""), text)).filter(|path| is_below(path) && path.is_file()).collect()
-}
-
-/// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`.
-pub(super) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile], here: &Path) -> Vec<FileDetails> {
-    let words = words_of(payload, here);
-    let commands = |programs: &[&str]| {
-        let is_one = |word: &&ShellWord<()>| {
-            word.role == WordRole::Program && word.text().is_some_and(|text| programs.contains(&text))
-        };
-        words.iter().filter(is_one).map(|word| word.command).collect::<Vec<_>>()
-    };
-    let (copiers, makers) = (commands(&COPIERS), commands(&["mkdir"]));
-    // `mkdir` would fail at the second run.
-    let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
-    let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
-    let single = files.iter().filter(|file| file.tree_bytes.is_none());
-    taken.extend(single.map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
-    let mut found = BTreeSet::from_iter(is_below(here).then(|| system::path_bytes(here)));
-    for (at, word) in words.iter().enumerate() {
-        let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
-        let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
-        let is_named =
-            words[..at].last().and_then(ShellWord::text).is_some_and(|before| BEFORE_DIRECTORY.contains(&before));
-        let whole = Some(text).filter(|_| word.text().is_some() && (is_named || copiers.contains(&word.command)));
-        for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
-            let exists = Path::new(dir).is_dir();
-            let dir = resolved(here, dir);
-            if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && exists {
-                found.insert(system::path_bytes(&dir));
-            }
-        }
-    }
-    found.into_iter().map(|dir| FileDetails { path: Some(BytePath(dir)), ..FileDetails::default() }).collect()
 }

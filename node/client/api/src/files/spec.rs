@@ -1,18 +1,21 @@
 //! All that goes with a command as plain values, and the one function that writes it into a payload.
 
-use super::naming::NamedInput;
-use super::sent::{list_files, named_directories, resolved};
-use super::stager::{InputKey, InputSource, InputStager};
+use super::sent::list_files;
+use super::stager::{InputKey, InputStager};
 use super::without_data;
 use crate::error::FilesError;
 use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
 use rc_node_base::shell::paths::MovedInput;
+use rc_node_map::guess::named_directories;
+use rc_node_map::input::{InputSource, NamedInput, resolved};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::task_types::cache::CacheUse;
+use rc_node_model::task_types::folder::ALL_CHANGES;
 use rc_node_model::task_types::volume::VolumeUse;
 use rc_node_tree::TreeSelection;
+use rc_node_tree::kept::FILES_DIR;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -37,6 +40,9 @@ pub enum StdinSpec {
 /// All that goes with a command.
 #[derive(Clone, Debug, Default)]
 pub struct CommandSpec {
+    /// For `--here`, the folder. [`Self::placed`] makes it the first of `ins`, and asks for all changes unless there are
+    /// `outs`.
+    pub folder: Option<PathBuf>,
     /// The files and directories to copy.
     pub ins: Vec<NamedInput>,
     /// The read-only input.
@@ -121,11 +127,16 @@ impl CommandSpec {
             let what = "--data cannot be the command's own directory, which is writable";
             return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
-        let moved_outs = self.shorten_outs(naming);
+        let moved_outs = naming.shorten_outs(&mut self.outs, self.cwd.as_deref());
         check_outs(&self.outs, naming.may_save_above)?;
 
-        self.ins = naming.place(self.ins);
-        let mut placed = naming.place(self.data.iter().filter_map(DataSpec::local).cloned().collect()).into_iter();
+        if let Some(folder) = self.folder.clone() {
+            return self.in_folder(folder, naming.may_climb).nest();
+        }
+
+        let local: Vec<_> = self.data.iter().filter_map(DataSpec::local).cloned().collect();
+        let mut placed = naming.place(&local, &self.ins).into_iter();
+        self.ins = naming.place(&self.ins, &self.ins);
         // The order is part of a request with a key.
         for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
             placed.next().into_iter().for_each(|input| *data = DataSpec::Local(input));
@@ -144,21 +155,23 @@ impl CommandSpec {
         self.nest()
     }
 
-    /// Takes the current directory off the absolute paths of results, and returns the same change for the command.
-    fn shorten_outs(&mut self, naming: &super::InputNaming) -> Vec<MovedInput> {
-        let mut moved = Vec::new();
-        for out in self.outs.iter_mut().filter(|out| out.starts_with('/')) {
-            let Ok(current) = std::env::current_dir().map(|dir| format!("{}/", dir.display())) else { break };
-            let Some(below) = out.strip_prefix(&current).filter(|below| !below.is_empty()) else { continue };
-            let plain = |pattern: &str| pattern.trim_end_matches("/**").trim_end_matches('/').to_owned();
-            let change = naming.moved(Path::new(&plain(out)), &plain(below), self.cwd.as_deref());
-            // Otherwise the command may write to that path on the device.
-            if change.is_some() || !naming.command.contains(&current) {
-                *out = below.to_owned();
-                moved.extend(change);
+    /// Adds the folder of `--here`. Other inputs are at the relative paths that they have here.
+    fn in_folder(mut self, folder: PathBuf, may_climb: bool) -> Self {
+        let data =
+            self.data.iter_mut().filter_map(|data| if let DataSpec::Local(input) = data { Some(input) } else { None });
+        for input in self.ins.iter_mut().chain(data) {
+            if let Some(path) = input.typed.take().filter(|path| may_climb || !path.starts_with("../")) {
+                input.name = path;
             }
         }
-        moved
+
+        let folder = NamedInput { source: InputSource::Path(folder), name: ".".to_owned(), typed: None };
+        self.ins.retain(|input| (&input.source, &input.name) != (&folder.source, &folder.name));
+        self.ins.insert(0, folder);
+        if self.outs.is_empty() && !self.keeps_folder() {
+            self.outs.push(ALL_CHANGES.to_owned());
+        }
+        self
     }
 
     /// Moves the command down in its work directory, as far as paths that begin with `..` need it.
@@ -231,7 +244,32 @@ impl CommandSpec {
 
     pub(super) fn key_of(&self, input: &NamedInput) -> InputKey {
         let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
-        (input.source.clone(), without_data(&input.name, common.map(PathBuf::from).chain(self.kept_dirs())))
+        // A kept folder does not give way to other inputs.
+        let secrets =
+            self.secrets.iter().filter_map(|entry| Some(entry.split_once(':')?.1)).filter(|_| self.keeps_folder());
+        let selection = without_data(
+            &input.name,
+            common.map(String::as_str).chain(secrets).map(PathBuf::from).chain(self.kept_dirs()),
+        );
+        let is_folder = self.folder.is_some() && self.ins.first().is_some_and(|first| first.name == input.name);
+        (input.source.clone(), if is_folder { selection.into_folder() } else { selection })
+    }
+
+    /// Whether the folder of `--here` lasts in the volume.
+    pub fn keeps_folder(&self) -> bool {
+        let volume = self.volume.as_ref().and_then(|entry| VolumeUse::parse(entry).ok());
+        self.folder.is_some() && volume.is_some_and(|volume| volume.dir == Path::new(FILES_DIR))
+    }
+
+    /// Forgets the inputs that the [listed](InputStager::list) folder has anyway, such as the file of `--script`.
+    pub fn drop_inputs_of_folder(&mut self, stager: &InputStager) {
+        let Some(folder) = self.ins.first().and_then(|it| stager.staged(&self.key_of(it)).listed.as_ref()) else {
+            return;
+        };
+        let is_inside = |input: &NamedInput| {
+            input.source.path().is_some_and(|path| path == Path::new(&input.name) && folder.contains(path))
+        };
+        self.ins.retain(|input| input.name == "." || !is_inside(input));
     }
 
     /// The directories that the device provides: the caches and the volume.
@@ -266,16 +304,26 @@ impl CommandSpec {
             payload.out.set(self.outs.clone());
         }
         let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
+        if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some()) {
+            let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
+            origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
+            payload.here.set(origin);
+        }
         if !self.outs.is_empty() {
-            list_files(payload, &sent, named_directories(payload, &sent, &self.here), is_keyed);
+            list_files(payload, &sent, named_directories(payload, &single, &self.here), is_keyed);
         } else if !sent.is_empty() {
             list_files(payload, &sent, Vec::new(), is_keyed);
         }
 
         if self.here != Path::new("") {
             payload.set_project_base(&BytePath(path_bytes(&self.here)).to_string());
-            let directories = named_directories(payload, &sent, &self.here);
+            let directories = named_directories(payload, &single, &self.here);
             payload.set_details(&InputDetails { results_in: self.results_in(), directories, ..payload.details() });
+        }
+
+        if self.keeps_folder() {
+            payload.set_project_base(FILES_DIR);
         }
 
         match &self.stdin {

@@ -2,7 +2,7 @@
 //! once, however many commands name it.
 
 use super::spec::{CommandSpec, StdinSpec};
-use super::{NO_HASH, SentFile};
+use super::{InputSource, NO_HASH, SentFile};
 use crate::client::upload;
 use crate::error::FilesError;
 use crate::stored::{LocalSource, SendOptions};
@@ -11,12 +11,13 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
+use rc_node_model::task_types::folder::FolderOrigin;
 use rc_node_tree::TreeSelection;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// Stands for the standard input of this program.
@@ -27,17 +28,6 @@ const UPLOADS: usize = 8;
 const ALL_INLINE_BYTES_MAX: u64 = 32 << 20;
 /// Longest standard input in bytes that travels as text inside the task.
 const TEXT_BYTES_MAX: u64 = 32 * 1024;
-
-/// The origin of an input's content.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum InputSource {
-    /// A file or directory.
-    Path(PathBuf),
-    /// Content in memory.
-    Bytes(Arc<[u8]>),
-    /// The stream that [`InputStager::read_stdin`] has opened, or else the standard input of this program.
-    Stream,
-}
 
 /// The users of the room for files inside a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +52,8 @@ pub(super) struct StagedInput {
     /// Has the content, if that travels inside the task.
     pub(super) inline: InlineInputs,
     is_shared: bool,
+    /// For the folder of `--here`, once it is listed.
+    pub(super) origin: FolderOrigin,
 }
 
 /// The inputs that commands name.
@@ -75,13 +67,6 @@ pub struct InputStager {
     pub options: SendOptions,
 }
 
-impl InputSource {
-    /// The path of a file or directory.
-    pub fn path(&self) -> Option<&Path> {
-        if let Self::Path(path) = self { Some(path) } else { None }
-    }
-}
-
 fn unread_input(error: &io::Error) -> FilesError {
     FilesError::file("read", "the command's input", error)
 }
@@ -89,7 +74,14 @@ fn unread_input(error: &io::Error) -> FilesError {
 impl StagedInput {
     fn new(source: &InputSource) -> Result<Self, FilesError> {
         let file = SentFile::directory(Vec::new());
-        let mut staged = Self { file, bytes: 0, listed: None, inline: InlineInputs::default(), is_shared: false };
+        let mut staged = Self {
+            file,
+            bytes: 0,
+            listed: None,
+            inline: InlineInputs::default(),
+            is_shared: false,
+            origin: FolderOrigin::default(),
+        };
         match source.path() {
             Some(path) if path.is_dir() => {}
             // It does not stay open, because a process may have only so many files.
@@ -236,6 +228,12 @@ impl InputStager {
         &self.whole(stdin).file.blob
     }
 
+    /// The field `here` of a payload, once the folder is [listed](Self::list).
+    pub fn folder_origin(&self) -> FolderOrigin {
+        let folder = self.inputs.iter().find(|((_, selection), _)| selection.is_folder());
+        folder.map(|(_, staged)| staged.origin.clone()).unwrap_or_default()
+    }
+
     /// Whether there is no input.
     pub fn is_empty(&self) -> bool {
         self.inputs.is_empty()
@@ -256,6 +254,10 @@ impl InputStager {
         for ((source, selection), staged) in &mut self.inputs {
             if let (Some(path), Some(_), None) = (source.path(), staged.file.tree_bytes, &staged.listed) {
                 let listed = LocalSource::open(node, path, self.options, selection.clone())?;
+                if let (true, LocalSource::Directory(tree)) = (selection.is_folder(), &listed) {
+                    node.user.notice(&super::folder_summary(path, tree));
+                    staged.origin = super::folder_origin(path, Some(tree));
+                }
                 staged.bytes = listed.bytes();
                 staged.listed = Some(Box::new(listed));
             }

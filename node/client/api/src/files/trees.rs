@@ -5,7 +5,7 @@ use crate::LocalNode;
 use crate::stored::NodeBlobs;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails};
-use rc_node_tree::{EntryKind, find_entries};
+use rc_node_tree::{EntryKind, find_paths};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,8 @@ pub(super) async fn sent_in_trees(
     for tree in trees {
         let (Ok(root), prefix) = (tree.blob.parse(), prefix_of(tree)) else { continue };
         let name_of = |path: &[u8]| BytePath([&prefix[..], path].concat());
-        let entries = find_entries(&NodeBlobs(node), root, |path| names.contains(&name_of(path))).await;
+        let paths = names.iter().filter_map(|name| name.0.strip_prefix(&prefix[..])).collect();
+        let entries = find_paths(&NodeBlobs(node), root, paths).await;
         for entry in entries.unwrap_or_default() {
             let name = name_of(&entry.path);
             let (blob, mode) = match entry.kind {

@@ -1,7 +1,8 @@
 //! Writes every file that comes from the cluster. A file is fetched under a temporary name and takes its place once it
-//! is complete. As with `>` in a shell, an existing file keeps its owner and its other names, a symbolic link leads to
+//! is complete. As with `>` in a shell, an existing file keeps its rights and its other names, a symbolic link leads to
 //! the file that is written, and a device or a pipe is written to.
 
+use super::rights::{copy_rights, new_mode};
 use crate::client::TransferError;
 use crate::error::FilesError;
 use crate::system;
@@ -93,8 +94,12 @@ pub fn is_stream(path: &Path) -> bool {
 fn backup_path(path: &Path, hash: &str) -> io::Result<PathBuf> {
     let dir = path.with_file_name(BACKUP_DIR);
     fs::create_dir_all(&dir)?;
+    Ok(dir.join(backup_name(path, hash)))
+}
+
+pub(super) fn backup_name(path: &Path, hash: &str) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    Ok(dir.join(format!("{}.{}~", &name[..name.floor_char_boundary(NAME_BYTES_MAX)], hash.get(..12).unwrap_or(hash))))
+    format!("{}.{}~", &name[..name.floor_char_boundary(NAME_BYTES_MAX)], hash.get(..12).unwrap_or(hash))
 }
 
 /// Moves the file at `path`, which has this hash, among the backups. Returns its new path.
@@ -230,7 +235,7 @@ impl TempDownload {
         let existing = match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 fs::create_dir_all(directory_of(&target))?;
-                let mode = attributes.mode.or(Some(0o666 & !system::umask()));
+                let mode = Some(new_mode(directory_of(&target), attributes.mode.unwrap_or(0o666 & !system::umask())));
                 return self.rename(&target, FileAttributes { mode, ..attributes });
             }
             existing => existing?,
@@ -241,10 +246,10 @@ impl TempDownload {
         if method == WriteMethod::Append {
             return append(&mut File::open(&self.0)?, &mut File::options().append(true).open(path)?);
         }
-        let keeps_owner = system::give_owner(&self.0, &existing).is_ok();
+        let keeps_rights = system::give_owner(&self.0, &existing).and(copy_rights(path, &self.0)).is_ok();
         let is_beside = directory_of(&self.0) == directory_of(&target);
         let renames =
-            method == WriteMethod::Rename || (is_beside && keeps_owner && !system::has_other_names(&existing));
+            method == WriteMethod::Rename || (is_beside && keeps_rights && !system::has_other_names(&existing));
         if let Some(backup) = backup
             && !(renames && method == WriteMethod::Overwrite && fs::hard_link(&target, backup).is_ok())
         {

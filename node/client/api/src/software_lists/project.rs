@@ -3,7 +3,7 @@
 
 use super::metadata::{self, find, requirements_at, texts_at};
 use super::{FileAccess, ListedSoftware};
-use rc_node_base::pip_files::{LocalProject, PipLockFile, ProjectBuild};
+use rc_node_base::pip_files::{LocalProject, PipLockFile, ProjectBuild, UNKNOWN_VERSION};
 use rc_node_model::software_request::{PIP, conda, pip, split_name};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -12,8 +12,6 @@ use toml::{Table, Value};
 const PROJECTS_MAX: usize = 256;
 /// Most groups that include each other.
 const GROUP_DEPTH_MAX: usize = 16;
-/// The version of a project that only its build can tell: late enough for the plugins that depend on it.
-const UNKNOWN_VERSION: &str = "9999";
 /// The beginnings of the names of the files that a `setup.py` usually reads.
 const SETUP_FILES: [&str; 16] = [
     "__about__",
@@ -161,6 +159,9 @@ impl ProjectFile {
             build: is_installed.then(|| self.build()).transpose()?,
             ..LocalProject::default()
         };
+        if project.version == UNKNOWN_VERSION {
+            project.probable_version = super::version::probable(&self.dir, &self.table, access);
+        }
         for (extra, list) in by_name(self.get("project.optional-dependencies")) {
             // An extra with a URL matters only to a command that asks for it.
             let Ok(requirements) = requirements_at(Some(list), &self.place) else { continue };

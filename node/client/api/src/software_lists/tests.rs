@@ -21,6 +21,7 @@ struct OracleCase {
 fn with_files<T>(files: &FileContents, work: impl FnOnce(&FileAccess<'_>) -> T) -> T {
     let read = |path: &Path| files.get(path.to_str().unwrap()).cloned().ok_or(ErrorKind::NotFound.into());
     work(&FileAccess {
+        git_version: || None,
         read: &read,
         variable: &|name| (name == "PINNED").then(|| "4.2".to_owned()),
         names: &|_| files.keys().cloned().collect(),

@@ -75,7 +75,7 @@ pub(crate) struct UnitScope {
     pub(crate) user: bool,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(crate) struct InstallArgs {
     #[command(flatten)]
     pub(crate) whose: UnitScope,

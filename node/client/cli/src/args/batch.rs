@@ -29,7 +29,7 @@ pub(crate) enum BatchVerb {
     /// Submit many tasks at once and print the batch's id
     #[command(after_help = "\
 Examples:
-  rc-node batch submit --csv params.csv --in sim.py --wait -- python3 sim.py --rate {rate}
+  rc-node batch submit --csv params.csv --here --wait -- python3 sim.py --rate {rate}
   rc-node batch submit tasks.json --wait
   rc-node batch submit - --name nightly < tasks.jsonl
   rc-node batch submit numbers.txt --each-line --timeout 20s -- factor {}
@@ -83,9 +83,12 @@ If an output is a JSON object, or ends with a line that is one, its fields becom
         id: String,
         #[command(flatten)]
         wait: WaitFlag,
-        /// Output format
+        /// Output format; --json is short for -o json
         #[arg(short, long, value_enum, ignore_case = true, default_value_t = ResultsFormat::Table, value_name = "FORMAT")]
+        #[arg(default_value_if("json", "true", "json"))]
         output: ResultsFormat,
+        #[arg(id = "json", long = "json", hide = true, overrides_with = "output")]
+        _json: bool,
     },
     /// Retry a batch's or flow's failed and timed-out tasks
     #[command(

@@ -19,6 +19,7 @@ pub(crate) struct DemoArgs {
 Examples:
   rc-node invite                      on a device of the cluster
   rc-node join canal ozone lizard     on the new device, with the words that `invite` shows
+  rc-node invite --serve              for a device that lacks rc-node
   rc-node invite --devices 20 --for 2h --role submit-only
   rc-node invite --role member --phrase
 The words let one device on the same network join within 15 minutes. The ticket, which is also the QR code, lets \
@@ -45,6 +46,9 @@ pub(crate) struct InviteArgs {
     /// How long the words are valid, e.g. 2h [default: 15m]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub(crate) time: Option<Duration>,
+    /// Serve this program, and the packages in DIR, while the invitation is open; prints the line that installs them
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["words", "end"])]
+    pub(crate) serve: Option<Option<std::path::PathBuf>>,
     /// End the invitation: its words stop working
     #[arg(long, conflicts_with_all = ["words", "role", "phrase", "devices", "time"])]
     pub(crate) end: bool,
@@ -78,12 +82,13 @@ pub(crate) struct OpenArgs {
     pub(crate) output: OutputArgs,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default, Clone)]
 #[command(after_help = "\
 Examples:
-  rc-node join canal ozone lizard && rc-node --allow command
-  rc-node join rc1aebagbafaydqqcikbm && rc-node --allow command
-  rc-node join - < ticket.txt")]
+  rc-node join canal ozone lizard
+  rc-node join rc1aebagbafaydqqcikbm
+  rc-node join - < ticket.txt
+A node that runs here alone restarts in the new cluster, with all its data. `rc-node setup` joins, too, and does the rest.")]
 pub(crate) struct JoinArgs {
     /// The three words or the ticket that `rc-node invite` printed; without them, or with -, they are read from standard
     /// input, so that neither the shell's history nor the list of processes shows them
@@ -92,6 +97,9 @@ pub(crate) struct JoinArgs {
     /// The address of the device that invited this one, if the words alone do not find it, e.g. 192.168.1.7:4001
     #[arg(long = "peer", value_name = "ADDR", value_delimiter = ',')]
     pub(crate) peers: Vec<String>,
+    /// Do not ask before a running node interrupts its tasks, or takes its schedules and secrets along
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Args, Debug)]

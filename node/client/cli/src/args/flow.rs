@@ -40,6 +40,9 @@ pub(crate) enum FlowVerb {
         set: SetFlags,
         #[command(flatten)]
         run: RunFlags,
+        /// Start each command in a copy of the current directory; with --wait, what they change there is changed here
+        #[arg(long)]
+        here: bool,
         /// Send a directory that the flow names without asking, even if it is huge or your home directory
         #[arg(long)]
         yes: bool,

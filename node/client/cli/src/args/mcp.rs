@@ -9,6 +9,7 @@ Examples, as an assistant starts it:
   rc-node mcp
   rc-node mcp --read-only
   rc-node mcp --files ~/project
+  rc-node mcp --files ~/project --here
 `rc-node help assistants` shows how to set up an assistant.")]
 pub(crate) struct McpArgs {
     /// Offer only tools that change nothing: listing devices and tasks, reading results and output
@@ -17,6 +18,9 @@ pub(crate) struct McpArgs {
     /// Let the assistant send files below this directory to tasks, and save new files there; may be repeated
     #[arg(long, value_name = "DIR", conflicts_with = "read_only")]
     pub(crate) files: Vec<PathBuf>,
+    /// Let commands with `here` change and remove files in the first directory of --files [default for that: the current one]
+    #[arg(long, conflicts_with = "read_only")]
+    pub(crate) here: bool,
     /// Let the assistant's commands use this secret, and so read it; may be repeated
     #[arg(long = "secret", value_name = "NAME", conflicts_with = "read_only")]
     pub(crate) secrets: Vec<String>,

@@ -10,6 +10,7 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
+  rc-node schedule add log @hourly --here -- sh -c 'date >> log.csv'
   rc-node schedule add backup '0 2 * * *' --in backup.sh -- sh backup.sh
   rc-node schedule add check 'every 15m' --type http_request -p url=http://nas.local/
   rc-node schedule ls
@@ -132,7 +133,7 @@ pub(crate) struct ScheduleAddArgs {
     #[command(flatten)]
     pub(crate) set: SetFlags,
     /// Run it once on each suitable device, not only on the best one
-    #[arg(long, conflicts_with_all = ["flow", "template"], help_heading = "Work")]
+    #[arg(long, conflicts_with_all = ["flow", "template", "here"], help_heading = "Work")]
     pub(crate) all: bool,
 
     #[command(flatten)]

@@ -1,6 +1,7 @@
 //! Flags as JSON, for another process: `attach` on this device, or an agent on another one. The names of the fields are
 //! a stored format, so a renamed field needs an alias.
 
+pub(crate) use rc_node_mapper::file_names;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -15,26 +16,7 @@ fn without(value: Value, default: &Value) -> Value {
     differing.map(|(name, value)| (name.clone(), without(value, &default[&name]))).collect()
 }
 
-/// Names of files in a form that is the same on all systems.
-pub(crate) mod file_names {
-    use crate::system::{file_name, path_bytes};
-    use rc_node_base::file_details::BytePath;
-    use serde::{Deserialize, Deserializer, Serializer};
-    use std::ffi::OsString;
-
-    pub(crate) fn serialize<'a, S: Serializer>(
-        names: impl IntoIterator<Item = &'a OsString>,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        to.collect_seq(names.into_iter().map(|name| BytePath(path_bytes(name.as_ref()))))
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<OsString>, D::Error> {
-        Ok(Vec::<BytePath>::deserialize(from)?.into_iter().map(|name| file_name(name.0)).collect())
-    }
-}
-
-/// The same for a flag with at most one name.
+/// As [`file_names`], for a flag with at most one name.
 pub(crate) mod file_name {
     pub(crate) use super::file_names::serialize;
 

@@ -26,6 +26,8 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 /// Flags for the software, files, input and environment of a command.
 #[derive(Args, Debug, Default, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[command(group = clap::ArgGroup::new("lasting").args(["volume", "here"]).multiple(true))]
+#[command(group = clap::ArgGroup::new("copied").args(["checkpoint", "volume", "here"]).multiple(true))]
 pub(crate) struct CommandFlags {
     /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
     #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
@@ -46,6 +48,9 @@ pub(crate) struct CommandFlags {
     #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
     #[serde(skip)]
     pub(crate) script: Option<PathBuf>,
+    /// Run the command in a copy of the current directory, and bring back its changes; those in .git stay behind, and a service or schedule keeps its own until `volume get`. Leaves out what .rcignore names, and directories with a CACHEDIR.TAG or pyvenv.cfg; --in and --out move less
+    #[arg(long, help_heading = "Files of a command")]
+    pub(crate) here: bool,
     /// Copy this file or directory into the command's directory before it starts, at its relative path or as NAME; . is the current directory's content. Leaves out .git, and what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     #[serde(with = "file_names")]
@@ -67,6 +72,10 @@ pub(crate) struct CommandFlags {
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
     #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
     pub(crate) env: Vec<String>,
+    /// Set the variables of this file, which has lines of NAME=VALUE, e.g. .env; --env overrides them; may be repeated
+    #[arg(long = "env-file", value_name = "FILE", help_heading = "Files of a command")]
+    #[serde(skip)]
+    pub(crate) env_files: Vec<PathBuf>,
     /// Give the command this secret of `rc-node secret` as a variable, or as a private file in its directory; may be repeated
     #[arg(long = "secret", value_name = "NAME[:FILE]", help_heading = "Files of a command")]
     pub(crate) secrets: Vec<String>,
@@ -80,13 +89,13 @@ pub(crate) struct CommandFlags {
     #[arg(long, value_name = "NAME:DIR", group = "state", help_heading = "Files of a command")]
     pub(crate) volume: Option<String>,
     /// The time between two copies of the checkpoint or the volume [default: 5m, and 1m for a volume]
-    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "state", help_heading = "Files of a command")]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "copied", help_heading = "Files of a command")]
     pub(crate) checkpoint_every: Option<Duration>,
     /// If the volume's device is offline for this long, continue on another one from the newest copy; later writes are set aside [default: wait]
-    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "volume", help_heading = "Files of a command")]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "lasting", help_heading = "Files of a command")]
     pub(crate) failover: Option<Duration>,
     /// Let the volume move to devices of another architecture; the files of SQLite allow that, those of PostgreSQL do not
-    #[arg(long, requires = "volume", help_heading = "Files of a command")]
+    #[arg(long, requires = "lasting", help_heading = "Files of a command")]
     pub(crate) portable: bool,
     /// Send a directory without asking, even if it is huge or your home directory
     #[arg(long, help_heading = "Files of a command")]
@@ -103,7 +112,7 @@ pub(crate) struct CommandFlags {
 #[derive(Args, Debug, Default, Clone, Copy, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct BackupFlag {
-    /// Keep no copies in .rc-node-backup of files that the command has not seen, and that its results replace or --delete removes
+    /// Keep no copies in .rc-node-backup of files that the command has not seen, and that its results replace or --delete removes, nor of those that it removes with --here
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) no_backup: bool,
 }
@@ -114,6 +123,7 @@ impl CommandFlags {
         let has_files =
             !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty() && self.checkpoint.is_none());
         has_files
+            || self.here
             || self.cwd.is_some()
             || self.stdin.is_some()
             || !self.env.is_empty()
@@ -163,7 +173,7 @@ pub(crate) struct TaskFlags {
     )]
     pub(crate) required_permissions: Vec<String>,
 
-    /// Allow network access, on a device whose owner allows it (`rc-node --allow command,network_access`); `=false`
+    /// Allow network access, on a device whose owner allows it (`rc-node allow network_access`); `=false`
     /// requires a device that can block it
     #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
     pub(crate) allow_network: Option<bool>,

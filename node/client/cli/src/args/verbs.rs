@@ -16,11 +16,18 @@ pub(super) fn id(text: &str) -> Result<String, &'static str> {
     if text.is_empty() { Err("the id is empty") } else { Ok(text.to_owned()) }
 }
 
+/// The flags of `exec` that cannot work with a command that is connected to this process.
+const NOT_WITH_PIPES: [&str; 8] =
+    ["terminal", "detach", "all", "stdin", "idempotency_key", "speculative", "secrets", "checkpoint"];
+
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct OutputArgs {
-    /// Output format
+    /// Output format; --json is short for -o json
     #[arg(short, long, value_enum, ignore_case = true, default_value_t = OutputFormat::Table, value_name = "FORMAT")]
+    #[arg(default_value_if("json", "true", "json"))]
     pub(crate) output: OutputFormat,
+    #[arg(id = "json", long = "json", hide = true, overrides_with = "output")]
+    _json: bool,
 }
 
 #[derive(Args, Debug)]
@@ -202,11 +209,13 @@ pub(crate) struct SubmitArgs {
 #[command(after_help = "\
 Examples:
   rc-node exec -- uname -a
+  rc-node exec --here -- make test
   rc-node exec --required-arch aarch64 --timeout 90s -- sh -c 'nproc; uptime'
   rc-node exec --with ffmpeg --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
   rc-node exec --script thumb.py -- --size 200
   sort names.txt | rc-node exec -i -- uniq -c
-  rc-node exec -t --only-device attic --in . --with python -- bash
+  rc-node exec -t --only-device attic --here --with python -- bash
+  rsync -a -e 'rc-node exec --ssh --allowed-path /srv' nas:/srv/photos .
   rc-node exec --all --required-tags nas -- df -h /usr
   rc-node attach $(rc-node exec --detach -- make)
 A command sees the host name rc-node on every device; `rc-node show last` names the device that ran it. \
@@ -234,6 +243,12 @@ pub(crate) struct ExecArgs {
     /// Give the command a terminal and connect it to this one; Enter and ~. close it if the connection hangs
     #[arg(short = 't', long = "tty", conflicts_with_all = ["detach", "all", "stdin", "idempotency_key", "speculative"])]
     pub(crate) terminal: bool,
+    /// Pass on standard input and output as they come, for a command that converses through pipes; it never starts a second time
+    #[arg(short = 'T', long, conflicts_with_all = NOT_WITH_PIPES)]
+    pub(crate) pipes: bool,
+    /// Act as ssh does for rsync -e and git: like -T, but the first word of CMD is the device, and a shell runs the others
+    #[arg(long, conflicts_with_all = NOT_WITH_PIPES, conflicts_with_all = ["script", "only_devices"])]
+    pub(crate) ssh: bool,
     #[arg(skip)]
     pub(crate) terminal_key: Option<String>,
     #[command(flatten)]

@@ -1,13 +1,13 @@
 //! The values that one command of a batch gets: a line or a number, or a row of a table.
 
 use crate::args::BatchSubmitArgs;
-use crate::error::{CliError, ExitKind};
+use crate::error::CliError;
 use crate::input::InputText;
 use crate::progress::ProgressReporter;
 use crate::replacement::{is_in, replaced};
 use rc_node_base::file_details::glob_escaped;
 use rc_node_model::api::BATCH_BYTES_MAX;
-use rc_node_sweep::{ParameterTable, SweepCommand, SweepError, SweepRow};
+use rc_node_sweep::{ParameterTable, SweepCommand, SweepRow};
 use std::path::Path;
 
 /// The replacements for the placeholders in a command's options.
@@ -56,10 +56,4 @@ pub(super) fn read_table(file: &str, args: &BatchSubmitArgs) -> Result<Parameter
     let table = ParameterTable::read(&input.name, bytes, &command)?;
     table.notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
     Ok(table)
-}
-
-impl From<SweepError> for CliError {
-    fn from(error: SweepError) -> Self {
-        Self::new(ExitKind::Usage, "the batch is not valid", error.why, error.hint)
-    }
 }

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 const DEFAULT_DATA_DIR: &str = ".local/share/rc-node";
 const DEFAULT_CONFIG: &str = ".config/rc-node/config.toml";
 /// The log in the data directory, where the service manager keeps none.
-const LOG_FILE: &str = "service.log";
+pub(super) const LOG_FILE: &str = "service.log";
 
 pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8, CliError> {
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
@@ -41,6 +41,23 @@ pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8
 }
 
 async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> Result<u8, CliError> {
+    let (autostart, other_node) = write_and_start(place, host, args).await?;
+    if other_node {
+        let (what, why) = ("the service is installed, but its node cannot start", "another node runs here");
+        let hint = "stop that node, and the service's node takes its place within 10 seconds";
+        return Err(CliError::new(ExitKind::Failed, what, why, hint));
+    }
+    autostart.wait_for_node(None).await?;
+    report_boot(&autostart);
+    Ok(ExitKind::Ok.code())
+}
+
+/// Installs the unit. Also returns whether another node runs here, which keeps that of the unit from starting.
+pub(super) async fn write_and_start(
+    place: &NodePaths,
+    host: &AutostartHost,
+    args: InstallArgs,
+) -> Result<(InstalledUnit, bool), CliError> {
     let is_system = is_system(host, args.whose);
     if !is_system && !args.whose.user && host::restricts_agents() {
         let why = "macOS 15 and later deny it the local network, so it would reach no other device";
@@ -84,13 +101,13 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
     if let Some(user) = &start.user {
         progress.notice(&format!("the node runs as {user}"));
     }
-    if other_node {
-        let (what, why) = ("the service is installed, but its node cannot start", "another node runs here");
-        let hint = "stop that node, and the service's node takes its place within 10 seconds";
-        return Err(CliError::new(ExitKind::Failed, what, why, hint));
-    }
-    autostart.wait_for_node(None).await?;
-    match needs(&unit) {
+    Ok((autostart, other_node))
+}
+
+/// Says whether the node starts at boot, and what is left to its owner.
+pub(super) fn report_boot(autostart: &InstalledUnit) {
+    let mut progress = ProgressReporter::stderr();
+    match needs(&autostart.unit) {
         Some(needs) => progress.notice(needs),
         None => progress.notice("it starts at boot"),
     }
@@ -103,10 +120,9 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
         let names = ignored.join(", ");
         progress.notice(&format!("the service does not get this shell's {names}: use the options of `rc-node run`"));
     }
-    Ok(ExitKind::Ok.code())
 }
 
-async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
+pub(super) async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
     let autostart = installed(host, whose)?;
     // A node that runs is not given up for one that cannot start. With sudo, the usual file would be that of root.
     let users = autostart.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
@@ -198,7 +214,7 @@ fn text(path: &Path) -> Result<String, CliError> {
     })
 }
 
-async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) -> Result<u8, CliError> {
+pub(super) async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) -> Result<u8, CliError> {
     let autostart = installed(host, whose).map_err(|error| match error.exit {
         ExitKind::NotFound => CliError { hint: String::new(), ..error },
         _ => error,
@@ -278,7 +294,7 @@ fn logs(autostart: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliEr
 
 /// The unit that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
 /// followed by `rc-node service status`.
-fn installed(host: &AutostartHost, whose: UnitScope) -> Result<InstalledUnit, CliError> {
+pub(super) fn installed(host: &AutostartHost, whose: UnitScope) -> Result<InstalledUnit, CliError> {
     let first = is_system(host, whose);
     let kinds = if whose.system || whose.user { vec![first] } else { vec![first, !first] };
     for is_system in kinds {

@@ -6,6 +6,7 @@ mod spool;
 mod stall;
 mod usage;
 
+use super::aftermath::{self, name_batch_files};
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
 use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
 use crate::bulk::{self, BatchInput};
@@ -21,7 +22,7 @@ use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::stored::SendOptions;
 use crate::watch::NoFitReason;
-use files::fetch;
+pub(super) use files::fetch;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
 use rc_node_model::endpoint::{ApiCall, ApiEndpoint};
@@ -64,7 +65,10 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             let mut session = NodeSession::daemon(place).await?;
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
-                Some(timeout) => wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await,
+                Some(timeout) => {
+                    let code = wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await?;
+                    Ok(name_batch_files(&mut session.client, &id, code).await)
+                }
                 None => {
                     let view = look(&mut session, &id, tasks, limit).await?;
                     print(&mut session, &mut output, &view).await?;
@@ -72,13 +76,15 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
                 }
             }
         }
-        BatchVerb::Results { mut id, wait, output } => {
+        BatchVerb::Results { mut id, wait, output, .. } => {
             let (mut session, mut code) = (NodeSession::daemon(place).await?, ExitKind::Ok.code());
+            id = results::batch_meant(&mut session, id).await?;
             if let Some(timeout) = wait.wait {
                 match wait_over(&mut session, &id, timeout, "batch").await? {
                     BatchWaitOutcome::Code(code) => return Ok(code),
                     BatchWaitOutcome::Over(view) => (code, id) = (over_code(&view), view.batch_id),
                 }
+                name_batch_files(&mut session.client, &id, code).await;
             }
             results::print(&mut session, &id, output, u32::MAX).await.map(|()| code)
         }
@@ -95,7 +101,10 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             match wait.wait {
                 Some(timeout) if done.refused == 0 => {
                     ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));
-                    wait_for(&mut session, &done.batch_id, timeout, (TaskSelection::Failed, LISTED), &mut output).await
+                    let code =
+                        wait_for(&mut session, &done.batch_id, timeout, (TaskSelection::Failed, LISTED), &mut output)
+                            .await?;
+                    Ok(name_batch_files(&mut session.client, &done.batch_id, code).await)
                 }
                 _ => {
                     if (done.tasks, done.refused) == (0, 0) {
@@ -111,6 +120,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
         }
         BatchVerb::Files { id, dir, backup } => {
             let mut session = NodeSession::daemon(place).await?;
+            let id = results::batch_meant(&mut session, id).await?;
             fetched(fetch(place, &mut session, &id, &dir, backup)).await
         }
         BatchVerb::Cancel { id, output } => {
@@ -195,9 +205,15 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
             let code = ended.map_err(|error| {
                 error.while_waiting(&format!("batch {id}"), &format!("rc-node batch show {id} --wait"))
             })?;
-            let is_over = [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code);
-            if is_over && !args.files.outs.is_empty() {
+            let is_over = has_ended(code);
+            if is_over && code != 0 && !args.argv.is_empty() {
+                let failed = aftermath::tasks_of(&mut session.client, id, "failed").await;
+                aftermath::hint(&mut session.client, &failed, &args.files, &files).await;
+            }
+            if is_over && (args.files.here || !args.files.outs.is_empty()) {
                 fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
+            } else {
+                name_batch_files(&mut session.client, id, code).await;
             }
             if is_over && ProgressReporter::stderr().is_terminal() {
                 let took = began.elapsed();
@@ -386,6 +402,11 @@ pub(super) const fn over_code(view: &BatchView) -> u8 {
         (0, _) => ExitKind::Failed.code(),
         _ => ExitKind::SomeFailed.code(),
     }
+}
+
+/// Whether a wait with this exit code has seen the end of all tasks.
+pub(super) fn has_ended(code: u8) -> bool {
+    [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code)
 }
 
 /// Waits until all tasks of a batch have ended; shows a progress bar on a terminal.

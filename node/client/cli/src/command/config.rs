@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use rc_node_autostart::host::AutostartHost;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::paths;
-use rc_node_model::routes::POLICY;
+use rc_node_model::routes::{PERMISSIONS, POLICY, SET_PERMISSIONS};
 use std::path::{Path, PathBuf};
 
 #[derive(Args, Debug)]
@@ -46,17 +46,60 @@ enum ConfigVerb {
     },
 }
 
-pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
-    let autostart = serving(place);
-    let named = place.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
-    if named.is_none() && AutostartHost::new().is_some_and(|host| host.sudo_user.is_some()) {
-        let what = "with sudo, this would be the configuration file of root";
-        return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
+/// The places from which the next node gets its settings.
+pub(super) struct StoredSettings {
+    path: PathBuf,
+    autostart: Option<InstalledUnit>,
+}
+
+impl StoredSettings {
+    pub(super) fn find(place: &NodePaths) -> Result<Self, CliError> {
+        let autostart = serving(place);
+        let named = place.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
+        if named.is_none() && AutostartHost::new().is_some_and(|host| host.sudo_user.is_some()) {
+            let what = "with sudo, this would be the configuration file of root";
+            return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
+        }
+        let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
+        let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
+        Ok(Self { path, autostart })
     }
-    let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
-    let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
+
+    /// The entries of a list. The options of the service override the file.
+    pub(super) fn list(&self, name: &str) -> Result<Vec<String>, CliError> {
+        let value = self.value(name)?.unwrap_or_default();
+        Ok(value.split(',').filter(|entry| !entry.is_empty()).map(str::to_owned).collect())
+    }
+
+    fn value(&self, name: &str) -> Result<Option<String>, CliError> {
+        let file = ConfigFile::open(&self.path, false).map_err(invalid)?;
+        let key = SettingKey::find(name).map_err(invalid)?;
+        file.settings(&file.text).map_err(invalid)?;
+
+        let options = self.autostart.iter().flat_map(|autostart| &autostart.launch.args);
+        let options: Vec<_> = options.filter_map(|word| key.value_in(word)).collect();
+        Ok(if options.is_empty() { file.text.get(&key) } else { Some(options.join(",")) })
+    }
+
+    /// Replaces a list. An empty one is removed.
+    pub(super) fn set_list(&mut self, place: &NodePaths, name: &str, entries: &[String]) -> Result<(), CliError> {
+        let key = SettingKey::find(name).map_err(invalid)?;
+        let value = key.to_toml(entries).map_err(invalid)?;
+        change(place, &self.path, &key, (!entries.is_empty()).then_some(&value))?;
+
+        if let Some(autostart) = &self.autostart {
+            drop_options(autostart, |word| key.value_in(word).is_some())?;
+            self.autostart = serving(place);
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
+    let stored = StoredSettings::find(place)?;
+    let StoredSettings { path, autostart } = &stored;
     let (name, words) = match args.verb {
-        ConfigVerb::Get { key } => return get(&path, key.as_deref(), autostart.as_ref()),
+        ConfigVerb::Get { key } => return get(&stored, key.as_deref()),
         ConfigVerb::Unset { key } => (key, None),
         ConfigVerb::Set { key, value } => match key.split_once('=') {
             Some((key, first)) => (key.to_owned(), Some([vec![first.to_owned()], value].concat())),
@@ -65,7 +108,7 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         },
     };
     let key = SettingKey::find(&name).map_err(invalid)?;
-    change(place, &path, &key, words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?.as_deref())?;
+    change(place, path, &key, words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?.as_deref())?;
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("saved {}", path.display()));
     if let Some(autostart) = &autostart {
@@ -73,6 +116,10 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     }
     let mut node = NodeSession::daemon(place).await.ok();
     if let Some(node) = &mut node {
+        if apply_permissions(place, path, &key, node).await? {
+            progress.notice("the running node has applied it");
+            return Ok(ExitKind::Ok.code());
+        }
         let limits = node.client.call(POLICY.call()).await.map(|policy| policy.limits).unwrap_or_default();
         let is_meant = |name: &str| key.value_in(&format!("--policy={name}")).is_some();
         for limit in limits.iter().filter(|limit| limit.source == "policy set" && is_meant(&limit.name)) {
@@ -89,6 +136,28 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         None => "it applies when the node starts",
     });
     Ok(ExitKind::Ok.code())
+}
+
+/// Gives the running node the saved value of a key that is about permissions. An older node cannot take it.
+async fn apply_permissions(
+    place: &NodePaths,
+    path: &Path,
+    key: &SettingKey,
+    node: &mut NodeSession,
+) -> Result<bool, CliError> {
+    let [is_words, is_paths] = ["--allow", "--allowed-path"].map(|flag| key.value_in(flag).is_some());
+    let file = ConfigFile::open(path, false).map_err(invalid)?;
+    let saved = file.settings(&file.text).ok().and_then(|layer| layer.resolve(place.data_dir.clone(), None).ok());
+    let Some(saved) = saved.filter(|_| is_words || is_paths) else { return Ok(false) };
+    let Ok(mut running) = node.client.call(PERMISSIONS.call()).await else { return Ok(false) };
+
+    if is_words {
+        running.allow = saved.node.permissions().allow;
+    } else {
+        running.allowed_paths = saved.node.allowed_paths;
+    }
+    node.client.call(SET_PERMISSIONS.call().body(serde_json::to_vec(&running).unwrap_or_default())).await?;
+    Ok(true)
 }
 
 fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>) -> Result<(), CliError> {
@@ -113,22 +182,21 @@ fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>)
     file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
 }
 
-fn get(path: &Path, name: Option<&str>, autostart: Option<&InstalledUnit>) -> Result<u8, CliError> {
-    let file = ConfigFile::open(path, false).map_err(invalid)?;
-    let mut text = file.text.0.clone();
-    if let Some(name) = name {
-        let key = SettingKey::find(name).map_err(invalid)?;
-        file.settings(&file.text).map_err(invalid)?;
-        let options = autostart.into_iter().flat_map(|autostart| &autostart.launch.args);
-        let options: Vec<_> = options.filter_map(|word| key.value_in(word)).collect();
-        let value = if options.is_empty() { file.text.get(&key) } else { Some(options.join(",")) };
-        let hint = "`rc-node run --help` shows its default";
-        text = value.ok_or_else(|| CliError::new(ExitKind::NotFound, format!("{name} is not set"), "", hint))? + "\n";
-    }
+fn get(stored: &StoredSettings, name: Option<&str>) -> Result<u8, CliError> {
+    let hint = "`rc-node run --help` shows its default";
+    let text = match name {
+        Some(name) => {
+            stored
+                .value(name)?
+                .ok_or_else(|| CliError::new(ExitKind::NotFound, format!("{name} is not set"), "", hint))?
+                + "\n"
+        }
+        None => ConfigFile::open(&stored.path, false).map_err(invalid)?.text.0,
+    };
     FormatPrinter::stdout(OutputFormat::Id).text(&text)?;
     Ok(ExitKind::Ok.code())
 }
 
-fn invalid(why: impl std::fmt::Display) -> CliError {
+pub(super) fn invalid(why: impl std::fmt::Display) -> CliError {
     CliError::new(ExitKind::Usage, "invalid setting", why.to_string(), "see `rc-node help configuration`")
 }

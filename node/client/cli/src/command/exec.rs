@@ -5,6 +5,7 @@ mod each;
 pub(super) mod follow;
 mod granted;
 pub(crate) mod hints;
+mod pipes;
 #[cfg(unix)]
 mod terminal;
 
@@ -12,7 +13,7 @@ use super::submit::{send, warn_no_fit};
 use crate::args::ExecArgs;
 use crate::command_files::{CommandFiles, InlineScope, print_preview, unsent_notice, warn_ahead};
 use crate::error::{CliError, ExitKind};
-use crate::files::{CommandSpec, FileSaver, STDIN};
+use crate::files::{CommandSpec, FileSaver, InputStager, STDIN};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
@@ -41,12 +42,15 @@ pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
 }
 
 pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, CliError> {
-    if args.terminal {
-        args.terminal_key = Some(terminal_key()?);
+    if args.ssh {
+        pipes::read_as_ssh(&mut args)?;
+    }
+    if args.terminal || args.pipes {
+        args.terminal_key = Some(terminal_key(&args)?);
         // `-it` is a habit from other tools.
         args.input = false;
     }
-    if args.input {
+    if args.input || pipes::takes_input_file(&args) {
         args.files.stdin = Some(STDIN.into());
     }
 
@@ -54,7 +58,7 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
     let mut granted = GrantedInputs::take(&mut args);
     let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
     naming.may_save_above = !args.detach && !args.all;
-    let mut files = CommandFiles::open(&args.files, naming)?;
+    let mut files = pipes::explaining_wait(&args, || CommandFiles::open(&args.files, naming))?;
 
     // Check the request before starting or uploading anything.
     request::check(task(&args, &files, &granted)?)?;
@@ -75,7 +79,8 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         granted.store(&mut session).await?;
 
         let mut task = task(&args, &files, &granted)?;
-        let own = OwnCommand { args: &args, spec: &files.spec, began };
+        note_disks(paths, &files.spec.outs);
+        let own = OwnCommand { args: &args, spec: &files.spec, stager: &files.stager, began };
         if args.all {
             // It covers the command on all devices.
             task.idempotency_key = None;
@@ -93,6 +98,8 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
 
     let done = done.await.map_err(as_internal_error);
     session.close();
+    #[cfg(unix)]
+    pipes::note_unread_input(&args);
     done
 }
 
@@ -101,10 +108,15 @@ fn progress_bars() -> ProgressReporter {
 }
 
 /// The key with which this process connects to the command's terminal.
-fn terminal_key() -> Result<String, CliError> {
-    if !cfg!(unix) || !std::io::stdin().is_terminal() {
-        let why = if cfg!(unix) { "standard input is not a terminal" } else { "-t does not work on Windows" };
-        return Err(CliError::usage(why, "leave out -t; -i passes standard input to the command"));
+fn terminal_key(args: &ExecArgs) -> Result<String, CliError> {
+    if !cfg!(unix) || (args.terminal && !std::io::stdin().is_terminal()) {
+        return Err(match cfg!(unix) {
+            true => CliError::usage(
+                "standard input is not a terminal",
+                "leave out -t; -i passes standard input to the command, and -T does so as it comes",
+            ),
+            false => CliError::usage("-t and -T do not work on Windows", "-i passes standard input to the command"),
+        });
     }
     rc_node_terminal::new_key().map_err(|error| as_internal_error(CliError::file("make", "a key", &error)))
 }
@@ -129,6 +141,14 @@ fn unsent_files(args: &ExecArgs, files: &CommandFiles) -> BTreeSet<PathBuf> {
         return BTreeSet::new();
     }
     files.spec.unsent(&files.stager, &command(args))
+}
+
+/// Notes the disks for the results while they are mounted. A missing one is an error only when a result needs it.
+fn note_disks(paths: &NodePaths, outs: &[String]) {
+    if !outs.is_empty() {
+        let disks = rc_node_map::disks::KnownDisks::new(&paths.data_dir);
+        outs.iter().for_each(|out| drop(disks.check(out.as_ref())));
+    }
 }
 
 fn warn_of_unsent(unsent: &BTreeSet<PathBuf>, began: SystemTime) {
@@ -164,9 +184,10 @@ fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Resul
     files.fill(&mut payload, args.task.idempotency_key.is_some());
     granted.fill(&mut payload);
     payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
+    payload.pipes = args.pipes.then_some(true).into();
 
     let mut task = awaited_command(&payload);
-    if args.terminal {
+    if args.terminal_key.is_some() {
         task.retry.max_retries = Some(0);
     }
     if is_attended(args) {
@@ -208,10 +229,10 @@ async fn run(
     }
 
     let id = &accepted.task_id;
-    let reads_terminal = args.terminal || args.files.stdin.as_ref().is_some_and(|file| file == "-");
+    let reads_terminal = args.terminal_key.is_some() || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     // A node in this process ends with it.
     let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded() };
-    let goes_on = !session.is_embedded() && !args.terminal;
+    let goes_on = !session.is_embedded() && args.terminal_key.is_none();
 
     match follow_to_end(paths, session, &watched, interrupt).await {
         Err(error) if goes_on => Err(error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}"))),
@@ -252,6 +273,7 @@ fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
 pub(super) struct OwnCommand<'a> {
     args: &'a ExecArgs,
     spec: &'a CommandSpec,
+    stager: &'a InputStager,
     /// Before its files were read.
     began: SystemTime,
 }

@@ -212,7 +212,7 @@ mod tests {
         let allow = || ReasonKind::OnceAllowed { allow: vec!["command".to_owned()] };
         assert_eq!(say(&[with("--min-memory-gb 3")]), "now, with --min-memory-gb 3");
         assert_eq!(say(&[without()]), "now, without --requires-gpu");
-        let once = "once its node is restarted with `command` added to --allow";
+        let once = "after `rc-node allow command` there";
         assert_eq!(say(&[allow()]), once);
         let flags = "with --min-cpu-cores 2 --min-memory-gb 3 and without --requires-gpu";
         assert_eq!(

@@ -2,13 +2,18 @@
 
 mod checks;
 mod files;
+mod folder;
 
-use super::batch::{BatchWaitOutcome, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
+use super::aftermath::name_batch_files;
+use super::batch::{
+    BatchWaitOutcome, accepted_code, fetch, has_ended, over_code, report_accepted, send_batch, wait_over, wait_silently,
+};
 use super::register;
-use crate::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
+use crate::args::{BackupFlag, FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::error::{CliError, ExitKind};
 use crate::files::InputStager;
 use crate::input::{FLOW_BYTES_MAX, InputText};
+use crate::interrupt::fetched;
 use crate::key_values::texts;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
@@ -23,6 +28,7 @@ use rc_node_model::flow::{
     DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask, graph, number_literals,
 };
 use rc_node_model::routes::{FLOW, FLOWS, RUN_FLOW};
+use rc_node_model::task_types::folder::FolderOrigin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -49,8 +55,8 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
             Ok(ExitKind::Ok.code())
         }
-        FlowVerb::Run { file, set, run: flags, yes, dry_run } => {
-            let (root, plan, files) = read(&file, &set, place().ok().as_ref())?;
+        FlowVerb::Run { file, set, run: flags, here, yes, dry_run } => {
+            let (root, plan, files) = read_with(&file, &set, place().ok().as_ref(), here)?;
             if dry_run {
                 return crate::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
             }
@@ -58,13 +64,23 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             let options =
                 SendOptions { is_confirmed: yes, is_keyed: flags.idempotency_key.is_some(), keeps_links: false };
             let root = files.send(&place()?, root, options).await?;
-            run(&mut session, root, &set, &flags).await
+            if !here {
+                return run(&mut session, root, &set, &flags).await;
+            }
+            let (code, id) = submit(&mut session, root, &set, &flags).await?;
+            if let Some(id) = id {
+                fetched(fetch(&place()?, &mut session, &id, Path::new("."), BackupFlag::default())).await?;
+            }
+            Ok(code)
         }
         FlowVerb::Show { id, wait, output } => {
             let mut session = NodeSession::daemon(&place()?).await?;
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
-                Some(timeout) => shown_when_over(&mut session, &id, timeout, &mut output).await,
+                Some(timeout) => {
+                    let code = shown_when_over(&mut session, &id, timeout, &mut output).await?;
+                    Ok(name_batch_files(&mut session.client, &id, code).await)
+                }
                 None => {
                     let view = session.client.call(FLOW.of(&id)).await?;
                     print(&mut output, &view)?;
@@ -103,11 +119,27 @@ pub(super) fn read(
     set: &SetFlags,
     place: Option<&NodePaths>,
 ) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
+    read_with(file, set, place, false)
+}
+
+/// The same; its commands may get the folder of `--here`.
+fn read_with(
+    file: &str,
+    set: &SetFlags,
+    place: Option<&NodePaths>,
+    has_folder: bool,
+) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
     files::expand_software(&mut root, file, place)?;
+    if has_folder {
+        folder::add(&mut root, &FolderOrigin::default());
+    }
     let plan = plan(&root, set)?.map_err(refused)?;
+    if has_folder {
+        folder::warn_of_order(&plan);
+    }
     let files = FlowFiles::find(file, &plan).map_err(refused)?;
     let table = files.table(&mut InputStager::default())?.map(|table| DocumentNode::at(root.place, table));
     let plan = plan.with_files(table.as_ref()).map_err(refused)?;
@@ -210,6 +242,19 @@ pub(super) async fn run(
     set: &SetFlags,
     flags: &RunFlags,
 ) -> Result<u8, CliError> {
+    Ok(match submit(session, flow, set, flags).await? {
+        (code, Some(id)) => name_batch_files(&mut session.client, &id, code).await,
+        (code, None) => code,
+    })
+}
+
+/// Returns the exit code, and the id of a flow whose end it has waited for.
+async fn submit(
+    session: &mut NodeSession,
+    flow: DocumentNode,
+    set: &SetFlags,
+    flags: &RunFlags,
+) -> Result<(u8, Option<String>), CliError> {
     let key = flags.idempotency_key.as_deref();
     let label = crate::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
@@ -217,14 +262,16 @@ pub(super) async fn run(
     let accepted = send_batch(session, call, key, flags.traceparent).await?;
     let mut output = FormatPrinter::stdout(flags.submission.output.output);
     let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
-        return Ok(accepted_code(&accepted));
+        return Ok((accepted_code(&accepted), None));
     };
     let id = &accepted.batch_id;
     let ended = match output.format() {
         OutputFormat::Id => wait_silently(session, id, timeout, "flow").await,
         _ => shown_when_over(session, id, timeout, &mut output).await,
     };
-    ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node flow show {id} --wait")))
+    let code =
+        ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node flow show {id} --wait")))?;
+    Ok((code, has_ended(code).then_some(accepted.batch_id)))
 }
 
 async fn shown_when_over<W: std::io::Write>(

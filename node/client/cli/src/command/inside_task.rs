@@ -8,7 +8,7 @@ use crate::error::CliError;
 pub(super) fn check(verb: &CliVerb, global: &GlobalFlags) -> Result<(), CliError> {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let is_named = match verb {
-        CliVerb::Config(_) => global.config.is_some() || is_set("RC_NODE_CONFIG"),
+        CliVerb::Allow(_) | CliVerb::Config(_) => global.config.is_some() || is_set("RC_NODE_CONFIG"),
         CliVerb::Invite(_)
         | CliVerb::Join(_)
         | CliVerb::Leave(_)
@@ -19,6 +19,7 @@ pub(super) fn check(verb: &CliVerb, global: &GlobalFlags) -> Result<(), CliError
         | CliVerb::Schedule(_)
         | CliVerb::Secret(_)
         | CliVerb::Service(_)
+        | CliVerb::Setup(_)
         | CliVerb::Software(_)
         | CliVerb::Template(_) => global.data_dir.is_some() || is_set("RC_NODE_DATA_DIR"),
         _ => return Ok(()),

@@ -1,5 +1,7 @@
 //! `invite`: shows three words, a ticket and its QR code. On a terminal all of them, elsewhere only the ticket.
 
+mod supply;
+
 use super::{members, qr};
 use crate::args::InviteArgs;
 use crate::client::ClientError;
@@ -8,9 +10,12 @@ use crate::output::{FormatPrinter, OutputFormat, prose_for_stderr};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::problem::ErrorCode;
-use rc_node_model::routes::{END_INVITATION, INVITATION, INVITE, InvitationReport, InviteRequest, OPEN_INVITATION};
+use rc_node_model::routes::{
+    CLUSTER, END_INVITATION, INVITATION, INVITE, InvitationReport, InviteRequest, OPEN_INVITATION,
+};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
+use std::net::SocketAddr;
 
 pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
@@ -20,7 +25,13 @@ pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, Cl
         ProgressReporter::stderr().notice(notice);
         return Ok(ExitKind::Ok.code());
     }
+    let files = args.serve.as_ref().map(|dir| supply::files(dir.as_deref())).transpose()?;
     let invited = open(&mut session, &args).await?;
+    members::warn_of_open_devices(&mut session, invited.as_ref().and_then(|invited| invited.role.as_deref())).await?;
+    if let (Some(files), Some(invited)) = (files, &invited) {
+        return supply::serve(&mut session, invited, files).await;
+    }
+
     // The ticket of a cluster that is not certified is valid for ever and for any number of devices.
     let is_limited = args.devices.is_some() || args.time.is_some();
     let only_words = args.words || is_limited && !std::io::stderr().is_terminal();
@@ -33,7 +44,8 @@ pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, Cl
         None => session.client.call(INVITE.call()).await?.ticket,
     };
     if std::io::stderr().is_terminal() {
-        let mut text = invited.as_ref().map(describe).unwrap_or_default();
+        let mut text = invited.as_ref().map(|invited| describe(invited, "join")).unwrap_or_default();
+        text.push_str(&prose_for_stderr("With `setup` in place of `join`, it also starts its node at boot. If it lacks rc-node, here run: rc-node invite --serve\n", 0));
         let is_certified = invited.is_some_and(|invited| invited.role.is_some());
         let what = if is_certified {
             "If the words do not work there, use this ticket, within the same time:\n"
@@ -59,7 +71,7 @@ pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, Cl
 }
 
 /// The words, with who can use them and how.
-fn describe(invited: &InvitationReport) -> String {
+pub(super) fn describe(invited: &InvitationReport, verb: &str) -> String {
     let InvitationReport { words, devices, joined, expires_s, role, .. } = invited;
     let on = match devices - joined {
         1 => "one other device".to_owned(),
@@ -69,13 +81,13 @@ fn describe(invited: &InvitationReport) -> String {
     let time = if minutes < 120 { format!("{minutes} minutes") } else { format!("{} hours", minutes / 60) };
     let role = role.as_ref().map(|role| format!(", to join as {role}")).unwrap_or_default();
     let what = format!("Within {time}, run this on {on} on the same network{role}:\n");
-    format!("{}  rc-node join {words}\n", prose_for_stderr(&what, 0))
+    format!("{}  rc-node {verb} {words}\n", prose_for_stderr(&what, 0))
 }
 
 /// Opens an invitation, or finds the one that is open. `None` if the node runs an older version, which only has tickets.
 async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<InvitationReport>, CliError> {
     let is_plain = args.devices.is_none() && args.time.is_none() && args.role.is_none() && !args.phrase;
-    let needs_new = args.words || !is_plain;
+    let needs_new = args.words || args.serve.is_some() || !is_plain;
     let before = match session.client.call(INVITATION.call()).await {
         Err(ClientError::Problem(problem)) if !needs_new && *problem.code == *ErrorCode::NoRoute.word() => {
             return Ok(None);
@@ -98,4 +110,20 @@ async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<Inv
         ProgressReporter::stderr().notice(&format!("the earlier words \"{words}\" are no longer valid"));
     }
     Ok(Some(invited))
+}
+
+/// The open invitation, or a new one for the devices of a household.
+pub(super) async fn for_household(session: &mut NodeSession) -> Result<InvitationReport, CliError> {
+    if let Some(open) = session.client.call(INVITATION.call()).await?.filter(|open| open.joined < open.devices) {
+        return Ok(open);
+    }
+    let request = InviteRequest { devices: Some(10), time: Some("1h".into()), ..InviteRequest::default() };
+    Ok(session.client.call(OPEN_INVITATION.call().body(serde_json::to_vec(&request).unwrap_or_default())).await?)
+}
+
+/// The address at which other devices most likely reach this node.
+pub(super) async fn own_address(session: &mut NodeSession) -> Result<Option<SocketAddr>, CliError> {
+    let listening = session.client.call(CLUSTER.call()).await?.listening;
+    let listening: Vec<_> = listening.iter().filter_map(|address| address.parse().ok()).collect();
+    Ok(rc_p2p::ticket_addresses(&listening).iter().find_map(|at| crate::output::address(&at.to_string()).parse().ok()))
 }

@@ -1,26 +1,32 @@
-//! `join`: makes this device a member of another cluster; its node must be stopped.
+//! `join`: makes this device a member of another cluster.
+
+mod running;
 
 use crate::args::JoinArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::address;
 use crate::progress::ProgressReporter;
-use crate::session::NodePaths;
+use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::spaced;
 use rc_node_base::text::{decode, strip_os_error_code};
 use rc_node_config as config;
 use rc_node_device::identity::{self, JoinError};
 use rc_node_doctor::{FailedSearch, InviterGiven};
-use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet, VerificationKey};
+use rc_node_store::storage::StorageOpenError;
+use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet};
 use rc_p2p::{
     AskedDevices, InviterSearch, JoinCredentials, JoinTicket, Multiaddr, PeerId, SearchError, TicketError, WordsTicket,
     is_word, key_of, read_words, search_and_list,
 };
+pub(super) use running::meet_members;
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::Path;
 use std::time::Duration;
 
 /// Longest search for the device that shows the words.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(30);
+/// The error of a search that an address could help.
+pub(super) const NOT_FOUND: &str = "found no device that gives this invitation";
 
 pub(super) async fn join(place: &NodePaths, args: &JoinArgs) -> Result<u8, CliError> {
     let text = match &args.ticket[..] {
@@ -28,45 +34,62 @@ pub(super) async fn join(place: &NodePaths, args: &JoinArgs) -> Result<u8, CliEr
         [dash] if dash == "-" => from_stdin()?,
         words => words.join(" "),
     };
-    let way = parse(&text).map_err(|error| unreadable(&text, error))?;
-    let is_ticket = matches!(way, JoinMethod::Ticket(_));
-    let mut runs_tasks = true;
-    let joined = match way {
-        JoinMethod::Words(invitation) => {
-            let JoinCredentials { ticket, statements } = by_words(place, args, invitation).await?;
-            let certified = match statements.split_first_chunk::<32>() {
-                Some((root, all)) => Some(read_statements(VerificationKey(*root), all)?),
-                None => None,
-            };
-            identity::join_certified(&place.data_dir, &ticket, certified.as_ref()).map_err(refused)?;
-            if let Some(certified) = certified {
-                runs_tasks = may_run(&place.data_dir, &certified)?;
-            }
-            JoinOutcome::Now
-        }
-        JoinMethod::Ticket(ticket) => store(&place.data_dir, &ticket)?,
+    let method = read(&text)?;
+    let is_ticket = matches!(method, JoinMethod::Ticket(_));
+    let what = if is_ticket {
+        "the ticket is saved; the device joins when you start its node"
+    } else {
+        "joined; now start the node"
     };
-    let notice = match joined {
-        JoinOutcome::Now => {
-            let what = if is_ticket {
-                "the ticket is saved; the device joins when you start its node"
-            } else {
-                "joined; now start the node"
-            };
-            if runs_tasks {
-                format!(
-                    "{what}: {} --allow command,software\n\
-                     `command` lets the device run commands, and `software` lets it install what they ask for with --with",
-                    place.start()
-                )
-            } else {
-                format!("{what}: {}\nit may submit tasks, but runs none", place.start())
-            }
-        }
+    let notice = match enter(place, args, method).await? {
+        JoinOutcome::Saved { runs_tasks: true } => format!(
+            "{what}: {} --allow command,software\n\
+             `command` lets the device run commands, and `software` lets it install what they ask for with --with",
+            place.start()
+        ),
+        JoinOutcome::Saved { .. } => format!("{what}: {}\nit may submit tasks, but runs none", place.start()),
+        JoinOutcome::Restarted => format!("joined; this device is in a cluster with {}", meet_members(place).await?),
         JoinOutcome::Before => "this device is a member of that cluster already, and its node is running".to_owned(),
     };
     ProgressReporter::stderr().notice(&notice);
     Ok(ExitKind::Ok.code())
+}
+
+/// Gets the membership and saves it. An invitation may be for one device, so everything else is checked first.
+pub(super) async fn enter(place: &NodePaths, args: &JoinArgs, method: JoinMethod) -> Result<JoinOutcome, CliError> {
+    let node = match (NodeSession::if_running(place).await?, &method) {
+        (Some(_), JoinMethod::Ticket(ticket)) if is_own(place, ticket) => return Ok(JoinOutcome::Before),
+        (Some(node), _) => running::ready_to_join(node, args.force).await?,
+        (None, _) => None,
+    };
+    if node.is_none() && matches!(method, JoinMethod::Words(_)) {
+        identity::may_join(&place.data_dir).map_err(refused)?;
+    }
+
+    let credentials = credentials(place, args, method).await?;
+    let certified = identity::pending::read_statements(&credentials.statements).map_err(|why| {
+        CliError::new(
+            ExitKind::Failed,
+            "cannot understand the other device",
+            why,
+            "install the same rc-node on both devices",
+        )
+    })?;
+
+    if let Some(node) = node {
+        identity::pending::save(&place.data_dir, &credentials).map_err(|error| refused(error.into()))?;
+        if running::restart(place, node).await? {
+            return Ok(JoinOutcome::Restarted);
+        }
+    } else {
+        identity::join_certified(&place.data_dir, &credentials.ticket, certified.as_ref()).map_err(refused)?;
+    }
+    Ok(JoinOutcome::Saved { runs_tasks: certified.map_or(Ok(true), |all| may_run(&place.data_dir, &all))? })
+}
+
+/// Whether a ticket is for the cluster that this device is in.
+pub(super) fn is_own(place: &NodePaths, ticket: &JoinTicket) -> bool {
+    identity::cluster(&place.data_dir).is_ok_and(|secret| secret.as_ref() == Some(ticket.secret()))
 }
 
 /// Whether the certificate of this device lets it run tasks.
@@ -76,28 +99,18 @@ fn may_run(data_dir: &Path, certified: &StatementSet) -> Result<bool, CliError> 
     Ok(!matches!(standing, Some(DeviceStanding::In(rights)) if !rights.has(CertifiedRights::RUN)))
 }
 
-/// Reads the statements of a certified cluster.
-fn read_statements(root: VerificationKey, bytes: &[u8]) -> Result<StatementSet, CliError> {
-    let read = StatementSet::decode(root, bytes).map_err(|error| {
-        let hint = "install the same rc-node on both devices";
-        CliError::new(ExitKind::Failed, "cannot understand the other device", error.to_string(), hint)
-    })?;
-    let mut all = StatementSet::new(root);
-    all.merge(read);
-    Ok(all)
-}
-
-/// Looks for the device that gives the invitation, and asks it to let this one in.
-async fn by_words(
+/// Looks for the device that gives an invitation, and asks it to let this one in.
+pub(super) async fn credentials(
     place: &NodePaths,
     args: &JoinArgs,
-    invitation: DiscoveredInvitation,
+    method: JoinMethod,
 ) -> Result<JoinCredentials, CliError> {
-    let DiscoveredInvitation { words, inviter, addresses } = invitation;
+    let DiscoveredInvitation { words, inviter, addresses } = match method {
+        JoinMethod::Words(invitation) => invitation,
+        JoinMethod::Ticket(ticket) => return Ok(JoinCredentials { ticket, statements: Vec::new() }),
+    };
     let peers = config::multiaddrs("peer", &args.peers)
         .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
-    // The invitation is for one device, so everything else is checked first.
-    identity::may_join(&place.data_dir).map_err(refused)?;
     let keypair = identity::load_or_create(&place.data_dir).map_err(|error| refused(error.into()))?;
     let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
@@ -114,12 +127,12 @@ async fn by_words(
             SearchError::Identity(_) => (error.to_string(), String::new()),
             _ => FailedSearch { given, refused, unreached }.explain(),
         };
-        CliError::new(ExitKind::Failed, "found no device that gives this invitation", why, hint)
+        CliError::new(ExitKind::Failed, NOT_FOUND, why, hint)
     })
 }
 
 /// Reads words or a ticket from standard input: up to the end, or on a terminal until they are complete.
-fn from_stdin() -> Result<String, CliError> {
+pub(super) fn from_stdin() -> Result<String, CliError> {
     /// Far more than a ticket has, with its line breaks.
     const BYTES_MAX: u64 = 64 * 1024;
     let stdin = std::io::stdin();
@@ -145,7 +158,7 @@ fn from_stdin() -> Result<String, CliError> {
 
 /// An open invitation of another device.
 #[derive(Debug, PartialEq)]
-struct DiscoveredInvitation {
+pub(super) struct DiscoveredInvitation {
     words: String,
     /// The device and its addresses, if a ticket names them.
     inviter: Option<PeerId>,
@@ -154,15 +167,15 @@ struct DiscoveredInvitation {
 
 /// How to get into the cluster.
 #[derive(Debug, PartialEq)]
-enum JoinMethod {
+pub(super) enum JoinMethod {
     Words(DiscoveredInvitation),
     Ticket(JoinTicket),
 }
 
-/// Finds words or a ticket in what was typed or pasted; a ticket may have line breaks and spaces, or `rc-node join` before
-/// it.
+/// Finds words or a ticket in what was typed or pasted, also after `rc-node join`. A ticket may have line breaks.
 fn parse(text: &str) -> Result<JoinMethod, TicketError> {
-    if let Some(words) = read_words(&spaced(text)) {
+    let command = text.trim_start().strip_prefix("rc-node ").and_then(|rest| rest.split_once(' '));
+    if let Some(words) = read_words(&spaced(command.map_or(text, |(_, words)| words))) {
         return Ok(JoinMethod::Words(DiscoveredInvitation { words, inviter: None, addresses: Vec::new() }));
     }
     let text: String = text.split_whitespace().collect();
@@ -180,7 +193,28 @@ fn parse(text: &str) -> Result<JoinMethod, TicketError> {
     }
 }
 
+/// Reads words or a ticket.
+pub(super) fn read(text: &str) -> Result<JoinMethod, CliError> {
+    parse(text).map_err(|error| unreadable(text, error))
+}
+
 fn unreadable(text: &str, error: TicketError) -> CliError {
+    let is_address = |word: &&str| word.contains(':') || word.trim_end_matches('.').contains('.');
+    if let (addresses, words) = text.split_whitespace().partition::<Vec<_>, _>(is_address)
+        && let [address] = addresses[..]
+    {
+        let words = read_words(&words.join(" ")).unwrap_or_else(|| "WORDS".to_owned());
+        let has_port = config::multiaddrs("peer", &[address.to_owned()]).is_ok();
+        let peer = if has_port { format!(" --peer {}", rc_scheduler::shell_word(address)) } else { String::new() };
+        let why = format!("it takes the three words that `rc-node invite` shows on {address}");
+        return CliError::new(
+            ExitKind::Usage,
+            "an address lets no device in",
+            why,
+            format!("rc-node join {words}{peer}"),
+        );
+    }
+
     let text = &spaced(text);
     let is_one_word = |text: &str| text.split_whitespace().count() == 1 && !is_word(text.trim());
     if error != TicketError::NotATicket || is_one_word(text) {
@@ -206,24 +240,14 @@ pub(super) fn invalid(error: TicketError) -> CliError {
 /// How a device became a member.
 pub(super) enum JoinOutcome {
     /// The membership was saved for the next start.
-    Now,
+    Saved { runs_tasks: bool },
+    /// Its node has started again in the new cluster.
+    Restarted,
     /// It was one, and its node is running.
     Before,
 }
 
-/// Saves the membership.
-pub(super) fn store(data_dir: &Path, ticket: &JoinTicket) -> Result<JoinOutcome, CliError> {
-    let joined = identity::join(data_dir, ticket).map(|()| JoinOutcome::Now);
-    let is_own = || identity::cluster(data_dir).is_ok_and(|secret| secret.as_ref() == Some(ticket.secret()));
-    joined
-        .or_else(|error| match error {
-            JoinError::InUse { .. } if is_own() => Ok(JoinOutcome::Before),
-            error => Err(error),
-        })
-        .map_err(refused)
-}
-
-fn refused(error: JoinError) -> CliError {
+pub(super) fn refused(error: JoinError) -> CliError {
     match error {
         JoinError::InUse { data_dir, holder } => CliError::new(
             ExitKind::Failed,
@@ -241,7 +265,11 @@ fn refused(error: JoinError) -> CliError {
         ),
         error => {
             let hint = "check the directory, or choose another with --data-dir";
-            CliError::new(ExitKind::Failed, "cannot save the membership", strip_os_error_code(&error), hint)
+            let why = match &error {
+                JoinError::Open(StorageOpenError::Io { source, .. }) => format!("{error}: {source}"),
+                _ => error.to_string(),
+            };
+            CliError::new(ExitKind::Failed, "cannot save the membership", strip_os_error_code(&why), hint)
         }
     }
 }
@@ -273,7 +301,9 @@ mod tests {
                 assert_eq!(parse(&pasted).as_ref(), Ok(&way), "{pasted}");
             }
         }
-        for typed in [" Canal ozon\tlizard\n", "canal-ozone-lizard", "canal, ozone, lizard."] {
+        for typed in
+            [" Canal ozon\tlizard\n", "canal-ozone-lizard", " rc-node join canal ozone lizard", "canal, ozone, lizard."]
+        {
             assert!(matches!(parse(typed), Ok(JoinMethod::Words(found)) if found.words == words), "{typed}");
         }
         assert!(parse("").is_err() && parse("rc1typo").is_err() && parse("hello").is_err());

@@ -5,28 +5,18 @@
 pub(super) mod agent;
 mod attach;
 mod cluster;
-mod commit;
 mod detach;
-mod earlier_tasks;
-mod inline_window;
-mod inputs;
-mod job;
+mod flags;
+mod helpers;
+mod name_list;
 mod names;
 mod preview;
 mod record;
-mod redo;
 pub(super) mod remote;
 mod report;
-mod resume;
 mod run;
-mod sent;
-mod submitter;
-mod sync;
-mod trees;
-mod uploads;
+mod value_lists;
 mod watch;
-mod window;
-mod work;
 
 use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
@@ -35,18 +25,33 @@ use crate::session::{CommandPermission, NodePaths, NodeSession};
 pub(super) use attach::{attach, where_to_attach};
 use journal::MapJournal;
 use names::NameSource;
-use rc_node_map::{journal, layout, presence, template, turns};
+use rc_node_map::{journal, layout, template};
+use rc_node_mapper::{inputs, job, resume, sent, shown, subject, window, work};
 use rc_node_model::api::new_batch_id;
 use rc_node_model::map_job::MapProgress;
 use rc_scheduler::BatchId;
 use record::JobRecord;
 pub(super) use record::typed_line;
 use report::MapReport;
-use run::{MapRun, RunRole};
+use run::MapRun;
 use sent::JobFile;
-use std::ffi::OsString;
+use std::collections::HashSet;
+use std::path::Path;
 pub(super) use watch::watch;
 use work::{FileCommand, MapContext, delete_setting};
+
+/// The part that this process has in its job.
+enum RunRole {
+    /// `map`, which the user waits for.
+    Attached(JobFile),
+    /// `map --detach`.
+    Detaching(JobFile),
+    /// `attach`, which writes the results of commands that an earlier process has sent.
+    Collecting,
+    /// The agent with this task.
+    #[cfg_attr(windows, expect(dead_code, reason = "Windows runs no agents"))]
+    Agent(String),
+}
 
 /// Errors of rc-node must not look like a number of failed commands.
 fn as_internal_error(error: CliError) -> CliError {
@@ -56,14 +61,18 @@ fn as_internal_error(error: CliError) -> CliError {
     }
 }
 
-pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
+pub(super) async fn map(place: &NodePaths, mut args: MapArgs) -> Result<u8, CliError> {
+    value_lists::separate(&mut args)?;
     let typed = record::typed_line(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     if let Some(remote) = remote::RemoteMap::of(&args, &typed)? {
         return remote.run(place).await.map_err(as_internal_error);
     }
 
-    let command = FileCommand::of_map(&args)?;
-    let names = NameSource::of(place, &args, &command)?;
+    let mut command = flags::of_map(place, &args)?;
+    let mut names = NameSource::of(place, &args, &command)?;
+    if args.each.files.here {
+        names.keep_home(&args, &mut command).await?;
+    }
     if args.each.files.dry_run {
         return preview::print(place, &command, names).await;
     }
@@ -83,13 +92,37 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
         let request = record::request(&args, typed);
         let record = JobRecord::begin(place, job, request, MapProgress::default());
 
-        let file = JobFile::new(place, job, &args, &work.command);
+        let file = JobFile::new(place, job, flags::for_attach(&args, &work.command), &work.command);
         let role = if args.detach { RunRole::Detaching(file) } else { RunRole::Attached(file) };
         work.syncing(MapRun::new(&work, &args, names, report, role, Some(record)).all(&mut session)).await
     };
     let done = done.await.map_err(as_internal_error);
     session.close();
+    if done.as_ref().is_ok_and(|failed| *failed > 0)
+        && let Some(line) = with_recursion(&args)
+    {
+        place.user.notice(&format!("rc-node: for the files in a directory, run: {line}"));
+    }
     done
+}
+
+/// The typed line with `-r` before each directory; `None` unless it names only directories, and does not send them whole.
+fn with_recursion(args: &MapArgs) -> Option<String> {
+    let files = &args.each.files;
+    let sends_own = files.ins.iter().chain(&files.data).any(|text| text.as_encoded_bytes().contains(&b'{'));
+    let dirs: HashSet<_> = args.names.iter().filter(|name| Path::new(name).is_dir()).collect();
+    if dirs.len() < args.names.len().max(1) || sends_own || args.lists > 0 {
+        return None;
+    }
+
+    let words = std::env::args_os().skip(1).filter(|word| word != ":::").map(|word| {
+        format!(
+            " {}{}",
+            if dirs.contains(&word) { "-r " } else { "" },
+            rc_scheduler::shell_word(&word.to_string_lossy())
+        )
+    });
+    Some(format!("rc-node{}", words.collect::<String>()))
 }
 
 /// Stores what all commands get, and opens the journal.
@@ -100,12 +133,15 @@ async fn prepare(
     job: BatchId,
 ) -> Result<(MapContext, MapReport), CliError> {
     command.create_destination()?;
-    let inputs = command.upload(place).await?;
+    let inputs = flags::upload(&mut command, place).await?;
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
     let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
 
     let mut report = MapReport::new(args.keep_order);
+    if args.pipe {
+        report.noun = "block";
+    }
     command.differences.drain(..).for_each(|notice| report.notice(notice));
     if !args.resume {
         if let earlier @ 1.. = journal.earlier() {
@@ -120,11 +156,5 @@ async fn prepare(
     }
 
     command.job = Some(job);
-    Ok((MapContext::new(place, command, inputs, journal), report))
-}
-
-/// The files of a command, for people.
-fn shown(names: &[OsString]) -> String {
-    let first = names.first().map(|name| name.to_string_lossy()).unwrap_or_default();
-    if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first.into_owned() }
+    Ok((MapContext::new(place, command, inputs, journal)?, report))
 }

@@ -3,6 +3,7 @@
 //! `tools` lists what the assistant can do, `run` and `look` do it, `folders` decides which local files it may use, and
 //! `cluster` connects to the node. Knows nothing about the assistant.
 
+mod changes;
 mod cluster;
 mod folders;
 mod part;
@@ -63,12 +64,13 @@ struct McpServer {
 }
 
 pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError> {
-    let folders = AllowedFolders::open(&args.files)?;
+    let current = [".".into()];
+    let folders = AllowedFolders::open(if args.here && args.files.is_empty() { &current } else { &args.files })?;
     if std::io::stdin().is_terminal() {
         ProgressReporter::stderr()
             .notice("rc-node: an assistant starts this command and talks to it; see `rc-node help assistants`");
     }
-    let cluster = Arc::new(ToolContext::new(place.clone(), folders, args.secrets.clone(), args.read_only));
+    let cluster = Arc::new(ToolContext::new(place.clone(), folders, &args));
     let server = McpServer { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
     let mut signals = InterruptListener::arm()?;
     let (transport, output) = StdioTransport::open(cluster.ended()).map_err(|error| no_runtime(&error))?;

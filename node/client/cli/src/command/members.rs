@@ -121,9 +121,31 @@ pub(super) async fn role(session: &mut NodeSession, args: &ChangeArgs, role: Str
     if MembershipRole::from_word(&role) == Some(MembershipRole::SubmitOnly) {
         breakage::confirm(&mut session.client, &breakage::of_device(&args.device.device)).await?;
     }
+    warn_of_open_devices(session, Some(&role)).await?;
     let done = format!("is a {role}");
     change(session, &SET_ROLE, args, MemberChangeRequest { role: Some(role), ..MemberChangeRequest::default() }, &done)
         .await
+}
+
+/// Warns before a device gets a role whose limits a command without a sandbox could get around.
+pub(super) async fn warn_of_open_devices(session: &mut NodeSession, role: Option<&str>) -> Result<(), CliError> {
+    if role.and_then(MembershipRole::from_word) != Some(MembershipRole::SubmitOnly) {
+        return Ok(());
+    }
+
+    let peers = session.client.call(PEERS.call()).await?;
+    let is_open = |peer: &&PeerView| {
+        peer.sandbox_level == Some(0) && !peer.only_submits() && peer.task_types.iter().any(|name| name == "command")
+    };
+    let names: Vec<_> = peers.iter().filter(is_open).map(PeerView::shown_name).collect();
+    if !names.is_empty() {
+        ProgressReporter::stderr().notice(&format!(
+            "warning: commands run without a sandbox on {}, so a guest can read the node's keys and the user's files there; \
+             take `command` out of `--allow` there first",
+            names.join(", ")
+        ));
+    }
+    Ok(())
 }
 
 async fn change(

@@ -12,23 +12,7 @@ use rc_node_model::routes::{CLUSTER, DeviceNameView, RENAME, RenameRequest};
 
 pub(super) async fn name(place: &NodePaths, args: NameArgs) -> Result<u8, CliError> {
     // A name of several words needs no quotes.
-    let new = (!args.name.is_empty()).then(|| read_name(&args.name.join(" ")));
-    let new = new.transpose().map_err(|error| {
-        CliError::new(ExitKind::Usage, "this cannot be a device's name", error.to_string(), "choose another name")
-    })?;
-    let node = match NodeSession::daemon(place).await {
-        Err(error) if error.exit == ExitKind::NoDaemon => None,
-        session => Some(session?.client),
-    };
-    let unchanged = |name| DeviceNameView { name, name_at_next_start: None, decided_by: None };
-    let named = match (node, new) {
-        (Some(mut node), Some(name)) => {
-            node.call(RENAME.call().body(serde_json::json!(RenameRequest { name }).to_string().into_bytes())).await?
-        }
-        (Some(mut node), None) => unchanged(node.call(CLUSTER.call()).await?.name),
-        (None, Some(name)) => save(place, name)?,
-        (None, None) => unchanged(place.settings(SettingsLayer::default())?.node.name),
-    };
+    let named = rename(place, (!args.name.is_empty()).then(|| args.name.join(" "))).await?;
     match args.output.output {
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => {
             FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", named.name.escape_debug()))?;
@@ -40,6 +24,23 @@ pub(super) async fn name(place: &NodePaths, args: NameArgs) -> Result<u8, CliErr
         ProgressReporter::stderr().notice(&format!("{what}; remove it there to keep the new name"));
     }
     Ok(ExitKind::Ok.code())
+}
+
+/// Gives the device a new name, if any, and returns its name.
+pub(super) async fn rename(place: &NodePaths, new: Option<String>) -> Result<DeviceNameView, CliError> {
+    let new = new.as_deref().map(read_name).transpose().map_err(|error| {
+        CliError::new(ExitKind::Usage, "this cannot be a device's name", error.to_string(), "choose another name")
+    })?;
+    let node = NodeSession::if_running(place).await?.map(|session| session.client);
+    let unchanged = |name| DeviceNameView { name, name_at_next_start: None, decided_by: None };
+    Ok(match (node, new) {
+        (Some(mut node), Some(name)) => {
+            node.call(RENAME.call().body(serde_json::json!(RenameRequest { name }).to_string().into_bytes())).await?
+        }
+        (Some(mut node), None) => unchanged(node.call(CLUSTER.call()).await?.name),
+        (None, Some(name)) => save(place, name)?,
+        (None, None) => unchanged(place.settings(SettingsLayer::default())?.node.name),
+    })
 }
 
 /// Renames the device for the next start.

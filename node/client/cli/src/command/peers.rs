@@ -1,6 +1,6 @@
 //! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
 
-use super::{breakage, doctor, members};
+use super::{alone, breakage, doctor, members};
 use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -39,6 +39,7 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
             let peers = session.client.call(PEERS.call()).await?;
             FormatPrinter::stdout(args.output.output).list(&peers)?;
             notice_troubles(&mut session.client, &peers, args.output.output).await;
+            alone::notice(&mut session, args.output.output).await;
             doctor::point(args.output.output, is_wrong_in(&peers));
             Ok(ExitKind::Ok.code())
         }

@@ -7,31 +7,38 @@ use crate::output::{FormatPrinter, OutputFormat, address as shown};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_config::{DaemonConfig, LogFormat, SettingsLayer, paths, unknown_variables};
 use std::io::IsTerminal;
+use std::ops::ControlFlow;
 
 pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliError> {
-    let settings = place.settings(flags)?;
+    let mut settings = place.settings(flags)?;
+    settings.can_restart = true;
     place.launcher.start_logging(settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
     for path in settings.node.allowed_paths.iter().filter(|path| !path.exists()) {
-        let what = "this allowed path does not exist; tasks can use it once it does and the node is restarted";
+        let what = "this allowed path does not exist; once it does, `rc-node allow --path` lets tasks use it";
         tracing::warn!(path = %path.display(), "{what}");
     }
     for path in settings.node.software.iter().filter(|path| !path.exists()) {
         let what = "this --software directory does not exist yet; commands can use it once it does";
         tracing::warn!(path = %path.display(), "{what}");
     }
-    // One thread handles a message from the socket through the core and back; with more threads, each message would
-    // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
     #[cfg(unix)]
     raise_open_files();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    let runtime = runtime.map_err(|error| no_runtime(&error))?;
-    let done = runtime.block_on(serve(place, &settings));
-    // A handler that does not return must not keep the process alive.
-    runtime.shutdown_timeout(std::time::Duration::from_secs(2));
-    done
+
+    loop {
+        // One thread handles a message from the socket through the core and back; with more threads, each message would
+        // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| no_runtime(&error))?;
+        let done = runtime.block_on(serve(place, &mut settings));
+        // A handler that does not return must not keep the process alive.
+        runtime.shutdown_timeout(std::time::Duration::from_secs(2));
+        if let ControlFlow::Break(exit) = done? {
+            return Ok(exit.code());
+        }
+    }
 }
 
 /// Raises the limit on open files as far as the system allows, up to `OPEN_FILES`: links, clients and blobs take one
@@ -46,7 +53,8 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, files);
 }
 
-async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliError> {
+/// Runs the node once. If it is to start again, `settings` gets what has changed while it ran.
+async fn serve(place: &NodePaths, settings: &mut DaemonConfig) -> Result<ControlFlow<ExitKind>, CliError> {
     if NodeSession::daemon(place).await.is_ok() {
         return Err(CliError::new(
             ExitKind::Failed,
@@ -73,16 +81,27 @@ async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliErro
     for notice in daemon.notices() {
         tracing::warn!("{notice}");
     }
-    tokio::select! {
-        () = interrupt.hit() => {}
-        () = daemon.stop_requested() => {}
+
+    let restart = tokio::select! {
+        () = interrupt.hit() => None,
+        restart = daemon.stop_requested() => restart,
+        never = super::alone::attend_terminal(place) => match never {},
+    };
+    let mut next = ControlFlow::Break(ExitKind::Ok);
+    if let Some(permissions) = restart
+        && let Some(status) = daemon.status().await
+    {
+        settings.node.set_permissions(permissions);
+        settings.node.name = status.name;
+        next = ControlFlow::Continue(());
     }
+
     #[cfg(unix)]
     interrupt.ignore_hangup();
     tracing::info!("stopping: notifying the other devices, then closing the storage");
     tokio::select! {
-        () = daemon.stop() => Ok(ExitKind::Ok.code()),
-        () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
+        () = daemon.stop() => Ok(next),
+        () = interrupt.hit() => Ok(ControlFlow::Break(ExitKind::Interrupted)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `schedule`: stores what runs at certain times, and shows what has run.
 
+use super::kept_folder::{self, FolderUser};
 use super::map::remote::RemoteMap;
 use super::map::typed_line;
 use super::{flow, submit, template};
@@ -26,6 +27,7 @@ use rc_node_model::routes::{
     SCHEDULE_HISTORY, SCHEDULES,
 };
 use rc_node_model::schedule::{DueTimes, canonical, own_zone, show_here};
+use rc_node_model::task_types::volume::VolumeUse;
 use rc_scheduler::shell_word;
 use serde_json::value::RawValue;
 use std::path::Path;
@@ -77,7 +79,8 @@ fn shown(printed: Result<(), CliError>) -> Result<u8, CliError> {
     printed.map(|()| ExitKind::Ok.code())
 }
 
-async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
+async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliError> {
+    kept_folder::add_volume(&mut args.files, &args.schedule)?;
     let invalid = |error: InvalidRequest| {
         CliError::new(
             ExitKind::Usage,
@@ -113,6 +116,7 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
     }
     let mut session = NodeSession::daemon(place).await?;
     super::volume::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
+    confirm_forgetting(&mut session, &args).await?;
     let (task, flow) = work(place, &mut session, &args).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
     let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
@@ -131,6 +135,24 @@ async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
         warn_if_no_device_fits(&mut session, &task).await;
     }
     Ok(ExitKind::Ok.code())
+}
+
+/// Warns before a schedule gives up its volume, and asks at a terminal.
+async fn confirm_forgetting(session: &mut NodeSession, args: &ScheduleAddArgs) -> Result<(), CliError> {
+    if args.argv.is_empty() {
+        return Ok(());
+    }
+
+    let earlier = session.client.call(SCHEDULE.of(&args.schedule)).await.ok();
+    let wanted = args.files.volume.as_ref().and_then(|entry| Some(VolumeUse::parse(entry).ok()?.name));
+    if let Some(left) =
+        earlier.as_ref().and_then(kept_folder::volume_of_schedule).filter(|it| Some(it) != wanted.as_ref())
+    {
+        let text = format!("rc-node: the schedule will no longer get the volume {left}, which has its files");
+        ProgressReporter::stderr().notice(&text);
+        return super::breakage::ask();
+    }
+    Ok(())
 }
 
 /// Says so if the task of each run would have to wait now. The schedule is stored in any case.
@@ -199,6 +221,15 @@ async fn work(
     } else {
         let mut files = listed_command(place, args)?;
         warn_ahead(&files.spec, &files.stager, &command(args, &files));
+        if args.files.volume.is_none()
+            && args.files.checkpoint.is_none()
+            && args.task.allowed_paths.is_empty()
+            && args.task.allow_filesystem != Some(true)
+            && !args.all
+        {
+            ProgressReporter::stderr()
+                .notice("rc-node: no run finds the files that an earlier one has written; --here keeps them");
+        }
         store_files(place, session, &mut files).await?;
         command_task(args, &files)?.into()
     };
@@ -210,7 +241,7 @@ async fn work(
 
 async fn store_files(place: &NodePaths, session: &NodeSession, files: &mut CommandFiles) -> Result<(), CliError> {
     crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
-    files.upload(place).await
+    kept_folder::upload(place, session, files, FolderUser::Schedule).await
 }
 
 /// Checks the command after `--`, and lists its files.

@@ -3,6 +3,7 @@
 mod output;
 pub(super) mod rollout;
 
+use super::kept_folder::{self, FolderUser};
 use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
 use crate::command_files::{CommandFiles, print_preview};
 use crate::error::{CliError, ExitKind};
@@ -56,10 +57,10 @@ enum ServeVerb {
     /// Store a service, replacing one of the same name if it differs, and wait until it is ready
     #[command(after_help = "\
 Examples:
+  rc-node serve add bot --here --allow-network -- python3 bot.py
   rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
-  rc-node serve add bot --allow-network --secret TOKEN --in bot.py -- python3 bot.py
   rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
-The program gets its port in place of {port}, and in the variable PORT. Files that it writes last only in a \
+The program gets its port in place of {port}, and in the variable PORT. Files that it writes last only with --here or in a \
 volume. Exits with 1 if it fails, and with 7 if no device can run it now; the service stays in both cases.")]
     Add(Box<ServeAddArgs>),
     /// List the services
@@ -155,6 +156,9 @@ impl ServeArgs {
 }
 
 pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, CliError> {
+    if let Some(args) = args.added() {
+        kept_folder::add_volume(&mut args.files, &args.service)?;
+    }
     if let Some(args) = args.added().filter(|args| !args.wait.detach) {
         crate::watched::mark(&mut args.task);
     }
@@ -178,6 +182,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         _ => {}
     }
 
+    let is_added = matches!(args.verb, ServeVerb::Add(_));
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => (ADD_SERVICE.call().body(request_of(place, &session, &args).await?), args.wait),
         ServeVerb::Scale { service, replicas, wait } => {
@@ -203,6 +208,10 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         }
     };
     let stored = session.client.call(call).await?;
+    if is_added && stored.ack_devices.is_empty() {
+        let name = rc_scheduler::shell_word(&stored.name);
+        ProgressReporter::stderr().notice(&format!("{name} is unchanged; to restart it: rc-node serve restart {name}"));
+    }
     if !wait.detach {
         let (mut progress, begun) = (ProgressReporter::stderr(), Instant::now());
         let tell = move |text: &str| {
@@ -250,7 +259,8 @@ fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliErr
 /// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
 fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
     let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
-    files.stager.options.is_keyed = true;
+    // A kept folder has its dates, as it has here.
+    files.stager.options.is_keyed = !args.files.here;
     let draft = task(args, &files)?;
     request::check(draft.clone())?;
 
@@ -263,7 +273,9 @@ fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, Strin
 async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
     let (mut files, _) = listed(place, args)?;
     crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
-    transfers::storing(&ProgressReporter::stderr().with_bars(true), files.stager.bytes(), files.upload(place)).await?;
+    let bytes = files.stager.bytes();
+    let upload = kept_folder::upload(place, session, &mut files, FolderUser::Service);
+    transfers::storing(&ProgressReporter::stderr().with_bars(true), bytes, upload).await?;
 
     let mut request = ServiceRequest::default();
     request.name = args.service.clone();

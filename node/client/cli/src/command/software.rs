@@ -93,6 +93,7 @@ pub(super) fn expand_flags(verb: &mut CliVerb, place: Option<&NodePaths>) -> Res
         },
         _ => return Ok(true),
     };
+    flags.expand_env_files()?;
     super::secret::warn_of_variables(&flags.env);
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = needs_gpu;

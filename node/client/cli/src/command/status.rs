@@ -1,6 +1,6 @@
 //! `status`: prints the state of the node on this device.
 
-use super::{doctor, members};
+use super::{alone, doctor, members};
 use crate::args::StatusArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
@@ -14,6 +14,7 @@ pub(super) async fn status(place: &NodePaths, args: StatusArgs) -> Result<u8, Cl
     if matches!(args.output.output, OutputFormat::Table | OutputFormat::Wide) {
         members::warn_of_one_member(&mut session).await;
     }
+    alone::notice(&mut session, args.output.output).await;
     doctor::point(args.output.output, rc_node_doctor::is_wrong(&status));
     Ok(ExitKind::Ok.code())
 }

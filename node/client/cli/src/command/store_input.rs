@@ -3,9 +3,10 @@
 
 use crate::args::CommandFlags;
 use crate::error::{CliError, ExitKind};
+use crate::files::{folder_origin, folder_summary};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::NodePaths;
-use crate::stored::{LocalSource, SendOptions, walk};
+use crate::stored::{LocalSource, SendOptions, walk, walk_without_targets};
 use clap::Args;
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
@@ -30,6 +31,9 @@ pub(crate) struct StoreInputArgs {
     /// It is data, so .gitignore does not apply
     #[arg(long)]
     as_data: bool,
+    /// It is the folder of --here
+    #[arg(long)]
+    as_folder: bool,
     /// Print the packages that this file lists, as --with @FILE reads them
     #[arg(long)]
     as_software: bool,
@@ -64,7 +68,14 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
 
     let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false, keeps_links: false }.walk(&place.data_dir);
     options.selection = if args.as_data { TreeSelection::Data } else { TreeSelection::Sources(args.without) };
-    let (source, listed) = match args.path.is_dir().then(|| walk(place, &args.path, &options)) {
+    if args.as_folder {
+        options.selection = options.selection.into_folder();
+    }
+    let mut here = None;
+    let tree = args.path.is_dir().then(|| {
+        walk(place, &args.path, &options).or_else(|error| walk_without_targets(place, &args.path, &options, error))
+    });
+    let (source, listed) = match tree {
         None => (LocalSource::open_file(&args.path)?, Vec::new()),
         Some(Err(TreeError::Unconfirmed(doubt))) => {
             let question = format!("nothing was sent: {} {doubt}", args.path.display());
@@ -72,11 +83,15 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
         }
         Some(tree) => {
             let tree = tree?;
+            if args.as_folder {
+                place.user.notice(&folder_summary(&args.path, &tree));
+                here = Some(folder_origin(&args.path, Some(&tree)));
+            }
             // The first entry is the directory itself.
             let listed = tree.entries().iter().skip(1).map(described).collect();
             (LocalSource::Directory(if args.keyed { tree.without_dates() } else { tree }), listed)
         }
     };
     let entry = if args.list_only { None } else { Some(source.store(place, String::new()).await?) };
-    output.json(&json!({ "entry": entry, "listed": listed })).map(|()| ExitKind::Ok.code())
+    output.json(&json!({ "entry": entry, "here": here, "listed": listed })).map(|()| ExitKind::Ok.code())
 }

@@ -1,9 +1,10 @@
 //! `submit`: submits tasks and reports on how many devices they are stored.
 
-use super::{result, wait};
+use super::{aftermath, result, wait};
 use crate::args::SubmitArgs;
 use crate::command_files::{InlineScope, print_preview, warn_ahead};
 use crate::error::{CliError, ExitKind};
+use crate::files::InputStager;
 use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
@@ -27,7 +28,12 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     }
 
     let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
-    let draft = tasks.checked_draft(&files)?;
+    let draft = tasks.checked_draft(&files).map_err(|error| match &args.task_type {
+        Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
+            CliError { hint: crate::advice::instead_of_type(typed), ..error }
+        }
+        _ => error,
+    })?;
     files.list(paths)?;
     if args.files.dry_run {
         return print_preview(&draft.preview(&files));
@@ -52,7 +58,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
 
         let after = wait::ids(&mut session, &args.after).await?;
         let body = tasks.with_files(&files)?.with_after(&after)?.body();
-        send_and_report(paths, &mut session, &args, body).await
+        send_and_report(paths, &mut session, &args, body, &files.stager).await
     };
 
     let done = done.await;
@@ -79,8 +85,10 @@ async fn send_and_report(
     session: &mut NodeSession,
     args: &SubmitArgs,
     body: RequestBody,
+    stager: &InputStager,
 ) -> Result<u8, CliError> {
     let many = body.many;
+    let has_commands = mentions(&body.bytes, b"\"command\"");
     let stays = args.wait.is_some() || session.is_embedded();
     let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
@@ -105,7 +113,20 @@ async fn send_and_report(
     let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
     let what = if many { "each task" } else { "the task" };
     let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
-    ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {}", ids.join(" "))))
+    let code = ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {}", ids.join(" "))))?;
+    if !has_commands || !super::batch::has_ended(code) {
+        return Ok(code);
+    }
+
+    if code != 0 {
+        aftermath::hint(&mut session.client, &ids, &args.files, stager).await;
+    }
+    if args.files.here {
+        result::save_here(paths, &session.client, &ids).await?;
+    } else {
+        aftermath::name_files_of(&mut session.client, &ids).await;
+    }
+    Ok(code)
 }
 
 /// A reporter that shows progress bars, unless the output is JSON.
@@ -182,7 +203,10 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
         let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
         match session.is_embedded() {
             // When this process stops waiting, it prints what happens to the task.
-            true => progress.notice(&no_fit_now(&why)),
+            true => {
+                progress.notice(&no_fit_now(&why));
+                why.unknown_type.iter().for_each(|typed| progress.notice(&crate::advice::instead_of_type(typed)));
+            }
             false => warn_no_fit(&view.task_id, &why, progress),
         }
     }
@@ -222,8 +246,8 @@ pub(super) fn warn_no_fit(task: &str, why: &NoFitReason, progress: &mut Progress
 
 /// Advice for a task whose type no device has ever offered, so it may be a typing error.
 fn misspelt(task: &str, why: &NoFitReason) -> Option<String> {
-    let hint = format!("if the type is misspelt: rc-node cancel {task}; for the types: rc-node task types");
-    why.is_type_unknown.then_some(hint)
+    let meant = crate::advice::instead_of_type(why.unknown_type.as_ref()?);
+    Some(format!("if the type is wrong: rc-node cancel {task}; for the types: rc-node task types\n{meant}"))
 }
 
 pub(super) fn no_fit_now(why: &NoFitReason) -> String {
@@ -266,8 +290,8 @@ async fn wait_for<W: std::io::Write>(
         WaitOutcome::NoFit(why) => {
             let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
             let hint = match misspelt(id, &why) {
-                Some(misspelt) if !session.is_embedded() => format!("{explain}\n{misspelt}"),
-                _ => explain,
+                Some(misspelt) => format!("{explain}\n{misspelt}"),
+                None => explain,
             };
             let what = format!("task {id} is accepted, but no device is suitable now");
             Err(CliError::new(ExitKind::NoFit, what, why.words, hint))

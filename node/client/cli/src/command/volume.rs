@@ -1,6 +1,6 @@
 //! `volume`: lists, fetches, moves and removes the volumes that commands name with `--volume`.
 
-use super::breakage;
+use super::{breakage, kept_folder};
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::fetched;
@@ -40,14 +40,15 @@ enum VolumeVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Copy the files of a volume into a new directory, also while its command runs
+    /// Copy the files of a volume into a new directory, or back to the folder of --here, also while its command runs
     #[command(
-        after_help = "Examples:\n  rc-node volume get notes saved/\n  rc-node volume get notes before/ --snapshot 12"
+        after_help = "Examples:\n  rc-node volume get bot\n  rc-node volume get notes saved/\n  rc-node volume get notes before/ --snapshot 12"
     )]
     Get {
         /// The volume's name
         volume: String,
-        /// The directory, which must be new or empty
+        /// The directory, which must be new, empty, or the one that --here has sent
+        #[arg(default_value = ".")]
         dir: PathBuf,
         /// Fetch this snapshot of `volume ls NAME` [default: the files as they are now]
         #[arg(long, value_name = "N")]
@@ -95,7 +96,7 @@ pub(super) async fn confirm_choice(
     entry: Option<&str>,
     service: Option<&str>,
 ) -> Result<(), CliError> {
-    let wanted = entry.and_then(|entry| VolumeUse::parse(entry).ok()).map(|volume| volume.name);
+    let (wanted, dir) = entry.and_then(|entry| VolumeUse::parse(entry).ok()).map(|it| (it.name, it.dir)).unzip();
     if wanted.is_none() && service.is_none() {
         return Ok(());
     }
@@ -103,10 +104,20 @@ pub(super) async fn confirm_choice(
     let mut others = session.client.call(VOLUMES.call()).await.unwrap_or_default();
     let is_known = others.extract_if(.., |volume| Some(&volume.name) == wanted.as_ref()).count() > 0;
 
+    if let Some((name, dir)) = wanted.as_ref().zip(dir.as_ref())
+        && !is_known
+        && dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
+    {
+        notice(&format!(
+            "rc-node: the new volume {name} starts empty, without the files that {}/ has here; with --here in place of --volume, they go along",
+            dir.display()
+        ));
+    }
+
     let user = service.map(|name| format!("service {name}"));
     let warning = if let Some(left) = others.iter().find(|volume| user.is_some() && volume.used_by == user) {
         format!("the service will no longer get the volume {}, which has its files", left.name)
-    } else if let Some(new) = wanted.filter(|_| !is_known)
+    } else if let Some(new) = wanted.filter(|_| !is_known && dir != Some(rc_node_tree::kept::FILES_DIR.into()))
         && let Some(near) = nearest(&new, others.iter().map(|volume| volume.name.as_str()))
     {
         format!("the volume {new} is new and empty; there is one named {near}")
@@ -158,11 +169,17 @@ async fn get(
             "the volume {name} has no {}",
             number.map_or("snapshot".to_owned(), |number| format!("snapshot {number}"))
         );
-        let why = made.map(|error| error.to_string()).unwrap_or_default();
+        let why = made.map(|error| error.to_string());
+        let why = why
+            .or_else(|| view.snapshots.is_empty().then(|| "no command has used it yet".to_owned()))
+            .unwrap_or_default();
         return Err(CliError::new(ExitKind::NotFound, what, why, format!("`rc-node volume ls {name}` lists them")));
     };
 
-    fetched(fetch_directory(paths, &snapshot.blob, dir)).await?;
+    let is_current = number.is_none() && made.is_none();
+    if !fetched(kept_folder::fetch(paths, &view.name, &snapshot.blob, dir, is_current)).await? {
+        fetched(fetch_directory(paths, &snapshot.blob, dir)).await?;
+    }
     if let Some(error) = made {
         let why = CliError::from(error).why;
         notice(&format!(

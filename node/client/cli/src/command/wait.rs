@@ -1,6 +1,6 @@
 //! `wait`: waits for tasks and prints their results.
 
-use super::result;
+use super::{aftermath, result};
 use crate::args::WaitArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
@@ -24,7 +24,9 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
         let limits = WaitLimits { timeout: args.timeout, no_fit_after: None };
         let ended = watch::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
         return match ended {
-            WaitOutcome::Settled(view) => result::print(&session.client, &mut output, &view).await,
+            WaitOutcome::Settled(view) => {
+                result::print(&session.client, &mut output, &view).await.inspect(|_| aftermath::name_files(&view))
+            }
             WaitOutcome::TimedOut(state) => {
                 Err(watch::timed_out(&state, format!("rc-node explain {id} (the task continues)")))
             }
@@ -35,7 +37,11 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
             WaitOutcome::Interrupted => Ok(interrupt.code()),
         };
     }
-    many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await
+    let code = many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await?;
+    if super::batch::has_ended(code) {
+        aftermath::name_files_of(&mut session.client, &args.ids).await;
+    }
+    Ok(code)
 }
 
 /// Resolves what the user typed (prefixes, names, keys, `last`) to whole ids.

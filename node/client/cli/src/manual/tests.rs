@@ -200,7 +200,7 @@ fn the_help_groups_all_verbs_and_leaves_the_options_of_a_node_to_run() {
     let mut command = with_overview(crate::grammar(), &CheckoutManual);
     assert_eq!(verbs_by_purpose(&command).len(), PURPOSES.len(), "a verb has no place in PURPOSES");
     let help = command.render_long_help().to_string();
-    assert!(help.contains("[COMMAND]\n\nEveryday commands:\n  exec ") && !help.contains("--retention"), "{help}");
+    assert!(help.contains("[COMMAND]\n\nStart here:\n  setup ") && !help.contains("--retention"), "{help}");
     assert!(command.find_subcommand_mut("run").unwrap().render_help().to_string().contains("--retention"));
     assert!(command.try_get_matches_from(["rc-node", "--retention", "2h"]).is_ok());
 }

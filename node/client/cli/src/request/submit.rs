@@ -213,7 +213,8 @@ fn by_name(task_type: &str, more: &[String]) -> CliError {
     } else {
         example(task_type, Some(&typed)).unwrap_or_else(|| {
             format!(
-                "rc-node submit {task_type} -p FIELD=VALUE; for a program: rc-node exec --detach -- {task_type} {typed}"
+                "rc-node submit {task_type} -p FIELD=VALUE; for a program, run: {}",
+                crate::advice::as_command(&[&[task_type.to_owned()], more].concat())
             )
         })
     };

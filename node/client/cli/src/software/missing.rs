@@ -1,7 +1,7 @@
 //! Completes the advice for a program or a Python module that no device has: only this device knows the user's own files.
 
 use crate::args::ExecArgs;
-use crate::files::input_name;
+use crate::files::{InputStager, OutputFiles, input_name};
 use rc_node_model::api::ResultView;
 use rc_node_model::command_result::{MissingSoftware, ResultOutput};
 use rc_node_model::compat;
@@ -17,16 +17,20 @@ const ENTRIES_MAX: usize = 5_000;
 pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
     if compat::refuses_software(message) {
         // The first release accepts a task with any payload.
-        return format!("{}; restart it with this version of rc-node", super::TOO_OLD);
+        return format!("{}; restart it with this version of rc-node", crate::error::NO_SOFTWARE);
     }
-    with_own_module(message, missing(view), Vec::new())
+    let has_folder = OutputFiles::of(view.result.as_deref()).withheld.is_some();
+    with_own_module(message, missing(view), Vec::new(), |_| has_folder)
 }
 
 /// The advice for a command of `exec` that has lacked something. Its output has only the words of the shell or of Python.
-pub(crate) fn hint(view: &ResultView, args: &ExecArgs) -> Option<String> {
+pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> Option<String> {
     let message = &view.error.as_ref()?.message;
     let sent = args.files.ins.iter().filter_map(|flag| Some(input_name(flag, "--in").ok()?.0.parent()?.to_owned()));
-    Some(format!("rc-node: {}", with_own_module(message, Some(missing(view)?), sent.collect())))
+    Some(format!(
+        "rc-node: {}",
+        with_own_module(message, Some(missing(view)?), sent.collect(), |path| stager.sends(path))
+    ))
 }
 
 fn missing(view: &ResultView) -> Option<MissingSoftware> {
@@ -34,12 +38,21 @@ fn missing(view: &ResultView) -> Option<MissingSoftware> {
     output.and_then(|output| output.missing).or_else(|| compat::missing_software(&view.error.as_ref()?.message))
 }
 
-fn with_own_module(message: &str, missing: Option<MissingSoftware>, dirs: Vec<PathBuf>) -> String {
+fn with_own_module(
+    message: &str,
+    missing: Option<MissingSoftware>,
+    dirs: Vec<PathBuf>,
+    is_sent: impl Fn(&Path) -> bool,
+) -> String {
     let Some(MissingSoftware::Module(name)) = missing else { return message.to_owned() };
     let module = MissingModule::new(&name);
     let Some(path) = find(module.name(), dirs) else { return message.to_owned() };
     let path = path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned();
-    module.message_with(&format!("it is your {}; send it with --in, to where Python looks for it", shell_word(&path)))
+    let advice = match is_sent(path.as_ref()) {
+        true => "it went along, but Python does not look there",
+        false => "send it with --in, to where Python looks for it, or this folder with --here",
+    };
+    module.message_with(&format!("it is your {}; {advice}", shell_word(&path)))
 }
 
 /// The file or directory of a module in one of `dirs`, or below the current directory, the nearest first.

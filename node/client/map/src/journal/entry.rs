@@ -124,7 +124,8 @@ pub struct FileVersion {
     /// See [`journal_path`].
     pub path: BytePath,
     pub(super) stamp: ShortHash,
-    pub(super) content: ShortHash,
+    /// See [`ShortHash::of_blob`].
+    pub content: ShortHash,
 }
 
 impl FileVersion {

@@ -56,10 +56,13 @@ impl CommandTemplate {
                 line.push_str(if names.is_empty() && part == FileNamePart::Dir { "." } else { "" });
                 continue;
             };
-            let variable = NameVariable { file, part, begins: found.begins_word && part != FileNamePart::Number };
+            let begins = found.begins_word && part != FileNamePart::Number && !self.has_values;
+            let variable = NameVariable { file, part, begins };
             used.insert(variable);
             // Arithmetic takes no quotes, and a number needs none.
-            let is_bare_number = part == FileNamePart::Number && found.quoting == ShellQuoting::Bare;
+            let is_number =
+                part == FileNamePart::Number || (self.has_values && is_integer(&variable.value(names, number)));
+            let is_bare_number = is_number && found.quoting == ShellQuoting::Bare;
             line.push_str(&reference(
                 &variable.name(),
                 if is_bare_number { ShellQuoting::Double } else { found.quoting },
@@ -105,7 +108,11 @@ impl CommandTemplate {
         let piece = |(at, piece): (usize, &WordPiece<ReplacementString>)| match piece {
             WordPiece::Text(text) => Some(text.clone()),
             WordPiece::Placeholder(string) => {
-                let variable = NameVariable { file: string.index(0, names.len())?, part: string.part, begins: at == 0 };
+                let variable = NameVariable {
+                    file: string.index(0, names.len())?,
+                    part: string.part,
+                    begins: at == 0 && !self.has_values,
+                };
                 String::from_utf8(variable.value(names, number)).ok()
             }
             WordPiece::Computed => None,
@@ -124,6 +131,10 @@ impl CommandTemplate {
         let words: usize = self.repeated.iter().map(|part| part.len() + 1).sum();
         words + strings * (assignment(variable, name).len() + variable.len())
     }
+}
+
+fn is_integer(value: &[u8]) -> bool {
+    str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
 }
 
 /// Whether a line means only its words to a shell.

@@ -92,7 +92,10 @@ fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
     for command in ["echo {%}", "echo '{%}'", "cp {} {2}", "echo {= s/a/b/ =}", "echo {..}", "echo {%.gz}"] {
         assert!(CommandTemplate::read(command, 1).unwrap_err().to_string().contains("GNU parallel"), "{command}");
     }
-    let differences = |command: &str| CommandTemplate::read(command, 1).unwrap().differences(&["CARGO"]).join("\n");
+    let differences = |command: &str| {
+        let template = CommandTemplate::read(command, 1).unwrap();
+        [template.differences(&["CARGO"]), template.doubts()].concat().join("\n")
+    };
     for (command, told) in [
         ("grep -E 'a{2}' {}", "{2} stays as it is"),
         ("cp {} ~/", "do not come back"),

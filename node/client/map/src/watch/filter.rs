@@ -80,8 +80,18 @@ impl NameFilter {
 
     /// Whether a subdirectory is watched.
     pub(crate) fn enters(&self, dir: &Path) -> bool {
+        self.is_recursive && !Self::is_of_system(dir) && !self.excludes_all_of(dir)
+    }
+
+    /// Whether a NAS or a system keeps a directory for itself.
+    pub(crate) fn is_of_system(dir: &Path) -> bool {
+        SYSTEM_DIRS.iter().any(|name| dir.ends_with(name))
+    }
+
+    /// Whether `--exclude` names a subdirectory.
+    pub(crate) fn excludes_all_of(&self, dir: &Path) -> bool {
         let matches = |pattern: &String| path_matches(pattern.strip_suffix("/**").unwrap_or(pattern), dir);
-        self.is_recursive && !SYSTEM_DIRS.iter().any(|name| dir.ends_with(name)) && !self.excludes.iter().any(matches)
+        self.excludes.iter().any(matches)
     }
 }
 

@@ -96,7 +96,10 @@ pub(super) async fn spread<N: NodeApi>(
         let all = devices(cluster, &request, &|error, _| of(error, index)).await?;
         let placed = spread.each(&request, index, how, all);
         if placed.is_empty() {
-            let why = |(_, share): &(_, DeviceShareView)| Some(format!("{}: {}", share.device, share.why.as_ref()?));
+            let why = |(_, share): &(_, DeviceShareView)| {
+                let advice = CodedReason::how_to_allow(&share.device, share.cause.as_slice());
+                Some(format!("{}: {}{advice}", share.device, share.why.as_ref()?))
+            };
             let why: Vec<_> = spread.devices.iter().filter_map(why).collect();
             let why = if why.is_empty() { "the cluster has no such device".to_owned() } else { why.join("; ") };
             return Err(of(InvalidRequest::new("each_device", format!("no device would run it: {why}")), index).into());

@@ -10,9 +10,10 @@ use rc_node_model::api::{
     BatchDone, BatchHead, BatchTaskView, BatchView, DeviceNames, ErrorView, InvalidRequest, WAITING, is_bad_end,
 };
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;
-use rc_node_model::map_job::{ListedCommand, MAP_KIND, MapHead, MapJobRequest, MapJobView, MapProgress};
+use rc_node_model::map_job::{ListedCommand, MAP_KIND, MapHead, MapJobRequest, MapJobView, MapProgress, job_of_batch};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
+use rc_scheduler::retention::RetentionTarget;
 use rc_scheduler::{BatchId, BatchPlace, ErrorClass, NewTask, PAYLOAD_BYTES_MAX, Status, TaskId, TaskSpec};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -21,11 +22,13 @@ use std::collections::BTreeMap;
 const SAMPLE_MAX: usize = 500;
 
 /// A job as the devices have it now.
-pub(super) struct MapJob {
+pub(crate) struct MapJob {
     id: BatchId,
     /// The task that is open while a process works on the job: the agent's, or else the head.
     life: Option<TaskReport>,
     has_agent: bool,
+    /// The open reports, which retain the job and its commands until their results are fetched.
+    holds: Vec<TaskId>,
     /// The newest report, and the name of the device that stored it.
     progress: MapProgress,
     device: Option<String>,
@@ -38,6 +41,13 @@ fn note(job: BatchId, index: u32, content: &impl Serialize) -> NewTask {
         TaskSpec { batch, ..never_run(MAP_JOB_KEPT_AS) },
         serde_json::to_vec(content).unwrap_or_default().into(),
     )
+}
+
+/// The job of a report, and its commands.
+fn retained_by(job: BatchId, progress: &MapProgress) -> impl Iterator<Item = RetentionTarget> {
+    let detached = progress.detached.as_ref().and_then(|detached| detached.batch_id.parse().ok());
+    let listed = progress.commands.iter().filter_map(|listed| listed.task_id.as_ref()?.parse().ok());
+    [job].into_iter().chain(detached).map(RetentionTarget::Batch).chain(listed.map(RetentionTarget::Task))
 }
 
 fn job_id(text: &str) -> Result<BatchId, InvalidRequest> {
@@ -77,8 +87,15 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         // A job that goes on without this device must be known elsewhere.
         let goes_on = progress.detached.is_some() || progress.commands.iter().any(|listed| listed.error.is_none());
+        let is_hold = goes_on && progress.is_last;
+        if is_hold {
+            retained_by(job, &progress).for_each(|target| target.add_to(&mut report.spec));
+        }
+
         let accepted = self.node().submit(vec![report], (!goes_on).then_some(1)).await?;
-        each(accepted.tasks.into_iter(), |task| self.node().cancel(task)).await;
+        if !is_hold {
+            each(accepted.tasks.into_iter(), |task| self.node().cancel(task)).await;
+        }
         Ok(accepted.least)
     }
 
@@ -91,11 +108,12 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(ApiProblem::new(ErrorCode::NoBatch, format!("batch {batch} is not a map")));
         };
 
+        let hold = job.holds.last().copied().filter(|_| !job.has_agent);
         Ok(MapJobView {
             batch_id: batch.to_string(),
             devices: job.devices(self).await,
             device: job.device,
-            task_id: job.life.map(|task| task.id.to_string()).unwrap_or_default(),
+            task_id: hold.or(job.life.map(|task| task.id)).map(|task| task.to_string()).unwrap_or_default(),
             has_agent: job.has_agent,
             progress: job.progress,
         })
@@ -138,10 +156,32 @@ impl MapJob {
             None => None,
         };
         let progress = newest.and_then(|report| serde_json::from_slice(&report.payload).ok()).unwrap_or_default();
+        let is_hold = |index: u32| index > 0 && is_open(notes.statuses.get(index as usize).copied().flatten());
+        let holds = notes.tasks.iter().filter(|(index, _)| is_hold(*index)).map(|(_, task)| *task).collect();
 
         let device = if agent.is_some() { life.as_ref().and_then(|task| task.device) } else { head.acceptor };
         let names = cluster.names().await;
-        Ok(Some(Self { id, life, has_agent: agent.is_some(), progress, device: device.map(|id| names.name(id)) }))
+        Ok(Some(Self {
+            id,
+            life,
+            has_agent: agent.is_some(),
+            holds,
+            progress,
+            device: device.map(|id| names.name(id)),
+        }))
+    }
+
+    /// The job that has this id, or whose detached commands have it.
+    pub(crate) async fn with_batch<N: NodeApi>(
+        cluster: &ClusterOperations<N>,
+        batch: BatchId,
+    ) -> Result<Option<Self>, ApiProblem> {
+        let state_of = |batch| BatchState::of(cluster, batch, TaskFilter::first(0, &[]));
+        let mut state = state_of(batch).await?;
+        if let Some(job) = state.view.name.as_deref().and_then(job_of_batch) {
+            state = state_of(job).await.unwrap_or(state);
+        }
+        Self::of(cluster, &state).await
     }
 
     fn is_running(&self) -> bool {
@@ -288,6 +328,18 @@ impl MapJob {
         sums.into_iter().map(|(name, files)| (name, files.round() as u32)).collect()
     }
 
+    /// Lets the retention of the job and of its commands begin.
+    pub(crate) async fn release<N: NodeApi>(&self, cluster: &ClusterOperations<N>) {
+        // Another device may have done it.
+        each(self.holds.clone().into_iter(), |task| cluster.node().cancel(task)).await;
+    }
+
+    /// The batch and the further tasks whose results the job retains; `None` if it retains nothing.
+    pub(crate) fn held_commands(&self) -> Option<(Option<BatchId>, Vec<TaskId>)> {
+        let commands = || (self.detached().map(|(batch, _)| batch), self.followed().map(|(_, task)| task).collect());
+        (self.progress.is_last && !self.holds.is_empty()).then(commands)
+    }
+
     /// Stops the process, and cancels the commands that run without it.
     pub(super) async fn cancel<N: NodeApi>(&self, cluster: &ClusterOperations<N>, view: BatchView) -> BatchDone {
         let life = self.life.iter().filter(|task| is_open(Some(task.status))).map(|task| task.id);
@@ -300,6 +352,7 @@ impl MapJob {
             Some((batch, _)) => Box::pin(cancel_all(cluster, batch)).await.map(|_| Status::Cancelled),
             None => Ok(Status::Cancelled),
         };
+        self.release(cluster).await;
         done_to(view, vec![(open, answer)])
     }
 
@@ -335,7 +388,7 @@ impl MapJob {
         cluster: &ClusterOperations<N>,
         with_cancelled: bool,
     ) -> Result<usize, ApiProblem> {
-        let (mut files, before) = (0, self.progress.clone());
+        let mut files = 0;
         for listed in &mut self.progress.commands {
             let Some(Ok(task)) = listed.task_id.as_ref().map(|task| task.parse()) else { continue };
             let is_wanted = |status| is_bad_end(status) || (with_cancelled && status == Status::Cancelled);
@@ -347,9 +400,12 @@ impl MapJob {
                     self.progress.failed.saturating_sub(listed.error.take().map_or(0, |_| listed.files));
             }
         }
-        if self.progress != before {
+        if files > 0 || self.detached().is_some() {
+            // The new report retains the new results, also if an `attach` under way releases the earlier one.
             self.progress.number += 1;
+            self.progress.is_last = true;
             cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
+            self.release(cluster).await;
         }
 
         if let Some((batch, detached)) = self.detached() {

@@ -139,7 +139,7 @@ impl DownloadError {
 
     pub(super) fn not_permitted() -> Self {
         let message = "no device that is online and works now may download for this task; \
-                       start one with --allow command,network_access or --allow http_request";
+                       on one with the Internet, run: rc-node allow command,network_access";
         Self::new(ErrorClass::PermissionDenied, message.to_owned())
     }
 

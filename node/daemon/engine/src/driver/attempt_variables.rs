@@ -1,6 +1,9 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::capabilities::{CACHE_CAPABILITY, PROJECTS_CAPABILITY};
+use rc_node_handler::GUEST_VARIABLE;
+use rc_node_model::capabilities::{CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::compat::CHECKPOINT_DIRECTORY_VARIABLE;
 use rc_node_model::conventions::{
     GPU_VARIABLE, LOCAL_MAP_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE,
     keeps_files,
@@ -10,6 +13,7 @@ use rc_node_model::serve::REPLICA_VARIABLE;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_data::job_place;
 use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
+use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::VOLUME_VARIABLE;
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
@@ -47,11 +51,20 @@ pub(super) fn variables(
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
         (CACHE_SCOPE_VARIABLE, cache_scope(start, view)),
         (VOLUME_VARIABLE, granted_volume(start, view)),
+        (GUEST_VARIABLE, may_be_for_guest(start, view).then(String::new)),
         (LOCAL_MAP_VARIABLE, is_local_map(start, view).then(String::new)),
+        (CHECKPOINT_DIRECTORY_VARIABLE, has_old_checkpoint(start, payload).then(String::new)),
         // Staging has checked its digest.
         (APPROVAL_VARIABLE, TaskApproval::of(&start.spec).and_then(|approval| serde_json::to_string(&approval).ok())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+/// Whether 0.2.0 has stored a checkpoint that is a file by today's rule: later releases require a capability for that.
+fn has_old_checkpoint(start: &StartAttempt, payload: &[u8]) -> bool {
+    let requires = |name| start.spec.required_permissions.contains(name);
+    let submitted = if start.inputs.is_empty() { payload } else { &start.payload[..] };
+    requires(CHECKPOINT_CAPABILITY) && !requires(VOLUME_CAPABILITY) && names_file(&CommandPayload::decode(submitted))
 }
 
 fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
@@ -73,8 +86,17 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> 
 fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
     let (device, members) = (acceptor(start, view)?, view.members());
-    let has_guests = members.present().any(|other| !members.may_serve(other));
-    (members.may_serve(device) && (!has_guests || checks_guests(view, device))).then(|| name.to_owned())
+    (members.may_serve(device) && (!has_guests(view) || checks_guests(view, device))).then(|| name.to_owned())
+}
+
+fn has_guests(view: SchedulerView<'_>) -> bool {
+    view.members().is_certified() && view.members().present().any(|device| !view.members().may_serve(device))
+}
+
+/// Members submit a guest's schedules, services and large batches, whose tasks have keys, and the commands of its agents.
+fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let is_passed_on = || start.spec.idempotency_key.is_some() || job_place(&start.spec).is_some();
+    has_guests(view) && (is_passed_on() || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device)))
 }
 
 fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {

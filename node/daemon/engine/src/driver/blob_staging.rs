@@ -59,6 +59,7 @@ struct FetchingAttempt {
     ready: Option<(StartAttempt, Vec<u8>)>,
     /// The lease under which the attempt continues.
     later: Option<Epoch>,
+    is_before_0_3: bool,
 }
 
 /// How far the data of an attempt has come.
@@ -96,6 +97,8 @@ pub(super) struct StagedAttempt {
     pub(super) payload: Vec<u8>,
     /// The lease under which the attempt continues.
     pub(super) later: Option<Epoch>,
+    /// A release before 0.3.0 has defined its schedule or service.
+    pub(super) is_before_0_3: bool,
 }
 
 /// The transfers for attempts of this device.
@@ -157,7 +160,7 @@ impl BlobStaging {
     }
 
     /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
-    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, job: Option<JobStart>) {
+    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, is_before_0_3: bool, job: Option<JobStart>) {
         let StartAttempt { task, epoch, .. } = start;
         let blobs = self.blobs.clone();
         let downloads = self.downloads.clone();
@@ -183,7 +186,7 @@ impl BlobStaging {
             };
             let all = async {
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
-                let payload = payload(&blobs, &secrets, &start, &progress.blob).await?;
+                let payload = payload(&blobs, &secrets, &start, is_before_0_3, &progress.blob).await?;
                 let payload = urls.resolved(&start.spec, payload).await?;
                 if has_checkpoints(&start.spec) {
                     checkpoints.prepare(task, epoch.0, is_first, &progress.blob).await.map_err(PayloadError::Blob)?;
@@ -196,7 +199,13 @@ impl BlobStaging {
             drop(tell.send(StagingEvent::Fetched { start, payload }));
         });
 
-        let fetching = FetchingAttempt { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None };
+        let fetching = FetchingAttempt {
+            abort: fetch.abort_handle(),
+            is_suspended: false,
+            ready: None,
+            later: None,
+            is_before_0_3,
+        };
         self.fetching.insert((task, epoch), fetching);
     }
 
@@ -241,9 +250,9 @@ impl BlobStaging {
     pub(super) fn take_ready(&mut self, task: TaskId, epoch: Epoch) -> Option<StagedAttempt> {
         let fetching = self.fetching.get_mut(&(task, epoch)).filter(|fetching| !fetching.is_suspended)?;
         let (start, payload) = fetching.ready.take()?;
-        let later = fetching.later;
+        let FetchingAttempt { later, is_before_0_3, .. } = *fetching;
         self.fetching.remove(&(task, epoch));
-        Some(StagedAttempt { start, payload, later })
+        Some(StagedAttempt { start, payload, later, is_before_0_3 })
     }
 
     /// Forgets an attempt whose result has been stored.
@@ -302,6 +311,7 @@ async fn payload(
     blobs: &BlobRepository,
     secrets: &SecretDistributor,
     start: &StartAttempt,
+    is_before_0_3: bool,
     current: &watch::Sender<Option<BlobHash>>,
 ) -> Result<Vec<u8>, PayloadError> {
     let fetch = |hash, bytes| async move {
@@ -318,7 +328,7 @@ async fn payload(
         None => start.payload.to_vec(),
     };
     secrets.check(start, &payload).await.map_err(PayloadError::Approval)?;
-    let payload = placeholders::filled(blobs, start, payload).await?;
+    let payload = placeholders::filled(blobs, start, payload, is_before_0_3).await?;
 
     for hash in blobs_read(&start.spec.task_type, &payload) {
         fetch(hash, None).await?;

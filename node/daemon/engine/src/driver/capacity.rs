@@ -16,13 +16,20 @@ pub(crate) struct OwnerSettings {
     pub(crate) tags: BTreeSet<String>,
     /// Sensors in addition to the detected ones.
     pub(crate) sensors: BTreeSet<String>,
-    /// The makers of the GPUs that commands may use.
-    pub(crate) gpus: Vec<String>,
     /// The speed of the network link, if the owner states it: most radios do not report theirs.
     pub(crate) bandwidth_kbps: Option<u64>,
     /// The speed that the owner states, or else the measured one.
     pub(crate) speed_permille: u32,
     pub(crate) max_concurrent_tasks: u32,
+    pub(crate) offer: GrantedOffer,
+}
+
+/// The part of the record that follows from the owner's permissions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GrantedOffer {
+    /// The makers of the GPUs that commands may use.
+    pub(crate) gpus: Vec<String>,
+    pub(crate) sandbox_level: u8,
     pub(crate) task_types: BTreeSet<String>,
     /// Task types that this device does not offer, and why.
     pub(crate) lacks: BTreeMap<String, WhyNot>,
@@ -65,8 +72,9 @@ impl OwnerSettings {
     /// Combines the measurements with the owner's settings.
     pub(crate) fn capacity(&self, now: &DeviceCapabilities) -> Capacity {
         let ppm = |permille: u32| permille.saturating_mul(1000).min(1_000_000);
-        let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.gpus.is_empty());
-        let makers = seen.chain(&self.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
+        let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.offer.gpus.is_empty());
+        let makers =
+            seen.chain(&self.offer.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
         Capacity {
             name: self.name.clone(),
             role: Some(self.role),
@@ -82,8 +90,8 @@ impl OwnerSettings {
             memory_available_bytes: now.memory_available_bytes,
             storage_total_bytes: now.storage_total_bytes,
             storage_available_bytes: now.storage_available_bytes,
-            gpu: if self.gpus.is_empty() { now.gpu.as_ref().map(|gpu| gpu != NO_GPU) } else { Some(true) },
-            gpus: self.gpus.clone(),
+            gpu: if self.offer.gpus.is_empty() { now.gpu.as_ref().map(|gpu| gpu != NO_GPU) } else { Some(true) },
+            gpus: self.offer.gpus.clone(),
             sensors: self.sensors(now),
             battery_ppm: now.battery.and_then(|b| b.level_percent).map(|percent| ppm(u32::from(percent) * 10)),
             charging: now.battery.and_then(|b| b.charging),
@@ -92,17 +100,18 @@ impl OwnerSettings {
             internet: now.internet,
             bandwidth_kbps: self.bandwidth_kbps.or(now.bandwidth_kbps),
             max_concurrent_tasks: self.max_concurrent_tasks,
-            task_types: self.task_types.clone(),
-            lacks: self.lacks.clone(),
+            task_types: self.offer.task_types.clone(),
+            lacks: self.offer.lacks.clone(),
             permissions: self
+                .offer
                 .permissions
                 .iter()
                 .cloned()
                 .chain(rc_node_model::capabilities::own().map(str::to_owned))
                 .collect(),
-            paths: self.paths.clone(),
+            paths: self.offer.paths.clone(),
             sandbox_level: now.sandbox_level,
-            enforces: self.enforces.clone(),
+            enforces: self.offer.enforces.clone(),
             blocked: BTreeSet::new(),
             blocked_why: BTreeMap::new(),
             ..Capacity::default()
@@ -176,15 +185,10 @@ mod tests {
             role: Role::Mobile,
             tags: BTreeSet::new(),
             sensors: sensors.iter().map(|name| (*name).to_owned()).collect(),
-            gpus: Vec::new(),
             bandwidth_kbps: None,
             speed_permille: 1_000,
             max_concurrent_tasks: 1,
-            task_types: BTreeSet::new(),
-            lacks: BTreeMap::new(),
-            permissions: BTreeSet::new(),
-            paths: None,
-            enforces: BTreeSet::new(),
+            offer: GrantedOffer::default(),
         };
         let found = |sensors: Option<&[&str]>| DeviceCapabilities {
             sensors: sensors.map(|names| names.iter().map(|name| (*name).to_owned()).collect()),

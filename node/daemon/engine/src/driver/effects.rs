@@ -36,7 +36,13 @@ impl Driver {
             Effect::Start(start) if self.tasks.revoked.bars(view, start.task) => {
                 self.attempts.refuse(&start, self.core.fed_at().mono, "it was queued by a device after its revocation");
             }
-            Effect::Start(start) => self.attempts.start(start, self.core.fed_at().mono, view, capacity),
+            Effect::Start(start) => {
+                let is_before_0_3 = self.tasks.system_tasks.is_before_0_3(view, &start.spec);
+                if is_before_0_3 {
+                    self.core.waive_memory(start.task);
+                }
+                self.attempts.start(start, is_before_0_3, self.core.fed_at().mono, self.core.view(), capacity);
+            }
             Effect::Stop { task, epoch, why } => self.attempts.stop(task, epoch, why, view),
             Effect::Suspend { task, epoch } => self.attempts.suspend(task, epoch, view),
             Effect::Resume { task, epoch } => self.attempts.resume(task, epoch, view, capacity),

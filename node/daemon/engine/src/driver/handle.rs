@@ -197,7 +197,7 @@ impl NodeHandle {
     /// How well this device isolates commands.
     #[must_use]
     pub fn sandbox(&self) -> &SandboxReport {
-        &self.subsystems.sandbox
+        self.subsystems.permissions.sandbox()
     }
 
     /// The blobs of this node.

@@ -55,7 +55,14 @@ impl Driver {
     }
 
     pub(super) fn handle_capacity(&mut self, update: CapacityUpdate) {
-        let CapacityUpdate { capacity, own_cpu_ppm, gives_up } = update;
+        let CapacityUpdate { capacity, own_cpu_ppm, gives_up, grants } = update;
+        if let Some(change) = grants {
+            self.attempts.regrant(change.registry, &change.withdrawn, self.core.view(), self.capacity.current());
+            self.capacity.allow_for_all(&change.allowed);
+            // The caller may no longer wait.
+            let _ = change.applied.send(());
+        }
+
         self.update_capacity(capacity);
         if let Some(cpu_ppm) = own_cpu_ppm {
             self.feed(SchedulerInput::OwnUsage { cpu_ppm });
@@ -84,7 +91,7 @@ impl Driver {
 
     fn publish(&mut self, capacity: Capacity) {
         self.capacity.set(capacity, self.core.view().is_storage_healthy());
-        self.feed(self.capacity.input());
+        self.feed(self.capacity.input(self.core.view()));
         self.tasks.services.device_changed();
     }
 
@@ -170,10 +177,12 @@ impl Driver {
         };
         self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.feed(SchedulerInput::Belongs(belongs));
+        // The capacity depends on the role.
+        self.feed(self.capacity.input(self.core.view()));
         self.attempts.blobs().set_departed(super::blob_replicas::departed(self.core.view()));
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
             let gives_up = self.membership.why_draining().is_some();
-            self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up });
+            self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up, grants: None });
         }
     }
 
@@ -186,7 +195,7 @@ impl Driver {
             return;
         }
         self.capacity.stop();
-        self.feed(self.capacity.input());
+        self.feed(self.capacity.input(self.core.view()));
         // Running and waiting tasks are given back, so that other devices can continue them while this one is still
         // stopping.
         self.reclaim();

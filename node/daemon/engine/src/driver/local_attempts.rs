@@ -11,9 +11,11 @@ use crate::secrets::ApprovalError;
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_checkpoint::CheckpointRepository;
+use rc_node_model::compat::OLD_LAYOUT_VARIABLE;
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
+use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_serve::{CONNECTIONS_GRACE, PROGRAM_GRACE};
@@ -24,6 +26,7 @@ use rc_scheduler::{
     PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
 };
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time between asking an attempt to stop and killing it.
@@ -108,7 +111,14 @@ impl LocalAttempts {
     }
 
     /// Starts an attempt, after fetching its data if necessary.
-    pub(super) fn start(&mut self, start: StartAttempt, now: MonoTime, view: SchedulerView<'_>, capacity: &Capacity) {
+    pub(super) fn start(
+        &mut self,
+        start: StartAttempt,
+        is_before_0_3: bool,
+        now: MonoTime,
+        view: SchedulerView<'_>,
+        capacity: &Capacity,
+    ) {
         tracing::debug!(task = %start.task, epoch = %start.epoch, trace_id = %trace_id(view, start.task), "starting");
         self.started_at.insert((start.task, start.epoch), now);
         self.has_started = true;
@@ -117,9 +127,13 @@ impl LocalAttempts {
             let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
             let job = crate::downloads::url_data::job_start(&start, view);
-            self.staging.fetch(start, is_first, job);
+            self.staging.fetch(start, is_first, is_before_0_3, job);
         } else {
-            self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);
+            self.execute(
+                StagedAttempt { payload: start.payload.to_vec(), start, later: None, is_before_0_3 },
+                view,
+                capacity,
+            );
         }
     }
 
@@ -144,7 +158,7 @@ impl LocalAttempts {
     /// Checks the owner's permissions once more right before the task runs, because they may have changed since it was
     /// placed or while its data was being fetched.
     fn execute(&self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
-        let StagedAttempt { start, payload, later } = attempt;
+        let StagedAttempt { start, payload, later, is_before_0_3 } = attempt;
         let StartAttempt { task, epoch, .. } = start;
 
         if overdue::is_over(&start.spec, clock::now().wall_ms) {
@@ -166,6 +180,7 @@ impl LocalAttempts {
             capacity,
             view,
         );
+        assignment.env.extend(is_before_0_3.then(|| (OLD_LAYOUT_VARIABLE.to_owned(), String::new())));
         // A follower that never comes must not use up the attempt's time.
         let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
         assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
@@ -187,6 +202,27 @@ impl LocalAttempts {
                 _ => STOP_GRACE,
             };
             self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), grace);
+        }
+    }
+
+    /// Replaces the handlers, and gives back the attempts that need a withdrawn permission.
+    pub(super) fn regrant(
+        &mut self,
+        registry: HandlerRegistry,
+        withdrawn: &BTreeSet<String>,
+        view: SchedulerView<'_>,
+        before: &Capacity,
+    ) {
+        self.executor.set_registry(registry);
+
+        let mut after = before.clone();
+        after.task_types.retain(|name| !withdrawn.contains(name));
+        after.permissions.retain(|name| !withdrawn.contains(name));
+        let is_affected = |spec| rc_scheduler::refusal(spec, &after) != rc_scheduler::refusal(spec, before);
+        for (task, epoch) in Vec::from_iter(self.started_at.keys().copied()) {
+            if view.spec(task).is_some_and(is_affected) {
+                self.stop(task, epoch, StopReason::Drained, view);
+            }
         }
     }
 
@@ -265,8 +301,10 @@ impl LocalAttempts {
 
         let now = clock::now();
         let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
+        // A driver that has stalled learns of the start late.
+        let ran_ms = now.mono.since(began).as_ms().max(ended.duration.as_millis() as u64);
         // The wall clock may have been corrected since the start.
-        let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
+        let began = now.wall_ms.saturating_sub(ran_ms);
         let mut outcome = attempts::outcome(ended, began, now.wall_ms, self.blobs().payload_bytes_max());
 
         if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {

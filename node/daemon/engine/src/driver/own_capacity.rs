@@ -4,11 +4,12 @@ use super::capacity::PublishedCapacity;
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::software::SoftwareOffer;
 use rc_node_base::clock;
+use rc_node_model::capabilities::PRIVATE_FILES_CAPABILITY;
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
 use rc_node_volumes::VolumeRegistry;
 use rc_scheduler::service::sleeping_replicas;
-use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
+use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, SchedulerView, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -62,9 +63,13 @@ impl OwnCapacity {
     }
 
     /// The input that tells the scheduler the current capacity. Sleeping replicas lend their slots.
-    pub(super) fn input(&self) -> SchedulerInput {
+    pub(super) fn input(&self, view: SchedulerView<'_>) -> SchedulerInput {
         let max_concurrent_tasks = self.current.max_concurrent_tasks + sleeping_replicas(&self.current).count() as u32;
-        SchedulerInput::Capacity(Box::new(Capacity { max_concurrent_tasks, ..self.current.clone() }))
+        let mut capacity = Capacity { max_concurrent_tasks, ..self.current.clone() };
+        if !view.members().may_serve(view.me()) {
+            capacity.permissions.remove(PRIVATE_FILES_CAPABILITY);
+        }
+        SchedulerInput::Capacity(Box::new(capacity))
     }
 
     /// Replaces the capacity. A device can do nothing while its disk does not work.
@@ -98,10 +103,16 @@ impl OwnCapacity {
         }
         tracing::info!(
             types = ?self.alone,
-            "another device joined, so these task types no longer run here; to allow them, add them to --allow"
+            "another device joined, so these task types no longer run here; `rc-node allow` allows them"
         );
         self.withdrawn.append(&mut self.alone);
         true
+    }
+
+    /// Keeps these task types when other members join.
+    pub(super) fn allow_for_all(&mut self, allowed: &BTreeSet<String>) {
+        self.alone.retain(|name| !allowed.contains(name));
+        self.withdrawn.retain(|name| !allowed.contains(name));
     }
 
     /// Removes the withdrawn task types from a new capacity.

@@ -7,14 +7,19 @@ use crate::downloads::DownloadError;
 use rc_node_base::shell::values::UnsafeValue;
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::NOTICE_VARIABLE;
 use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
-use rc_node_model::interpolate::{InterpolationError, fill, used_names, with_protected_results};
+use rc_node_model::interpolate::{InterpolationError, fill, splits_quoted_result, used_names, with_protected_results};
 use rc_node_model::number_literals::keep_spelling;
+use rc_node_model::secrets::TaskApproval;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_scheduler::StartAttempt;
 use serde_json::Value;
 use std::collections::BTreeMap;
+
+const QUOTES_NOTICE: &str = "rc-node: the quotes in a result are text; for them to group words, assign the result \
+    to a variable between double quotes, and write eval \"COMMAND $VARIABLE\"\n";
 
 /// Why the payload of an attempt could not be prepared.
 #[derive(Debug)]
@@ -48,6 +53,7 @@ pub(super) async fn filled(
     blobs: &BlobRepository,
     start: &StartAttempt,
     payload: Vec<u8>,
+    is_before_0_3: bool,
 ) -> Result<Vec<u8>, PayloadError> {
     if start.inputs.is_empty() {
         return Ok(payload);
@@ -67,7 +73,14 @@ pub(super) async fn filled(
     let task_type = &start.spec.task_type;
     let mut text =
         String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
-    if task_type == CommandPayload::TASK_TYPE {
+    // No approval covers the key that makes a task the run of an old schedule.
+    let takes_text = is_before_0_3 && TaskApproval::of(&start.spec).is_none();
+    if task_type == CommandPayload::TASK_TYPE && !takes_text {
+        if splits_quoted_result(&text, &left) {
+            let mut payload = CommandPayload::decode(text.as_bytes());
+            payload.add_variable(NOTICE_VARIABLE, QUOTES_NOTICE.to_owned());
+            text = payload.encode().get().to_owned();
+        }
         text = with_protected_results(&text, &left).map_err(PayloadError::Unsafe)?.unwrap_or(text);
     }
 

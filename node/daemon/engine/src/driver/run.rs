@@ -140,7 +140,7 @@ impl Driver {
     fn begin(&mut self) {
         self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.drain();
-        self.feed(self.capacity.input());
+        self.feed(self.capacity.input(self.core.view()));
         if self.core.view().members().present().any(|device| device == self.core.view().me()) {
             // It may have been stopped while it was leaving.
             self.store_for_others(true);

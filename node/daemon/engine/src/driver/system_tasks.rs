@@ -1,8 +1,12 @@
 //! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
 //! latter are part of no count, event, metric, trace or alert.
 
-use rc_node_model::catalog::is_system_task;
-use rc_scheduler::{SchedulerEvent, SchedulerView, TaskId};
+use rc_node_model::catalog::{SCHEDULE_KEPT_AS, ScheduleKind, is_system_task};
+use rc_node_model::compat::NodeRelease;
+use rc_node_model::serve::ServiceSpec;
+use rc_scheduler::schedule::RUN_KEY_PREFIX;
+use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId};
+use rc_scheduler::{SchedulerEvent, SchedulerView, TaskId, TaskSpec};
 use std::collections::BTreeSet;
 
 /// Tasks with a record here that only store something. After a restart, those that had ended are missing: their
@@ -46,6 +50,22 @@ impl SystemTasks {
     ) -> impl Iterator<Item = TaskId> + 'a {
         let is_one = move |task: &TaskId| view.spec(*task).is_some_and(|spec| spec.task_type == task_type);
         self.0.iter().copied().filter(is_one)
+    }
+
+    /// Whether a task is a run of a schedule, or a replica of a service, that a release before 0.3.0 has defined. The task
+    /// cannot say so itself, because devices of all versions must submit it with the same id.
+    pub(super) fn is_before_0_3(&self, view: SchedulerView<'_>, spec: &TaskSpec) -> bool {
+        let entries = |task_type| self.of_type(view, task_type).filter_map(|task| view.spec(task));
+        if let Some(replica) = ReplicaId::of(spec) {
+            let mut services = entries(DEFINITION_TYPE).filter_map(ServiceSpec::of);
+            return services
+                .any(|(name, it)| name == replica.service && it.revision == replica.revision && it.before_0_3);
+        }
+
+        let run = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix(RUN_KEY_PREFIX)?.split_once('/'));
+        let Some((id, _)) = run else { return false };
+        let versions = entries(SCHEDULE_KEPT_AS).filter_map(ScheduleKind::stored_by).filter(|it| it.id == id);
+        versions.max_by_key(|it| it.begun_ms).is_some_and(|it| it.meaning() == Some(NodeRelease::V0_2))
     }
 
     pub(super) fn counts(&self, view: SchedulerView<'_>) -> SystemTaskCounts {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(crate) struct TaskIndex {
     aliases: AliasFinder,
     overdue: StartDeadlines,
-    system_tasks: SystemTasks,
+    pub(super) system_tasks: SystemTasks,
     schedule_watch: ScheduleWatch,
     software: Arc<SoftwareSignals>,
     pub(crate) services: ServiceIndex,

@@ -19,6 +19,7 @@ impl TimedScheduler {
     pub(crate) fn new(mut core: Scheduler) -> Self {
         core.read_data_with(DATA_READER);
         core.recognise_bulk_commands_with(rc_node_model::conventions::is_bulk_command);
+        core.read_preferences_with(rc_node_model::compat::preferred_capability);
         Self { core, fed_at: clock::now(), wake: None }
     }
 
@@ -48,6 +49,10 @@ impl TimedScheduler {
     pub(crate) fn annotate(&mut self, facts: Vec<(TaskId, Fact)>) {
         self.fed_at = clock::now();
         self.core.annotate(self.fed_at, facts);
+    }
+
+    pub(super) fn waive_memory(&mut self, task: TaskId) {
+        self.core.waive_memory(task);
     }
 
     /// The next effect; `None` when the scheduler is idle.

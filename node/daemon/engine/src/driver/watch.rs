@@ -1,20 +1,22 @@
 //! Measures the device regularly, applies its owner's policy, and tells the driver about changes. Answers requests for
 //! the policy meanwhile, even while a slow sensor is being read.
 
-use super::capacity::{LatestSample, OwnerSettings, is_news, smooth};
+use super::capacity::{GrantedOffer, LatestSample, OwnerSettings, is_news, smooth};
 use super::internet::InternetProbe;
 use super::listed_blobs::ListedBlobs;
 use rc_node_base::clock;
 use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler, SpeedMeter};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
+use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 /// Shortest pause between two measurements of CPU and memory, used when the node is awake anyway.
@@ -27,13 +29,24 @@ const POWER_EVERY: u32 = 5;
 const SLOW_EVERY: u32 = 10;
 
 /// A change reported to the driver.
-#[derive(Debug)]
 pub(crate) struct CapacityUpdate {
     pub(super) capacity: Capacity,
     /// CPU use of the attempts on this device in parts per million, if the scheduler should count it.
     pub(super) own_cpu_ppm: Option<u32>,
     /// The owner wants running tasks given back.
     pub(super) gives_up: bool,
+    pub(super) grants: Option<Box<GrantChange>>,
+}
+
+/// New permissions. They pass through the sampling task, so the driver gets the handlers and the record in one step.
+pub(crate) struct GrantChange {
+    pub(crate) offer: GrantedOffer,
+    pub(crate) registry: HandlerRegistry,
+    /// The words that the owner allows.
+    pub(crate) allowed: BTreeSet<String>,
+    /// Attempts that need one of these words are stopped.
+    pub(crate) withdrawn: BTreeSet<String>,
+    pub(crate) applied: oneshot::Sender<()>,
 }
 
 /// State shared between the driver and the sampling task.
@@ -55,6 +68,7 @@ pub(crate) struct SamplingTask {
     pub(crate) controller: PolicyController,
     pub(crate) owner: OwnerSettings,
     pub(crate) names: watch::Receiver<String>,
+    pub(crate) grants: mpsc::Receiver<Box<GrantChange>>,
     pub(crate) latest: LatestSample,
     pub(crate) signal: Arc<SampleSignal>,
     pub(crate) internet: InternetProbe,
@@ -87,6 +101,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
         mut controller,
         owner,
         mut names,
+        mut grants,
         latest,
         signal,
         mut internet,
@@ -99,7 +114,8 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
     blobs.limit_uploads(published.upload_rate_max);
     let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
     let mut warm_keys = warm.keys();
-    let mut publisher = CapacityPublisher { owner, usage, own: None, blobs, listed, warm, published, out: out.clone() };
+    let mut publisher =
+        CapacityPublisher { owner, grants: None, usage, own: None, blobs, listed, warm, published, out: out.clone() };
     let mut idle_sampler = Some(sampler);
     let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
@@ -109,6 +125,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
             () = out.closed() => return,
             () = signal.notify.notified(), if sampling.is_none() => {
                 let Some(mut sampler) = idle_sampler.take() else { return };
+                sampler.set_sandbox_level(publisher.owner.offer.sandbox_level);
                 round = round.wrapping_add(1);
                 let busy = signal.busy.load(Ordering::Relaxed);
                 if busy {
@@ -160,6 +177,12 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
             }
             Ok(()) = names.changed() => {
                 publisher.owner.name.clone_from(&names.borrow_and_update());
+                false
+            }
+            Some(change) = grants.recv(), if sampling.is_none() => {
+                known.sandbox_level = change.offer.sandbox_level;
+                publisher.owner.offer = change.offer.clone();
+                publisher.grants = Some(change);
                 false
             }
             Ok(()) = warm_keys.changed() => false,
@@ -240,6 +263,8 @@ async fn sleep(time: Option<Duration>) {
 /// Publishes changes.
 struct CapacityPublisher {
     owner: OwnerSettings,
+    /// Goes with the next record.
+    grants: Option<Box<GrantChange>>,
     usage: Option<u32>,
     /// The part caused by attempts on this device, if it was measured.
     own: Option<u32>,
@@ -270,11 +295,11 @@ impl CapacityPublisher {
         self.blobs.limit_uploads(capacity.upload_rate_max);
         self.listed.apply(&self.blobs, &self.warm, &mut capacity);
         self.warm.follow(&capacity);
-        if !gives_up && !counts && !is_news(&self.published, &capacity) {
+        if self.grants.is_none() && !gives_up && !counts && !is_news(&self.published, &capacity) {
             return true;
         }
         self.published = capacity.clone();
-        self.out.send(CapacityUpdate { capacity, own_cpu_ppm, gives_up }).await.is_ok()
+        self.out.send(CapacityUpdate { capacity, own_cpu_ppm, gives_up, grants: self.grants.take() }).await.is_ok()
     }
 }
 

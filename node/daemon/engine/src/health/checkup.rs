@@ -10,6 +10,7 @@ use rc_node_base::network::{self, PeerStream, device_id};
 use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::{boxed, clock};
+use rc_node_model::routes::NearbyView;
 use rc_node_model::routes::PortReachability;
 use rc_p2p::multiaddr::Protocol;
 use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
@@ -182,6 +183,22 @@ impl Checkup {
             (address, result)
         };
         Some(join_all(others.into_iter().map(attempt)).await.into_iter().collect())
+    }
+
+    /// The nodes that a device which is alone could join. Of their announcements, only parsed addresses are passed on.
+    #[doc(hidden)]
+    pub async fn nearby(&self) -> NearbyView {
+        let mut view = NearbyView::default();
+        view.expects_members = self.given.is_some();
+        if let Some(driver) = self.driver.get()
+            && !driver.has_met_member().await
+        {
+            let heard = self.client.multicast().heard;
+            view.alone = true;
+            view.nodes =
+                heard.values().filter_map(|all| Some(all.iter().filter_map(socket).min()?.to_string())).collect();
+        }
+        view
     }
 
     /// Connects the driver, which is built later.

@@ -1,7 +1,9 @@
 //! Invitations with words that people can say to each other: a device that knows them is given a ticket.
 //!
-//! An invitation lives in the memory of the node that gave it. It ends after its time, when its number of devices has
-//! joined, after too many wrong guesses, with the next invitation, and when the node stops.
+//! An invitation ends after its time, when its number of devices has joined, after too many wrong guesses, and with the
+//! next invitation. It outlasts a restart, unless it needs the recovery phrase, which is never stored.
+
+mod stored;
 
 use super::{MembershipError, MembershipRegistrar};
 use rc_node_base::locks::locked;
@@ -14,6 +16,7 @@ use rc_p2p::{
 };
 use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -29,6 +32,7 @@ struct OpenInvitation {
     devices: u32,
     joined: BTreeSet<PeerId>,
     until: MonoTime,
+    needs_phrase: bool,
 }
 
 /// Gives invitations and tickets.
@@ -38,6 +42,7 @@ pub struct InvitationIssuer {
     secret: ClusterSecret,
     listening: watch::Receiver<Vec<Multiaddr>>,
     registrar: MembershipRegistrar,
+    file: PathBuf,
     open: Arc<Mutex<Option<OpenInvitation>>>,
 }
 
@@ -53,8 +58,22 @@ impl InvitationIssuer {
         secret: ClusterSecret,
         listening: watch::Receiver<Vec<Multiaddr>>,
         registrar: MembershipRegistrar,
+        data_dir: &Path,
     ) -> Self {
-        Self { client, secret, listening, registrar, open: Arc::default() }
+        let file = data_dir.join(rc_node_device::identity::INVITATION_FILE);
+        let issuer = Self { client, secret, listening, registrar, file, open: Arc::default() };
+        if let Some(open) = stored::load(&issuer.file, &issuer.secret) {
+            issuer.begin(open);
+        }
+        issuer
+    }
+
+    fn begin(&self, invitation: OpenInvitation) {
+        let mut open = self.open();
+        let words = invitation.words.clone();
+        let guests = self.client.invite(words.clone());
+        stored::save(&self.file, &self.secret, Some(open.insert(invitation)));
+        boxed::spawn(self.clone().serve(words, guests));
     }
 
     /// A ticket for this cluster, with this node's addresses.
@@ -77,13 +96,12 @@ impl InvitationIssuer {
     ) -> Result<InvitationReport, MembershipError> {
         let may_until = self.registrar.may_invite(role, phrase)?;
         let words = random_words().map_err(MembershipError::Randomness)?;
-        let guests = self.client.invite(words.clone());
         let until = clock::now().mono + TimeSpan(u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2));
         let until = may_until.map_or(until, |end| end.min(until));
-        let open = OpenInvitation { words: words.clone(), role, devices, joined: BTreeSet::new(), until };
+        let open =
+            OpenInvitation { words, role, devices, joined: BTreeSet::new(), until, needs_phrase: may_until.is_some() };
         let report = self.report(&open);
-        *self.open() = Some(open);
-        boxed::spawn(self.clone().serve(words, guests));
+        self.begin(open);
         Ok(report)
     }
 
@@ -95,8 +113,9 @@ impl InvitationIssuer {
 
     /// Ends the invitation, and returns it if one was open.
     pub fn end(&self) -> Option<InvitationReport> {
-        let ended = self.open().take();
-        ended.map(|open| self.report(&open))
+        let mut open = self.open();
+        stored::save(&self.file, &self.secret, None);
+        open.take().map(|open| self.report(&open))
     }
 
     fn open(&self) -> MutexGuard<'_, Option<OpenInvitation>> {
@@ -111,12 +130,13 @@ impl InvitationIssuer {
                     Some(guest) => self.receive(&words, guest),
                     None => break,
                 },
-                stopped = self.listening.changed() => if stopped.is_err() { break },
+                stopped = self.listening.changed() => if stopped.is_err() { return },
                 () = tokio::time::sleep(LOOK_EVERY) => {}
             }
         }
         let mut open = self.open();
         if open.as_ref().is_some_and(|open| open.words == words) {
+            stored::save(&self.file, &self.secret, None);
             *open = None;
         }
     }
@@ -155,6 +175,7 @@ impl InvitationIssuer {
                 }
             };
             open.joined.insert(peer);
+            stored::save(&self.file, &self.secret, Some(open));
             tracing::info!(%peer, joined = open.joined.len(), of = open.devices, "a device joined with the words");
             guest.welcome(JoinCredentials { ticket: self.ticket(), statements });
         } else {

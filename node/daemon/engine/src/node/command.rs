@@ -17,7 +17,7 @@ use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier, own_executable, remov
 #[cfg(unix)]
 use rc_node_software::{EnvironmentSettings, EnvironmentStore};
 use rc_node_workdirs::{KEPT_DIR, KeptDirs, KeptLimits};
-use rc_scheduler::{Capacity, WhyNot};
+use rc_scheduler::WhyNot;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,13 +25,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Creates the sandbox and finds out how well it works here, if any programs may run.
-pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>, NodeError> {
-    sweep(&config.data_dir);
+pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Sandbox>, NodeError> {
     if !config.allow.contains("command") && config.scripts.is_empty() {
         return Ok(None);
     }
     let work_root = work_roots::work_root(&config.data_dir).map_err(NodeError::Workers)?;
     leave_former_roots(&config.data_dir, &work_root);
+    // Creates it, so that it is found among the node's own files.
+    work_roots::data_base(&config.data_dir, &work_root);
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
     let shelter = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
     let shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
@@ -57,7 +58,7 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
         let path = path.display();
         tracing::warn!(%path, "commands cannot use this software: they run as another user, who cannot read it");
     }
-    Ok(Some(Arc::new(shelter)))
+    Ok(Some(shelter))
 }
 
 /// Runs one program, unless the tests of the sandbox have done so. If that fails, it withdraws the types that run programs.
@@ -82,61 +83,49 @@ pub(crate) async fn after_trial(
 }
 
 /// Opens the work directories of failed commands, also if no commands run now: they have to expire.
-pub(crate) async fn kept_dirs(config: &NodeConfig) -> Result<KeptDirs, NodeError> {
+pub(crate) async fn open_kept_dirs(config: &NodeConfig, kept: KeptDirs) -> Result<(), NodeError> {
     let root = work_roots::existing(&config.data_dir);
     let (bytes_max, count_max, time_max) = (config.keep_failed_bytes, config.keep_failed_dirs, config.keep_failed_time);
-    let open = move || root.map(|root| KeptDirs::open(&root, KeptLimits { bytes_max, count_max, time_max }));
-    Ok(tokio::task::spawn_blocking(open).await?.unwrap_or_default())
+    let open = move || root.map(|root| kept.open_once(&root, KeptLimits { bytes_max, count_max, time_max }));
+    tokio::task::spawn_blocking(open).await?;
+    Ok(())
 }
 
-/// Opens the installed software, if commands may have any. A node that cannot still does its other work.
+/// Opens the installed software. A node that cannot still does its other work.
 #[cfg(unix)]
-pub(crate) async fn environments(
-    config: &mut NodeConfig,
-    shelter: Option<Arc<Sandbox>>,
-) -> Option<Arc<EnvironmentStore>> {
-    let is_allowed = ["command", Capacity::SOFTWARE_PERMISSION].iter().all(|word| config.allow.contains(*word));
+pub(crate) async fn environments(config: &mut NodeConfig, shelter: Arc<Sandbox>) -> Option<LocalEnvironments> {
     let (bytes_max, provides) = (config.packages.bytes_max, config.packages.provides.clone());
     let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
-    let opened = EnvironmentStore::open(settings, shelter.filter(|_| is_allowed)?).await;
+    let opened = EnvironmentStore::open(settings, shelter).await;
     if let Err(error) = &opened {
-        tracing::warn!(%error, "cannot make a directory for software, so none is installed until the next start");
-        config.allow.remove(Capacity::SOFTWARE_PERMISSION);
+        tracing::warn!(%error, "cannot make a directory for software, so none is installed");
+        config.allow.remove(rc_scheduler::Capacity::SOFTWARE_PERMISSION);
     }
     opened.ok()
 }
 
 /// No software is installed on Windows.
 #[cfg(windows)]
-pub(crate) async fn environments(config: &mut NodeConfig, _: Option<Arc<Sandbox>>) -> Option<LocalEnvironments> {
-    config.allow.remove(Capacity::SOFTWARE_PERMISSION);
+pub(crate) async fn environments(_: &mut NodeConfig, _: Arc<Sandbox>) -> Option<LocalEnvironments> {
     None
 }
 
-/// Creates the handler of `command`.
-pub(crate) fn handler(
-    config: &NodeConfig,
-    shelter: Arc<Sandbox>,
-    environments: Option<LocalEnvironments>,
-) -> CommandHandler {
+/// The network and the files that commands may ask for.
+pub(crate) fn grants(config: &NodeConfig) -> CommandGrants {
     let granted = |permission: TaskPermission| config.allow.contains(permission.as_str());
     let write = granted(TaskPermission::WriteFiles);
-    let grants = CommandGrants {
+    CommandGrants {
         network: granted(TaskPermission::NetworkAccess),
         read: write || granted(TaskPermission::ReadFiles),
         write,
         // Links are resolved now; a path that does not exist grants nothing.
         paths: config.allowed_paths.iter().filter_map(|path| path.canonicalize().ok()).collect(),
-    };
-    let work_root = shelter.work_root().to_owned();
-    let data_base = work_roots::data_base(&config.data_dir, &work_root);
-    let handler = CommandHandler::new(shelter, work_root, grants).with_software(&config.software);
-    environments.into_iter().fold(handler.with_data_in(&data_base), CommandHandler::with_environments)
+    }
 }
 
 /// Removes what an earlier run has left, also if no commands run now: work directories may hold secrets, and the links of
 /// `data` would keep removed blobs.
-fn sweep(data_dir: &Path) {
+pub(crate) fn sweep(data_dir: &Path) {
     for root in work_roots::all(data_dir) {
         if let Err(error) = sweep_work_root(&root) {
             tracing::warn!(%error, "cannot remove the files of earlier commands");

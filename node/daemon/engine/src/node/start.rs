@@ -40,6 +40,7 @@ use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
 use rc_scheduler::{DeviceId, SchedulerConfig, TaskId, TimeSpan};
 use std::mem::take;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -76,14 +77,17 @@ struct StartedNetwork {
 }
 
 /// Starts everything but the driver.
-pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, NodeError> {
+pub(crate) async fn assemble(config: &mut NodeConfig, private: Vec<PathBuf>) -> Result<AssembledNode, NodeError> {
     check_webhook(config).map_err(|why| NodeError::AlertWebhook { why })?;
+    if let Err(error) = identity::pending::apply(&config.data_dir) {
+        tracing::error!(%error, "cannot join the other cluster");
+    }
     let mut boot = boot::open(&config.data_dir).await?;
     let secret = identity::load_or_create_cluster(&config.data_dir)?;
     let keypair = identity::load_or_create(&config.data_dir)?;
     let id = device_id(&keypair.public().to_peer_id());
     crate::telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
-    let device = LocalDevice::prepare(config, &keypair, boot.durable.members.len() <= 1).await?;
+    let device = LocalDevice::prepare(config, private, &keypair, boot.durable.members.len() <= 1).await?;
 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
@@ -193,26 +197,26 @@ async fn start_subsystems(
     let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
     let (peers, store) =
         ((id, Arc::clone(&shared)), (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads")));
-    let (policy, permit) = (device.policy.clone(), device.download_permit.clone());
+    let (policy, permit) = (device.policy.clone(), device.handlers.download_permit.clone());
     let downloads = tokio::task::spawn_blocking(move || UrlDownloader::open(peers, store, policy, permit)).await?;
-    let software = SoftwareProvisioner::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
-    let software = software.await?;
+    let software = SoftwareProvisioner::new(config, id, Arc::clone(&shared));
+    software.regrant(&device.handlers.config, &blobs, device.handlers.environments.clone()).await?;
     let checkpoints = CheckpointRepository::new(id, notes, blobs.clone(), Arc::clone(&shared));
     let volumes = VolumeRegistry::new(id, shelf, blobs.clone(), Arc::clone(&shared));
     let is_invited = !config.peers.is_empty() || stored.storage.cell(identity::SEEDS_CELL).is_some();
     let given = is_invited.then(|| config.peers.iter().chain(&stored.seeds).cloned().collect());
     Ok(NodeSubsystems {
-        checkpoints: device.checkpoints.get_or_init(|| checkpoints).clone(),
-        volumes: device.volumes.get_or_init(|| volumes).clone(),
+        checkpoints: device.hubs.checkpoints.get_or_init(|| checkpoints).clone(),
+        volumes: device.hubs.volumes.get_or_init(|| volumes).clone(),
         software,
         secrets: SecretDistributor::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
-        stores: StoreExchange::new(id, blobs.clone(), device.kept.clone(), Arc::clone(&shared)),
+        stores: StoreExchange::new(id, blobs.clone(), device.hubs.kept.clone(), Arc::clone(&shared)),
         commands: CommandAccess {
             me: id,
             network: Arc::clone(&shared),
-            kept: device.kept.clone(),
-            terminals: device.terminals.clone(),
-            tunnels: device.tunnels.clone(),
+            kept: device.hubs.kept.clone(),
+            terminals: device.hubs.terminals.clone(),
+            tunnels: device.hubs.tunnels.clone(),
         },
         forwarder: ServiceForwarder::new(id, Arc::clone(&shared), device.monitor.replicas.clone()),
         blobs,
@@ -229,11 +233,12 @@ async fn start_subsystems(
             network.secret.clone(),
             listening.clone(),
             registrar.clone(),
+            &config.data_dir,
         ),
         registrar,
         checkup: Checkup::new(client.clone(), listening, given),
         name: device.name.clone(),
-        sandbox: Arc::clone(&device.sandbox),
+        permissions: Arc::clone(&device.permissions),
     })
 }
 
@@ -263,12 +268,13 @@ fn build_driver(
 ) -> Result<(Driver, EventSources), NodeError> {
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(subsystems.blobs.clone());
-    let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
+    let executor =
+        TaskExecutor::with_blobs(device.handlers.registry, executor_limits(config), executor_tell, Some(blobs));
     let (staging, staging_events) = BlobStaging::new(
         subsystems.blobs.clone(),
         subsystems.downloads.clone(),
         Arc::clone(&subsystems.secrets),
-        device.kept,
+        device.hubs.kept,
         subsystems.checkpoints.clone(),
     );
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
@@ -285,12 +291,12 @@ fn build_driver(
         capacity: capacity_events,
         statements: network.client.statement_changes(),
     };
-    let peers = PeerDirectory::new(&stored.known, stored.versions, device.hosts);
+    let peers = PeerDirectory::new(&stored.known, stored.versions, device.hubs.hosts);
     let served = ServiceIndex::new(stored.core.view(), subsystems.forwarder.changes().clone());
     let driver = Driver {
         disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
-        attempts: LocalAttempts::new(executor, staging, subsystems.live.clone(), device.warm),
+        attempts: LocalAttempts::new(executor, staging, subsystems.live.clone(), device.hubs.warm),
         capacity,
         membership: OwnMembership::new(subsystems.registrar.clone(), network.statements),
         checkup: subsystems.checkup.clone(),

@@ -72,7 +72,8 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::Blobs) | None => {
             let (reader, writer) = tokio::io::split(stream);
             let reader = Cursor::new([first]).chain(reader);
-            subsystems.blobs.serve_stream(device, Box::new(tokio::io::join(reader, writer)));
+            let is_guest = Box::new(move || !crate::software::peers::trust(&node)(device));
+            subsystems.blobs.serve_stream_of(device, is_guest, Box::new(tokio::io::join(reader, writer)));
         }
     }
 }

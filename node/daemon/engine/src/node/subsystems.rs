@@ -13,7 +13,6 @@ use rc_node_checkpoint::CheckpointRepository;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_runner::live::LiveFeeds;
-use rc_node_sandbox::SandboxReport;
 use rc_node_store::blobs::BlobRepository;
 use std::path::Path;
 use std::sync::Arc;
@@ -41,5 +40,5 @@ pub(crate) struct NodeSubsystems {
     pub(crate) checkup: Checkup,
     pub(crate) name: DeviceName,
     pub(crate) log_dir: Arc<Path>,
-    pub(crate) sandbox: Arc<SandboxReport>,
+    pub(crate) permissions: Arc<super::permissions::LivePermissions>,
 }

@@ -3,10 +3,9 @@
 
 use super::allowed;
 use super::error::NodeError;
-use crate::driver::{LatestSample, MemberAddresses, PublishedCapacity};
+use super::handler_factory::{HandlerHubs, HandlerParts};
 use rc_node_base::locks::unpoisoned;
 use rc_node_config::NodeConfig;
-use rc_node_device::name::DeviceName;
 use rc_node_handler::{TaskHandler, TaskPermission};
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_node_runner::download::UrlOpener;
@@ -28,13 +27,12 @@ pub(crate) struct OfferedTypes {
 /// Collects all handlers, including `command`, if available, and the owner's scripts.
 pub(crate) fn registry(
     config: &NodeConfig,
-    name: DeviceName,
-    (latest, published): (&LatestSample, &PublishedCapacity),
-    hosts: &Arc<MemberAddresses>,
+    parts: &HandlerParts,
+    own_paths: Arc<rc_node_sandbox::own_paths::OwnPaths>,
     command: Option<CommandHandler>,
     scripts: Vec<Arc<dyn TaskHandler>>,
 ) -> Result<OfferedTypes, NodeError> {
-    let (latest, published) = (Arc::clone(latest), published.clone());
+    let HandlerParts { name, latest, hubs: HandlerHubs { published, hosts, .. }, .. } = parts.clone();
     let source = move || {
         let now = unpoisoned(latest.read());
         // Uses the configured name of the device, not the host name.
@@ -43,11 +41,11 @@ pub(crate) fn registry(
         published.settings().into_iter().for_each(|(field, setting)| value[field] = setting);
         value
     };
-    let hosts = Arc::clone(hosts);
     let setup = HandlerSetup {
         allow: &config.allow,
         data_dir: &config.data_dir,
         allowed_paths: &config.allowed_paths,
+        own_paths,
         http_allow: &config.http_allow,
         worker_program: config.worker_program.as_deref(),
         describe_device: Arc::new(source),

@@ -38,6 +38,7 @@ pub(crate) async fn convert_part<N: NodeApi>(
 
     registered::resolve(cluster, &mut requests, at).await?;
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
+    let meaning = requests.first().and_then(|request| request.meaning);
     let named = requests.iter().any(|request| request.devices_named().next().is_some());
     let names = if named { cluster.names_now().await } else { KnownDevices::default() };
 
@@ -47,6 +48,7 @@ pub(crate) async fn convert_part<N: NodeApi>(
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
 
+    super::earlier_releases::require_same_meaning(cluster, &mut tasks, meaning).await;
     super::hardware::require_access(cluster, &mut tasks).await;
     super::hardware::require_shell(cluster, &mut tasks).await;
     check_dependencies_exist(cluster, &tasks, at).await?;

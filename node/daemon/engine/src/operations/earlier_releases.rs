@@ -9,10 +9,12 @@ use super::concurrently::each;
 use crate::driver::stage;
 use crate::node::api::NodeApi;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
-use rc_node_model::compat;
+use rc_node_model::capabilities::PROJECTS_CAPABILITY;
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::compat::{self, NodeRelease, RunDifference};
 use rc_node_model::request::head::BarrierMarks;
 use rc_node_model::secrets::required_secrets;
-use rc_scheduler::{AFTER_MAX, NewTask, TaskId, TimeSpan};
+use rc_scheduler::{AFTER_MAX, NewTask, Requirements, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -48,6 +50,38 @@ impl OldMembers {
     /// Whether a new flow is submitted as these tasks, which have no barriers.
     pub(crate) fn need_direct(self, tasks: &[NewTask]) -> bool {
         self.without_barriers && tasks.iter().map(|task| task.after_new.len()).sum::<usize>() <= NEW_DEPENDENCIES_MAX
+    }
+}
+
+/// Keeps commands away from the members that would run them in another way. If that is only possible, they still run
+/// those for which no other device may fit. A task with a key changes only if every device that can submit it does the
+/// same, which the `meaning` of its schedule may ensure.
+pub(super) async fn require_same_meaning<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    tasks: &mut [NewTask],
+    meaning: Option<NodeRelease>,
+) {
+    if tasks.iter().all(|task| task.spec.task_type != CommandPayload::TASK_TYPE) {
+        return;
+    }
+    let devices = cluster.names().await;
+    if meaning == Some(NodeRelease::V0_2) || !devices.has_version(compat::is_before_0_3) {
+        return;
+    }
+
+    let may_change_keyed = meaning.is_some() && !devices.has_version(compat::submits_unguarded_runs);
+    for task in tasks {
+        let is_keyed = task.spec.idempotency_key.is_some();
+        let is_guarded = match compat::difference_before_0_3(&task.spec, &task.payload) {
+            None => false,
+            Some(RunDifference::Certain) => !is_keyed || may_change_keyed,
+            Some(_) => {
+                !is_keyed
+                    && task.spec.requirements == Requirements::default()
+                    && devices.updated_device_allows(&task.spec)
+            }
+        };
+        task.spec.required_permissions.extend(is_guarded.then(|| PROJECTS_CAPABILITY.to_owned()));
     }
 }
 

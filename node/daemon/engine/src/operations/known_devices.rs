@@ -4,7 +4,8 @@ use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, distinct, matching};
-use rc_scheduler::DeviceId;
+use rc_node_model::capabilities::PROJECTS_CAPABILITY;
+use rc_scheduler::{Capacity, DeviceId, TaskSpec};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +32,9 @@ struct DeviceTable {
     offered: HashSet<String>,
     permissions: HashSet<String>,
     has_windows: bool,
+    versions: HashSet<String>,
+    /// The devices with 0.3.0 or later.
+    updated: Vec<Capacity>,
 }
 
 impl DeviceNames for KnownDevices {
@@ -53,6 +57,16 @@ impl KnownDevices {
     /// Whether any device runs Windows.
     pub(crate) fn has_windows(&self) -> bool {
         self.0.has_windows
+    }
+
+    /// Whether any member has such a version.
+    pub(crate) fn has_version(&self, is_meant: fn(&str) -> bool) -> bool {
+        self.0.versions.iter().any(|version| is_meant(version))
+    }
+
+    /// Whether the owner of any device with 0.3.0 or later allows this task.
+    pub(crate) fn updated_device_allows(&self, spec: &TaskSpec) -> bool {
+        self.0.updated.iter().any(|capacity| rc_scheduler::refusal(spec, capacity).is_none())
     }
 
     /// The task types that any device offers.
@@ -96,7 +110,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         if !fresh && let Ok(peers) = self.0.node.peers().await {
             let mut known = DeviceTable::default();
             for peer in peers {
+                known.versions.extend(peer.version);
                 let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
+                known.updated.extend(capacity.permissions.contains(PROJECTS_CAPABILITY).then(|| capacity.clone()));
                 known.has_windows |= capacity.platform == "windows";
                 known.offered.extend(capacity.task_types);
                 known.permissions.extend(capacity.permissions);

@@ -11,6 +11,7 @@ use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
 use rc_node_model::catalog::{CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
+use rc_node_model::compat::is_before_0_3;
 use rc_node_model::problem::{ApiProblem, ErrorCode, SOFTWARE_UNAVAILABLE};
 use rc_node_model::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, TURN_MAX, TURN_MS};
@@ -35,6 +36,8 @@ struct ScheduleProgress {
     busy_ms: u64,
     /// When to look for trouble again, while the schedule is stored as this task.
     look: (u64, TaskId),
+    /// The version whose mark is known to be complete.
+    marked: TaskId,
 }
 
 /// The state of the runner on this device.
@@ -145,6 +148,13 @@ impl ScheduleRunner {
         // A later version may have stored it, or this device does not know the time zone. Others do.
         let Ok(times) = spec.due_times() else { return Ok(now_ms + PAUSE_MS_MAX) };
         let known = self.known.entry(spec.id.clone()).or_default();
+        if known.marked != schedule.stored_as
+            && cluster.names().await.has_version(is_before_0_3)
+            && !cluster.hears_nobody().await
+            && cluster.complete_mark(schedule, &work()?).await.is_ok()
+        {
+            known.marked = schedule.stored_as;
+        }
         let done_ms = known.done_ms.max(spec.after_ms);
         let next = times.next(done_ms).filter(|_| !spec.paused);
         let Some(next_ms) = next else { return Ok(now_ms + PAUSE_MS_MAX) };
@@ -173,7 +183,7 @@ impl ScheduleRunner {
         let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
         known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
         sight.done_ms = known.done_ms;
-        if sight.done_ms < sight.due_ms && is_left_to_others(cluster, &schedule.name, &work()?).await {
+        if sight.done_ms < sight.due_ms && is_left_to_others(cluster, schedule, &work()?).await {
             return Ok(now_ms + PAUSE_MS_MAX);
         }
         let mut runs = if sight.done_ms < sight.due_ms { seen_runs(cluster, spec, &log).await } else { Vec::new() };
@@ -203,7 +213,7 @@ impl ScheduleRunner {
             ScheduleStep::Submit | ScheduleStep::Replace => {
                 make_way(cluster, &mut runs, spec.overlap()).await?;
                 let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
-                match submit(cluster, (&schedule.name, schedule.stored_as), &work()?, Some(&key)).await {
+                match submit(cluster, schedule, &work()?, Some(&key)).await {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {

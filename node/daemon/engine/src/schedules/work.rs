@@ -7,18 +7,19 @@ use crate::operations::convert::convert;
 use crate::operations::guest_caches::refuse_caches;
 use crate::operations::submit::SubmitOptions;
 use rc_node_base::clock;
+use rc_node_base::shell::values::ValueSource;
 use rc_node_model::api::{
-    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
-    shorten,
+    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_stored_flow,
+    parse_tasks, shorten, unseen_device,
 };
 use rc_node_model::capabilities::{first_release_to_read, first_release_to_run};
-use rc_node_model::catalog::ScheduleRun;
-use rc_node_model::compat::Release;
+use rc_node_model::catalog::{ScheduleEntry, ScheduleRun};
+use rc_node_model::compat::{NodeRelease, RunDifference, difference_before_0_3};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::secrets::ScheduleApprovals;
-use rc_scheduler::{BlobRef, TaskId};
+use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks of a run.
@@ -45,7 +46,7 @@ impl SubmittedRun {
     }
 }
 
-fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequest> {
+fn requests(name: &str, work: &ScheduledWork, meaning: Option<NodeRelease>) -> Result<RunRequests, InvalidRequest> {
     let named = || Some(name.to_owned());
     match (&work.task, &work.flow) {
         (Some(task), None) => {
@@ -63,7 +64,7 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequ
         }
         (None, Some(flow)) => {
             let within = |field: &str| format!("flow:{}", field.trim_start_matches("body:"));
-            let plan = parse_flow(flow.get().as_bytes());
+            let plan = parse_stored_flow(flow.get().as_bytes(), meaning);
             let plan = plan.map_err(|error| InvalidRequest { field: within(&error.field), ..error })?;
             let refused =
                 |refused: FlowFileError| InvalidRequest::new(within(&refused.place.to_string()), refused.message);
@@ -75,9 +76,24 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequ
     }
 }
 
-/// The requests for the tasks of a run.
+/// The requests for the tasks of a run, to see what they need. Their scripts may differ from those that run.
 pub(crate) fn scheduled_requests(name: &str, work: &ScheduledWork) -> Result<Vec<TaskRequest>, InvalidRequest> {
-    Ok(requests(name, work)?.tasks)
+    Ok(requests(name, work, Some(NodeRelease::V0_2))?.tasks)
+}
+
+/// The first release that reads the work, and means the same by it as this one.
+pub(super) fn first_release_to_submit(name: &str, work: &ScheduledWork) -> Result<NodeRelease, InvalidRequest> {
+    let tasks = requests(name, work, None)?.tasks;
+    let written = work.task.as_deref().or(work.flow.as_deref());
+    let first_to_read = written.map(|written| first_release_to_read(written, &tasks)).unwrap_or_default();
+
+    let differs = |request: TaskRequest| {
+        [ValueSource::Lines, ValueSource::Words].iter().any(|source| source.is_protected_in(request.payload.get()))
+            || request
+                .into_task(&unseen_device)
+                .is_ok_and(|it| difference_before_0_3(&it.spec, &it.payload) == Some(RunDifference::Certain))
+    };
+    Ok(if tasks.into_iter().any(differs) { first_to_read.max(NodeRelease::V0_3) } else { first_to_read })
 }
 
 /// The work of a new schedule, which is valid.
@@ -87,7 +103,7 @@ pub(super) struct CheckedWork {
     /// A short text for people.
     pub(super) what: String,
     /// The first release that can submit it.
-    pub(super) needs: Release,
+    pub(super) needs: NodeRelease,
     /// The approvals of its commands with secrets.
     pub(super) approvals: Option<ScheduleApprovals>,
     /// The tasks of a run.
@@ -100,7 +116,7 @@ pub(super) async fn check<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
 ) -> Result<CheckedWork, ApiProblem> {
-    let RunRequests { mut tasks, head } = requests(name, work)?;
+    let RunRequests { mut tasks, head } = requests(name, work, None)?;
     if tasks.iter().any(|task| !task.links.ids.is_empty()) {
         return Err(
             InvalidRequest::new("after", "cannot name a task that exists already: each run would wait for it").into()
@@ -112,8 +128,6 @@ pub(super) async fn check<N: NodeApi>(
     let at = |error: InvalidRequest, index: usize| {
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
-    let written = work.task.as_deref().or(work.flow.as_deref());
-    let first_to_read = written.map(|written| first_release_to_read(written, &tasks)).unwrap_or_default();
     let tasks = convert(cluster, tasks, &at).await?;
     if cluster.is_of_guest(None).await? {
         refuse_caches(&tasks)?;
@@ -137,7 +151,7 @@ pub(super) async fn check<N: NodeApi>(
     Ok(CheckedWork {
         blobs: blobs.into_iter().collect(),
         what,
-        needs: first_release_to_run(&tasks).max(first_to_read),
+        needs: first_release_to_run(&tasks).max(first_release_to_submit(name, work)?),
         approvals: ScheduleApprovals::of(&tasks),
         tasks,
     })
@@ -149,14 +163,19 @@ pub(super) async fn devices<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
 ) -> Result<BTreeMap<String, String>, ApiProblem> {
-    let (tasks, names) = (requests(name, work)?.tasks, cluster.names_now().await);
+    let (tasks, names) = (requests(name, work, None)?.tasks, cluster.names_now().await);
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }
 
 /// The tasks of a run, with the devices and the approvals that the schedule has stored.
-fn stored_requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequest> {
-    let RunRequests { mut tasks, head } = requests(name, work)?;
+fn stored_requests(
+    name: &str,
+    work: &ScheduledWork,
+    meaning: Option<NodeRelease>,
+) -> Result<RunRequests, InvalidRequest> {
+    let RunRequests { mut tasks, head } = requests(name, work, meaning)?;
+    tasks.iter_mut().for_each(|task| task.meaning = meaning);
     tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
     let approvals = Some(std::sync::Arc::new(work.approvals.clone().unwrap_or_default()));
     tasks.iter_mut().for_each(|task| task.approvals.clone_from(&approvals));
@@ -166,7 +185,7 @@ fn stored_requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, Inva
 /// Whether this device hears nobody, and cannot do a run by itself (rule 32e).
 pub(super) async fn is_left_to_others<N: NodeApi>(
     cluster: &ClusterOperations<N>,
-    name: &str,
+    ScheduleEntry { name, metadata, .. }: &ScheduleEntry,
     work: &ScheduledWork,
 ) -> bool {
     let Some(node) = cluster.node().driver_handle() else { return false };
@@ -174,7 +193,7 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
         return false;
     }
 
-    let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work) else { return false };
+    let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work, metadata.meaning()) else { return false };
     tasks.iter_mut().for_each(|task| task.each_device = None);
     match convert(cluster, tasks, &|error, _| error).await {
         Ok(tasks) => node.leaves_run_to_others(tasks).await,
@@ -186,17 +205,17 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
 /// Submits a run. With the same key, it is the same run on every device.
 pub(super) async fn submit<N: NodeApi>(
     cluster: &ClusterOperations<N>,
-    (name, stored_as): (&str, TaskId),
+    ScheduleEntry { name, metadata, stored_as, .. }: &ScheduleEntry,
     work: &ScheduledWork,
     key: Option<&str>,
 ) -> Result<SubmittedRun, ApiProblem> {
-    if cluster.is_of_guest(Some(stored_as)).await? {
-        let mut tasks = stored_requests(name, work)?.tasks;
+    if cluster.is_of_guest(Some(*stored_as)).await? {
+        let mut tasks = stored_requests(name, work, metadata.meaning())?.tasks;
         tasks.iter_mut().for_each(|task| task.each_device = None);
         refuse_caches(&convert(cluster, tasks, &|error, _| error).await?)?;
     }
 
-    let RunRequests { mut tasks, head } = stored_requests(name, work)?;
+    let RunRequests { mut tasks, head } = stored_requests(name, work, metadata.meaning())?;
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
         let accepted = accept_batch(cluster, tasks, head, &options, &InvalidRequest::of_tasks).await?;
@@ -224,7 +243,7 @@ mod tests {
         });
         for work in [json!({ "task": task }), json!({ "flow": { "tasks": { "list": task } } })] {
             let work = serde_json::from_str(&work.to_string()).unwrap();
-            let request = stored_requests("old", &work).unwrap().tasks.remove(0);
+            let request = stored_requests("old", &work, None).unwrap().tasks.remove(0);
             let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
             assert_eq!(task.spec.requirements.enforced, BTreeSet::new());
         }

@@ -58,7 +58,7 @@ impl AttachedSources {
                 .await
                 .map_err(SoftwareFailure::of_device)?;
         }
-        Ok(Self { sources: local.sources.with_attachments(&dir.pack()), dir, attachments })
+        Ok(Self { sources: local.sources().with_attachments(&dir.pack()), dir, attachments })
     }
 
     /// The attachments with the wheels of a lock that were built meanwhile.

@@ -128,19 +128,21 @@ impl SoftwareInstaller {
     }
 }
 
-fn parts(node: &NodeHandle) -> Option<(&LocalSoftware, &SoftwareInstaller)> {
-    let local = node.software().local.as_ref()?;
-    Some((local, local.installer.as_ref()?))
-}
-
 /// Keeps this device's record current, until the node stops.
 pub(super) async fn publish_changes(node: &NodeHandle) {
-    let Some((_, installer)) = parts(node) else { return std::future::pending().await };
+    let mut grants = node.software().is_allowed.subscribe();
+    let installer = loop {
+        match node.software().installer() {
+            Some((_, installer)) => break installer,
+            None => drop(grants.changed().await),
+        }
+    };
+
     let mut changes = installer.environments.changes();
     // The owner may have lowered the limit.
     let own = node.clone();
     rc_node_base::boxed::spawn(async move {
-        let Some((_, installer)) = parts(&own) else { return };
+        let Some((_, installer)) = own.software().installer() else { return };
         installer.environments.loaded().await;
         installer.protect(&own).await;
     });
@@ -150,13 +152,14 @@ pub(super) async fn publish_changes(node: &NodeHandle) {
             () = sleep(FAILURE_TIME), if has_failures => {}
             () = installer.changed.notified() => {}
             Ok(()) = changes.changed() => {}
+            Ok(()) = grants.changed() => {}
         }
     }
 }
 
 /// Deletes installed software, and forgets failures to install it.
 pub(super) async fn remove(node: &NodeHandle, ids: &[String]) {
-    let Some((_, installer)) = parts(node) else { return };
+    let Some((_, installer)) = node.software().installer() else { return };
     locked(&installer.asked).retain(|state| !ids.contains(&state.id));
     for id in ids {
         installer.environments.remove(id).await;
@@ -167,7 +170,7 @@ pub(super) async fn remove(node: &NodeHandle, ids: &[String]) {
 /// Starts an installation, unless it is running or would fail as before.
 pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>, again: bool) -> CallOutcome {
     let no_installer = || SoftwareFailure::of_device("it runs no commands with software");
-    let (_, installer) = parts(node).ok_or_else(no_installer)?;
+    let (_, installer) = node.software().installer().ok_or_else(no_installer)?;
     if id.len() > 64 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(SoftwareFailure::of_device("the software's id is not valid"));
     }
@@ -180,7 +183,7 @@ pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>,
     } else if may_work(node).await {
         let own = node.clone();
         node.software().jobs.start(software_permission(&id), |progress| async move {
-            let (local, installer) = parts(&own).ok_or_else(no_installer)?;
+            let (local, installer) = own.software().installer().ok_or_else(no_installer)?;
             Installation { node: &own, local, installer, id: &id, progress }.run(lock).await;
             Ok(SoftwareAnswer::Done)
         });

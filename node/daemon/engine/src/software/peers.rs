@@ -108,3 +108,9 @@ pub(crate) async fn announce(node: &NodeHandle, removed: Vec<String>) -> Result<
     join_all(told).await;
     Ok(())
 }
+
+/// Names a device whose owner could allow software, and the line for that.
+pub(super) fn how_to_allow<'a>(mut members: impl Iterator<Item = &'a SoftwarePeer>) -> String {
+    let device = members.find(|peer| peer.is_online && peer.is_recent).map_or("a device", |peer| &peer.name);
+    format!("on {device}, run: rc-node allow command,software")
+}

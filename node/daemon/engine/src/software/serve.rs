@@ -56,7 +56,7 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("its system installs no software")),
             SoftwareCall::Changed { removed } => {
                 software.signals.cluster_changed();
-                if let Some(local) = software.local.as_ref().filter(|_| !removed.is_empty()) {
+                if let Some(local) = software.local().filter(|_| !removed.is_empty()) {
                     local.shelf.remove(&removed).await;
                     #[cfg(unix)]
                     super::installer::remove(&node, &removed).await;
@@ -76,15 +76,15 @@ fn not_allowed() -> SoftwareFailure {
 }
 
 fn local(node: &NodeHandle) -> Result<&LocalSoftware, SoftwareFailure> {
-    node.software().local.as_ref().ok_or_else(not_allowed)
+    node.software().local().ok_or_else(not_allowed)
 }
 
 async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     let (local, jobs) = (local(node)?, &node.software().jobs);
     let status = DeviceSoftware {
         platform: Some(local.platform.clone()),
-        cannot_download: local.sources.micromamba().err().map(|error| error.to_string()),
-        builds: Some(local.sources.can_build()),
+        cannot_download: local.sources().micromamba().err().map(|error| error.to_string()),
+        builds: Some(local.sources().can_build()),
         has_reached: *locked(&local.has_reached),
         provides: local.provides.clone(),
         installed: Vec::new(),
@@ -93,7 +93,7 @@ async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
         activities: jobs.activities(),
     };
     #[cfg(unix)]
-    if let Some(installer) = &local.installer {
+    if let Some(installer) = local.installer.get() {
         return Ok(installer.described(status).await);
     }
     Ok(status)
@@ -107,7 +107,7 @@ async fn may_download(node: &NodeHandle, is_for_own_user: bool) -> Result<(), So
     }
     match own.blocked.filter(|_| !is_for_own_user) {
         Some(why) => {
-            Err(local(node)?.sources.micromamba().map_or_else(Into::into, |_| SoftwareFailure::of_device(why)))
+            Err(local(node)?.sources().micromamba().map_or_else(Into::into, |_| SoftwareFailure::of_device(why)))
         }
         None => Ok(()),
     }
@@ -181,7 +181,7 @@ async fn solve(
     let platforms: BTreeSet<_> = members.iter().filter_map(|peer| peer.platform.clone()).collect();
     let platforms: Vec<_> = platforms.into_iter().take(PLATFORMS_MAX).collect();
     if platforms.is_empty() {
-        let why = "no device runs commands with software; start the node of one with `--allow command,software`";
+        let why = format!("no device runs commands with software; {}", peers::how_to_allow(members.iter()));
         return Err(SoftwareFailure::of_device(why));
     }
     let report = |step| progress.report(step);

@@ -97,9 +97,11 @@ fn nobody(
              micromamba on one that reaches the Internet"
                 .to_owned()
         }
-        None => "no device that is online downloads software for the cluster; start the node of one with \
-                 `rc-node --allow command,software`"
-            .to_owned(),
+        None if members.iter().any(is_away) => "no device that is online allows software".to_owned(),
+        None => format!(
+            "no device allows software; {}",
+            peers::how_to_allow(members.iter().filter(|peer| is_trusted(peer.id)))
+        ),
         Some((name, failure)) if failure.kind == FailureKind::NoMicromamba => {
             format!("no device that is online and allows software has micromamba; {name}: {}", failure.message)
         }

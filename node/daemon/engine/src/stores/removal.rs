@@ -3,7 +3,7 @@
 
 use super::operations::StoreRounds;
 use super::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_tasks};
-use crate::batches::{BatchState, TaskFilter};
+use crate::batches::{BatchState, MapJob, TaskFilter};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
@@ -90,6 +90,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         let mut rounds = StoreRounds::begin(self).await?;
         let (mut view, mut tasks, mut internal) = (RemovedView::default(), BTreeSet::new(), BTreeSet::new());
+        let mut jobs = Vec::new();
         for text in ids {
             view.ids.push(match self.removal_target(text).await? {
                 RemovalTarget::Task(task) => {
@@ -105,7 +106,12 @@ impl<N: NodeApi> ClusterOperations<N> {
                     task.to_string()
                 }
                 RemovalTarget::Batch(batch) => {
-                    view.unknown_tasks += self.add_ended_batch(batch, &mut tasks, &mut internal).await?;
+                    let job = MapJob::with_batch(self, batch).await?;
+                    view.unknown_tasks += match job.as_ref().and_then(MapJob::held_commands) {
+                        Some(commands) => self.add_ended_job(batch, commands, &mut tasks, &mut internal).await?,
+                        None => self.add_ended_batch(batch, &mut tasks, &mut internal).await?,
+                    };
+                    jobs.extend(job);
                     batch.to_string()
                 }
             });
@@ -121,6 +127,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         view.tasks = plan.tasks.intersection(&tasks).count();
         for tasks in Vec::from_iter(plan.tasks).chunks(TASKS_PER_REQUEST) {
             rounds.ask(&StoreRequest::Remove { tasks: tasks.to_vec() }).await;
+        }
+        for job in jobs {
+            job.release(self).await;
         }
         let mut shared = BTreeMap::<_, u64>::new();
         for blobs in Vec::from_iter(plan.files.into_keys()).chunks(BLOBS_PER_REQUEST) {
@@ -168,6 +177,25 @@ impl<N: NodeApi> ClusterOperations<N> {
             (Err(_), Ok(batch)) => Ok(RemovalTarget::Batch(batch)),
             (task, Err(problem)) if has_code(&problem, &[ErrorCode::NoBatch]) => task.map(RemovalTarget::Task),
             (_, Err(problem)) => Err(problem),
+        }
+    }
+
+    /// Adds the commands of a detached `map`, as [`Self::add_ended_batch`] does for a batch.
+    async fn add_ended_job(
+        &self,
+        job: BatchId,
+        (detached, listed): (Option<BatchId>, Vec<TaskId>),
+        tasks: &mut BTreeSet<TaskId>,
+        internal: &mut BTreeSet<TaskId>,
+    ) -> Result<usize, ApiProblem> {
+        if !crate::batches::batch_status(self, job).await?.is_over() {
+            return Err(refusal(format!("job {job} has not ended"), &format!("batch cancel {job}")));
+        }
+        tasks.extend(listed);
+        let Some(detached) = detached else { return Ok(0) };
+        match self.add_ended_batch(detached, tasks, internal).await {
+            Err(problem) if has_code(&problem, &[ErrorCode::NoBatch]) => Ok(0),
+            added => added,
         }
     }
 

@@ -95,7 +95,9 @@ impl ExecutionOutcome {
         let preempted = |message| Some(TaskError::new(ErrorClass::Preempted, message));
         let error = match why {
             AttemptStopReason::Cancelled => None,
-            AttemptStopReason::Preempted => preempted("the device needed its capacity for something else"),
+            AttemptStopReason::Preempted => {
+                preempted("the device needed its capacity, or its owner has withdrawn a permission")
+            }
             AttemptStopReason::LeaseLost => preempted("another device has taken over the task"),
             AttemptStopReason::Shutdown => preempted("the device is shutting down"),
         };

@@ -27,10 +27,14 @@ mod data;
 #[cfg(unix)]
 mod environment;
 mod files;
+mod folder;
+mod granted_paths;
 mod hardware;
 mod home;
+mod kept_folder;
 mod launch;
 mod launch_error;
+mod layout_hints;
 mod memory;
 mod missing;
 mod output;
@@ -75,7 +79,8 @@ use home::TaskDirs;
 use launch::{LaunchedCommand, ProgramAccess};
 use launch_error::group_failed;
 use output::StdinFeed;
-use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
+use rc_node_handler::{GUEST_VARIABLE, OutputStream, TaskContext, TaskHandler, TaskPermission};
+use rc_node_model::compat::{CHECKPOINT_DIRECTORY_VARIABLE, OLD_LAYOUT_VARIABLE};
 use rc_node_model::conventions::{LOCAL_MAP_VARIABLE, NOTICE_VARIABLE};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
@@ -103,7 +108,19 @@ use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
 /// The variables of an attempt that are for this handler, and not for its program.
-const UNSEEN_VARIABLES: [&str; 4] = [SCOPE_VARIABLE, LOCAL_MAP_VARIABLE, CACHE_SCOPE_VARIABLE, VOLUME_VARIABLE];
+const UNSEEN_VARIABLES: [&str; 7] = [
+    GUEST_VARIABLE,
+    SCOPE_VARIABLE,
+    LOCAL_MAP_VARIABLE,
+    CACHE_SCOPE_VARIABLE,
+    VOLUME_VARIABLE,
+    CHECKPOINT_DIRECTORY_VARIABLE,
+    OLD_LAYOUT_VARIABLE,
+];
+
+fn has_variable(ctx: &TaskContext, variable: &str) -> bool {
+    ctx.env().iter().any(|(name, _)| name == variable)
+}
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -119,10 +136,12 @@ pub struct CommandGrants {
 }
 
 /// The handler of `command`.
+#[derive(Clone)]
 pub struct CommandHandler {
     shelter: Arc<Sandbox>,
     work_root: PathBuf,
     data: Arc<DataCache>,
+    folders: Arc<folder::IdleFolders>,
     grants: CommandGrants,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
@@ -156,6 +175,7 @@ impl CommandHandler {
             shelter,
             work_root,
             data,
+            folders: Arc::default(),
             grants,
             hardware,
             software,
@@ -184,6 +204,14 @@ impl CommandHandler {
     pub fn with_data_in(mut self, base: &Path) -> Self {
         self.data = DataCache::new(base, &self.shelter);
         self
+    }
+
+    /// Replaces the owner's grants. Idle warm processes end, because they have the earlier ones.
+    #[must_use]
+    pub fn with_grants(self, grants: CommandGrants) -> Self {
+        #[cfg(unix)]
+        self.end_idle_processes();
+        Self { grants, ..self }
     }
 
     /// Lets every command read these files and directories, and find the programs in them.
@@ -237,6 +265,8 @@ impl CommandHandler {
         env.extend(system::TMP_VARIABLES.map(|name| (name.into(), seen.tmp.clone().into())));
         // Python holds its output back in a pipe. A warm process, which has one directory, answers there and flushes.
         env.extend(seen.is_nested().then(|| ("PYTHONUNBUFFERED".into(), "1".into())));
+        // Compiled modules differ between devices, so the commands of a job would all change the same file.
+        env.extend(payload.folder.iter().map(|_| ("PYTHONDONTWRITEBYTECODE".into(), "1".into())));
         // As after `cd` in a shell.
         env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.work.join(cwd).into())));
         // Last, so that the payload's variables override those above.
@@ -246,7 +276,7 @@ impl CommandHandler {
             args: argv.collect(),
             env,
             cwd: payload.cwd.clone().unwrap_or_default(),
-            stdin: payload.stdin.is_some(),
+            stdin: payload.stdin.is_some() || payload.has_pipes,
             limits: ProcessLimits {
                 memory_bytes: limits.memory_bytes_max.filter(|_| !grouped),
                 file_bytes: Some(limits.file_bytes_max),
@@ -269,9 +299,8 @@ impl CommandHandler {
 
     /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
     /// device cannot enforce a restriction it asks for.
-    fn hold(&self, ctx: &TaskContext, dirs: &TaskDirs) -> Result<AccessPolicy, TaskError> {
+    fn hold(&self, ctx: &TaskContext, dirs: &TaskDirs, paths: Vec<PathBuf>) -> Result<AccessPolicy, TaskError> {
         let asked = &ctx.limits().sandbox;
-        let denied = |what: String| Err(TaskError::new(ErrorClass::PermissionDenied, what));
         let held = self.enforces();
         if let Some(need) = asked.needs().into_iter().find(|need| !held.contains(need)) {
             let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
@@ -279,29 +308,13 @@ impl CommandHandler {
         }
         let network = asked.allow_network == Some(true);
         if network && !self.grants.network {
-            return denied("the device's owner does not let tasks use the network (--allow network_access)".to_owned());
+            return Err(granted_paths::refused(
+                ctx,
+                "the device's owner does not let tasks use the network",
+                "network_access",
+            ));
         }
-        let (mut read, mut write) = (Vec::new(), Vec::new());
-        if asked.wants_files() {
-            if !self.grants.read || (asked.writes && !self.grants.write) {
-                return denied(
-                    "the device's owner does not let tasks use these files (--allow read_files,write_files)".to_owned(),
-                );
-            }
-            let own = &self.grants.paths;
-            let paths = if asked.allowed_paths.is_empty() { own } else { &asked.allowed_paths };
-            for path in paths {
-                // Compares the resolved path, so that a symbolic link cannot lead out of the granted paths.
-                let real = path.canonicalize().ok().filter(|path| own.iter().any(|own| path.starts_with(own)));
-                let Some(real) = real else {
-                    return denied(format!(
-                        "{} is outside the paths that the device's owner allows (--allowed-path)",
-                        path.display()
-                    ));
-                };
-                if asked.writes { write.push(real) } else { read.push(real) }
-            }
-        }
+        let (mut read, mut write) = if asked.writes { (Vec::new(), paths) } else { (paths, Vec::new()) };
         read.extend(self.software.present());
         let processes_max = ctx.limits().processes_max;
         let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
@@ -335,6 +348,11 @@ impl TaskHandler for CommandHandler {
         for (_, notice) in payload.env.extract_if(.., |(name, _)| name == NOTICE_VARIABLE) {
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
+        // Data that is unpacked already is not read again.
+        payload.data.iter().filter_map(|data| data.blob).try_for_each(|blob| ctx.check_readable(blob))?;
+        if let Some(checkpoint) = &mut payload.checkpoint {
+            checkpoint.is_file &= !has_variable(&ctx, CHECKPOINT_DIRECTORY_VARIABLE);
+        }
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
         let has_files = !payload.output_globs.is_empty()
@@ -352,15 +370,19 @@ impl TaskHandler for CommandHandler {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
+        let kept_folder = kept_folder::KeptFolder::take(&mut payload);
         let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
-        let dir = WorkDir::create(&self.work_root, user, TaskDirs::nested).await?;
+        let layout = if has_variable(&ctx, OLD_LAYOUT_VARIABLE) { TaskDirs::single } else { TaskDirs::nested };
+        let dir = WorkDir::create(&self.work_root, user, layout).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
-        let may_keep = payload.secrets.is_empty() && payload.terminal.is_none() && payload.agent.is_none();
-        let placements = data.placements(&self.shelter);
+        let mut may_keep = payload.secrets.is_empty() && payload.terminal.is_none() && payload.agent.is_none();
+        let placements = (data.placements(&self.shelter), &*self.folders);
         let mut inputs =
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
-        let inputs = async { self.add_volume(&ctx, &payload, inputs?).await }.await;
+        inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
+        let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
+        let inputs = async { self.add_volume(&ctx, &payload, kept_folder, inputs?).await }.await;
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -373,6 +395,14 @@ impl TaskHandler for CommandHandler {
         Box::pin(volume::CommandVolume::give_back(volume)).await;
         caches.keep(&dir.dirs).await;
         borrowed.give_back().await;
+        if let Some(lent) = lent.and_then(Arc::into_inner)
+            && cfg!(unix)
+            && system::is_on_one_file_system(self.data.root.parent().unwrap_or(&self.work_root), &dir.dirs.top)
+            && !(may_keep && workdir::has_unreturned_work(&ctx, &done))
+        {
+            Box::pin(self.folders.keep(&ctx, lent, &dir.dirs, &self.data.root)).await;
+            may_keep &= dir.dirs.has_files_outside();
+        }
         let done = dir.keep_or_remove(&ctx, may_keep.then_some(&self.kept), done).await;
         borrowed.close();
         data.checked(self.blame_environment(&ctx, &environment, done).await).await

@@ -20,6 +20,7 @@ use operations::FileReadResult;
 use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::files::{FileAction, FileContent, FilePayload};
+use rc_node_sandbox::own_paths::PathUse;
 use roots::{ResolvedPath, failed};
 
 /// Longest file whose content is part of the result, bytes; a longer one becomes a blob.
@@ -61,9 +62,21 @@ impl TaskHandler for FileOperation {
         let narrowed =
             (!asked.allowed_paths.is_empty()).then(|| self.roots.narrowed(&asked.allowed_paths)).transpose()?;
         let roots = narrowed.as_ref().unwrap_or(&self.roots);
-        let place = roots.place(&path)?;
+        let usage = match operation {
+            FileAction::Read { .. }
+            | FileAction::List
+            | FileAction::Stat
+            | FileAction::Exists
+            | FileAction::Copy { .. }
+            | FileAction::Hash => PathUse::Read,
+            FileAction::Mkdir { .. } => PathUse::Write,
+            FileAction::Write(_) | FileAction::Append(_) | FileAction::Move { .. } | FileAction::Delete { .. } => {
+                PathUse::Replace
+            }
+        };
+        let place = roots.place(&path, usage)?;
         if let FileAction::Copy { to, .. } | FileAction::Move { to, .. } = &operation {
-            roots.place(to)?;
+            roots.place(to, PathUse::Replace)?;
         }
         ctx.set_device_fault(None);
         let done = match operation {
@@ -82,10 +95,12 @@ impl TaskHandler for FileOperation {
             FileAction::Exists => operations::exists(&place),
             FileAction::Mkdir { recursive } => operations::mkdir(&place, recursive),
             FileAction::Copy { to, overwrite } => {
-                operations::copy(&place, &roots.place(&to)?, overwrite, &ctx).map(|done| with(done, &to))
+                operations::copy(&place, &roots.place(&to, PathUse::Replace)?, overwrite, &ctx)
+                    .map(|done| with(done, &to))
             }
             FileAction::Move { to, overwrite } => {
-                operations::rename(&place, &roots.place(&to)?, overwrite, &ctx).map(|done| with(done, &to))
+                operations::rename(&place, &roots.place(&to, PathUse::Replace)?, overwrite, &ctx)
+                    .map(|done| with(done, &to))
             }
             FileAction::Delete { recursive } => operations::delete(&place, recursive),
             FileAction::Hash => operations::hash(&place, &ctx),

@@ -16,6 +16,8 @@ pub struct HandlerSetup<'a> {
     pub data_dir: &'a Path,
     /// Further files and directories that tasks may use.
     pub allowed_paths: &'a [PathBuf],
+    /// The paths among these that no task may use.
+    pub own_paths: Arc<rc_node_sandbox::own_paths::OwnPaths>,
     /// Private addresses that `http_request` may reach, as the owner wrote them.
     pub http_allow: &'a [String],
     /// The program that workers run; by default this one.
@@ -67,10 +69,10 @@ fn roots(setup: &HandlerSetup<'_>) -> Result<super::files::FileRoots, SetupError
     for path in setup.allowed_paths {
         // A missing path, such as an unplugged disk, must not keep the node from starting.
         if let Err(error) = roots.allow(path) {
-            tracing::debug!(%error, "an allowed path does not exist: tasks cannot use it until a restart");
+            tracing::debug!(%error, "an allowed path does not exist: tasks cannot use it");
         }
     }
-    Ok(roots)
+    Ok(roots.protecting(Arc::clone(&setup.own_paths)))
 }
 
 /// Requests to the Internet, and to other addresses that the owner allows.

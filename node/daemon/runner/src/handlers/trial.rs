@@ -22,6 +22,7 @@ pub async fn failing_types(program: &Path, allow: &std::collections::BTreeSet<St
         allow: &allow,
         data_dir: Path::new(""),
         allowed_paths: &[],
+        own_paths: Arc::default(),
         http_allow: &[],
         worker_program: Some(program),
         describe_device: Arc::new(|| json!(null)),

@@ -7,13 +7,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{ClusterView, PeerView};
-use rc_node_model::problem::ApiProblem;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, TicketView};
 use serde_json::{Value, json};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::INVITE, invite::<N>);
     table.add(routes::SHUTDOWN, shutdown::<N>);
+    table.add(routes::RESTART, restart::<N>);
     table.add(routes::PEERS, peers::<N>);
     table.add(routes::CLUSTER, status::<N>);
     table.add(routes::HEALTH, healthz::<N>);
@@ -35,6 +36,13 @@ pub(super) async fn invite<N: NodeApi>(State(app): State<AppState<N>>) -> Result
 pub(super) async fn shutdown<N: NodeApi>(State(app): State<AppState<N>>) -> (StatusCode, Json<Value>) {
     app.stop();
     (StatusCode::ACCEPTED, Json(json!({ "status": "stopping" })))
+}
+
+async fn restart<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Value>, ApiProblem> {
+    let asked = app.restart().get().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot restart"))?;
+    asked.store(true, std::sync::atomic::Ordering::Relaxed);
+    app.stop();
+    Ok(Json(json!({ "status": "restarting" })))
 }
 
 /// Reports that the process answers.

@@ -16,8 +16,8 @@ use rc_node_workdirs::{WorkDirContent, WorkDirPart};
 use std::io;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-/// Output of a terminal that waits for the connection, in bytes.
-const OUTPUT_BYTES: usize = 8 * 1024;
+/// The buffer of a terminal in each direction, in bytes.
+const BUFFER_BYTES: usize = 8 * 1024;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::WORK_DIR, list::<N>);
@@ -67,8 +67,16 @@ async fn terminal<N: NodeApi>(
     query: Result<Query<TerminalQuery>, QueryRejection>,
     body: Body,
 ) -> Result<Response, ApiProblem> {
-    let input = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
-    let (output, answer) = tokio::io::duplex(OUTPUT_BYTES);
+    let mut body = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
+    let (mut keys, input) = tokio::io::duplex(BUFFER_BYTES);
+    rc_node_base::boxed::spawn(async move {
+        drop(tokio::io::copy(&mut body, &mut keys).await);
+        drop(keys);
+        // A client whose write fails loses the output that it has not read yet, so read until it closes.
+        drop(tokio::io::copy(&mut body, &mut tokio::io::sink()).await);
+    });
+
+    let (output, answer) = tokio::io::duplex(BUFFER_BYTES);
     app.relay_terminal(&id, query?.0.key, Box::new(tokio::io::join(input, output))).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(ReaderStream::new(answer)))
         .into_response())

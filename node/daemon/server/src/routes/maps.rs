@@ -68,6 +68,12 @@ pub(super) async fn limit_agent<N: NodeApi>(
     request: Request,
     next: Next,
 ) -> Result<Response, ApiProblem> {
+    let hash = request.uri().path().rsplit('/').next().and_then(|last| last.parse().ok());
+    let is_withheld = hash.zip(app.node().blobs()).is_some_and(|(hash, blobs)| blobs.is_withheld(&hash));
+    // A route would decode the path.
+    if is_withheld || request.uri().path().contains('%') {
+        return Err(ApiProblem::volume_refused("the agent of a `map` reads no snapshot of a volume".to_owned()));
+    }
     if request.uri().path() != routes::SUBMIT.path() {
         return Ok(next.run(request).await);
     }

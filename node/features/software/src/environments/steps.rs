@@ -1,6 +1,7 @@
 //! Runs micromamba, pip and the scripts of packages, each in the sandbox and without network.
 
 use rc_node_base::file_system::set_mode;
+use rc_node_base::pip_files::UNKNOWN_VERSION;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::io;
@@ -220,7 +221,9 @@ impl<'a> InstallSteps<'a> {
         // Compiled code would fit only this device.
         let own = [("CC", "false"), ("CXX", "false"), ("PIP_NO_INDEX", "1"), ("SOURCE_DATE_EPOCH", "315532800")];
         let mut all = variables(&[&PIP_VARIABLES[..], &own].concat());
-        all.extend(words.contains(&"--dry-run").then(|| ("SETUPTOOLS_SCM_PRETEND_VERSION".into(), "9999".into())));
+        all.extend(
+            words.contains(&"--dry-run").then(|| ("SETUPTOOLS_SCM_PRETEND_VERSION".into(), UNKNOWN_VERSION.into())),
+        );
         let output = self.start(arguments(&["sh", "-c", LINE, &self.pack.to_string_lossy()], words), all).await?;
         Ok(if output.code == 0 {
             Ok(())

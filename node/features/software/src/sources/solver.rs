@@ -2,9 +2,9 @@
 
 use super::conda::{self, CondaRecord, name_of};
 use super::failure::WheelProblem;
-use super::python_tools;
 use super::tool::ToolSession;
 use super::wheels::{self, StandIn, WheelAnswer, WheelQuery, WheelSolution};
+use super::{dynamic_versions, python_tools};
 use crate::{LockSection, LockedPackage, MinorVersion, SoftwareError, SoftwareLock, SoftwarePlatform};
 
 const PYTHON_MINOR_MIN: u16 = 8;
@@ -31,7 +31,13 @@ pub(super) fn is_requirement(spec: &str) -> bool {
 pub(super) fn check_requirements(lock: &SoftwareLock) -> Result<(), SoftwareError> {
     let projects = lock.files.iter().flat_map(|files| &files.projects).flat_map(|project| {
         let build = project.build.iter().flat_map(|build| &build.requires);
-        project.requires.iter().chain(&project.extras).chain([&project.name, &project.version]).chain(build)
+        project
+            .requires
+            .iter()
+            .chain(&project.extras)
+            .chain([&project.name, &project.version])
+            .chain(&project.probable_version)
+            .chain(build)
     });
     let overrides = lock.files.iter().flat_map(|files| &files.overrides);
     let mut wheels = lock.pip.iter().chain(&lock.constraints).chain(overrides).chain(projects);
@@ -91,7 +97,7 @@ impl SectionSolver<'_, '_> {
                 };
                 let python = self.platform.python().ok_or_else(lack)?;
                 python_tools::install(self.session).await?;
-                solution = wheels::solve(self.session, self.query(python, &[], &[])).await??;
+                solution = dynamic_versions::solve(self.session, self.query(python, &[], &[])).await??;
                 // A wheel would hide the project that the owner provides.
                 solution.wheels.retain(|wheel| !self.lock.conda.iter().any(|it| name_of(it) == wheel.name));
             }
@@ -241,7 +247,9 @@ impl SectionSolver<'_, '_> {
                     other => other?,
                 };
                 let stand_ins = wheels::stand_ins(self.session, &records).await?;
-                if let Ok(wheels) = wheels::solve(self.session, self.query(python, &records, &stand_ins)).await? {
+                if let Ok(wheels) =
+                    dynamic_versions::solve(self.session, self.query(python, &records, &stand_ins)).await?
+                {
                     return Ok((records, wheels));
                 }
             }
@@ -249,7 +257,9 @@ impl SectionSolver<'_, '_> {
         match problem {
             Some(problem) => Err(problem.into()),
             // Wheels exist only for Pythons that the conda packages rule out.
-            None => Ok((first.clone(), wheels::solve(self.session, self.query(newest, &first, &brought)).await??)),
+            None => {
+                Ok((first.clone(), dynamic_versions::solve(self.session, self.query(newest, &first, &brought)).await??))
+            }
         }
     }
 
@@ -264,7 +274,7 @@ impl SectionSolver<'_, '_> {
         let oldest = if is_fixed { newest } else { PYTHON_MINOR_MIN.min(newest) };
         let (mut found, mut problem) = (Vec::new(), None::<WheelProblem>);
         for python in (oldest..=newest).rev().map(|minor| MinorVersion(major, minor)) {
-            let answer: WheelAnswer = wheels::solve(self.session, WheelQuery { python, ..query }).await?;
+            let answer: WheelAnswer = dynamic_versions::solve(self.session, WheelQuery { python, ..query }).await?;
             match answer {
                 Ok(wheels) => found.push((python, wheels)),
                 Err(_) if !found.is_empty() => break,

@@ -51,6 +51,11 @@ impl ValueSource {
         }
     }
 
+    /// Whether [`protect`] has put one of its values into a variable of this script.
+    pub fn is_protected_in(self, script: &str) -> bool {
+        script.contains(&format!("${{{}", self.prefix()))
+    }
+
     /// Whether its values were text of the script up to 0.2.0, and still are where they run nothing.
     const fn is_text(self) -> bool {
         matches!(self, Self::Words | Self::Results)
@@ -273,10 +278,38 @@ impl ValuePlace<'_> {
     }
 }
 
-fn protect_script(script: &str, values: &mut [WordEdit], source: ValueSource) -> Result<String, UnsafeValue> {
-    let line = ShellLine::read(script, |at, _| {
+fn read_script(script: &str, values: &[WordEdit]) -> ShellLine<usize> {
+    ShellLine::read(script, |at, _| {
         values.iter().position(|(range, _)| range.start == at).map(|index| (index, values[index].0.len()))
-    });
+    })
+}
+
+/// The effect of values that need protection because no quotes surround them in a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UnquotedValues {
+    /// As text, each would only add plain words to its command.
+    Arguments,
+    /// One has other syntax, or is a part of a word or of a redirection.
+    Other,
+}
+
+/// Classifies the lines for a script; `None` if they mean the same as text and as values.
+pub fn unquoted_values(script: &str, values: &[WordEdit]) -> Option<UnquotedValues> {
+    let line = std::cell::LazyCell::new(|| read_script(script, values));
+    let mut found = None;
+    for (index, (range, value)) in values.iter().enumerate().filter(|(_, it)| !is_inert(&it.1, ShellQuoting::Bare)) {
+        let place = ValuePlace { line: &line, index, before: &script[..range.start] };
+        if place.quoting() == Some(ShellQuoting::Bare) && !place.is_whole_command() {
+            let are_words = is_inert(&value.replace([' ', '\t'], ""), ShellQuoting::Bare);
+            let are_arguments = are_words && place.is_whole_word() && !place.names_file();
+            found = found.max(Some(if are_arguments { UnquotedValues::Arguments } else { UnquotedValues::Other }));
+        }
+    }
+    found
+}
+
+fn protect_script(script: &str, values: &mut [WordEdit], source: ValueSource) -> Result<String, UnsafeValue> {
+    let line = read_script(script, values);
 
     let mut assignments = String::new();
     for (index, (range, value)) in values.iter_mut().enumerate().filter(|(_, (_, value))| !is_plain(value)) {

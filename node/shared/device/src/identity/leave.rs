@@ -1,7 +1,8 @@
 //! Removes the membership of a device that has left its cluster, with everything that it stored there.
 
 use super::{
-    BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR, VOLUMES_DIR,
+    BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, INVITATION_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR,
+    VOLUMES_DIR,
 };
 use rc_node_store::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
@@ -49,7 +50,7 @@ pub fn leave(data_dir: &Path) -> Result<(), LeaveError> {
 
 fn remove_files(data_dir: &Path) -> Result<(), IdentityError> {
     // The secret first: without it, a device that was interrupted here does not come back to the cluster.
-    for file in [CLUSTER_FILE, IDENTITY_FILE, NOTIFICATIONS_FILE] {
+    for file in [super::pending::FILE, CLUSTER_FILE, IDENTITY_FILE, INVITATION_FILE, NOTIFICATIONS_FILE] {
         remove(data_dir.join(file), |path| fs::remove_file(path))?;
     }
     // The files of a volume that no other device has taken stay.

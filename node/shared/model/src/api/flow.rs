@@ -2,6 +2,7 @@
 
 use super::body::JSON_DEPTH_MAX;
 use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
+use crate::compat::NodeRelease;
 use crate::flow::plan::{FILES_FIELD, set_of_table, without};
 use crate::flow::{DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask};
 use crate::reasons::CodedReason;
@@ -55,6 +56,12 @@ pub struct FlowTaskView {
 /// # Errors
 /// Says what is wrong, and where in the body.
 pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
+    parse_stored_flow(bytes, None)
+}
+
+/// The same for the flow of a schedule with this [meaning](crate::catalog::ScheduleSpec::meaning).
+#[doc(hidden)]
+pub fn parse_stored_flow(bytes: &[u8], meaning: Option<NodeRelease>) -> Result<FlowPlan, InvalidRequest> {
     let invalid = |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
     let text = std::str::from_utf8(bytes).map_err(|error| InvalidRequest::new("body", error.to_string()))?;
     let root = DocumentNode::read(FlowFormat::Json, text).map_err(invalid)?;
@@ -62,7 +69,8 @@ pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
     let (root, files) = without(root, FILES_FIELD);
     let set = set.map_or(Ok(BTreeMap::new()), |set| set_of_table(&set)).map_err(invalid)?;
     let definition = FlowDefinition::new(&root).map_err(invalid)?;
-    FlowPlan::new(&definition, &set).and_then(|plan| plan.with_files(files.as_ref())).map_err(invalid)
+    let plan = if meaning == Some(NodeRelease::V0_2) { FlowPlan::with_values_as_text } else { FlowPlan::new };
+    plan(&definition, &set).and_then(|plan| plan.with_files(files.as_ref())).map_err(invalid)
 }
 
 /// Creates the requests for a flow's tasks, in the flow's order. Validates everything except device names.

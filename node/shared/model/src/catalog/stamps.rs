@@ -37,6 +37,11 @@ pub fn version_of(task: TaskId, task_type: &str, extra: &[u8]) -> Option<(String
     Some((composed(&name), EntryVersion { task, stamps, is_removal }))
 }
 
+/// Whether a version has stamps, which all releases since 0.3.0 write.
+pub(super) fn has_stamps(extra: TaskMetadata<'_>) -> bool {
+    extra.labels.read().is_some_and(|labels| labels.contains_key(STAMPS_LABEL))
+}
+
 /// A later version may add numbers.
 fn parse(text: &str) -> Option<EntryStamps> {
     let mut numbers = text.split(' ').map(|number| number.parse().ok());

@@ -84,6 +84,7 @@ reasons! {
     HeldByServices "held_by_services" { services: String } =>
         format!("has no room for the task beside its services ({})", escaped(services)),
     SubmitOnly "submit_only" => "its role lets it submit tasks, not run them",
+    WorkerOnly "worker_only" => "is worker-only, and gets the folder of --here only if --only-devices names it",
     QueueFull "queue_full" { queued: u32, limit: u32 } => format!("queue full: {queued} of {limit} wait"),
     TypeUnknown "type_unknown" { task_type: String } => of_type(task_type, "is unknown to the device"),
     TypeNotAllowed "type_not_allowed" { task_type: String } =>
@@ -95,7 +96,8 @@ reasons! {
         format!("its owner has not granted {}", list(permissions, escaped)),
     NeedsNewerVersion "needs_newer_version" => "needs a newer rc-node for directories and --data",
     LacksCapabilities "lacks_capabilities" { features: Vec<String> } =>
-        format!("needs a newer rc-node for {}", list(features, escaped)),
+        format!("needs a newer rc-node for {}", list(features, escaped))
+            .replace("projects", "projects, --cores, --memory, --data as real files or results in scripts"),
     LacksSecrets "lacks_secrets" { secrets: Vec<String> } =>
         format!("does not have the secret{} {}", plural(secrets.len()), list(secrets, escaped)),
     LacksVolume "lacks_volume" { volume: String } => format!("does not have the volume {}", escaped(volume)),
@@ -121,7 +123,7 @@ reasons! {
     WithFlag "with_flag" { flag: String } => format!("with {flag}"),
     WithoutFlag "without_flag" { flag: String } => format!("without {flag}"),
     AfterCommand "after_command" { command: String } => format!("after `{command}`"),
-    OnceAllowed "once_allowed" { allow: Vec<String> } => once_allowed(allow),
+    OnceAllowed "once_allowed" { allow: Vec<String> } => format!("after `{}` there", allow_command(allow)),
     OnceUpgraded "once_upgraded" => "once it runs a newer rc-node",
     OnceConfigured "once_configured" { task_type: String } =>
         format!("once its configuration file has [handlers.{}]", escaped(task_type)),
@@ -132,7 +134,7 @@ reasons! {
     WhenStateChanges "when_state_changes" => "when its state changes",
     WhenQueueHasRoom "when_queue_has_room" => "when its queue has room",
     WhenSlotIsFree "when_slot_is_free" => "when a task there has ended",
-    WhenServiceEnds "when_service_ends" => "when a service there has ended",
+    WhenServiceEnds "when_service_ends" => "when a service there has ended, or reserves less (--memory, --cores)",
     WhenVolumeIsFree "when_volume_is_free" => "when the volume is free",
     WhenPolicyAllows "when_policy_allows" => "when its owner's policy allows work",
     WhenDiskIsHealthy "when_disk_is_healthy" => "when its disk accepts new records",
@@ -171,7 +173,11 @@ fn closest(device: &str, unmet: &[CodedReason]) -> String {
         }
         _ => reason.text(),
     });
-    format!("closest match is {device}: {}", words.collect::<Vec<_>>().join("; "))
+    format!(
+        "closest match is {device}: {}{}",
+        words.collect::<Vec<_>>().join("; "),
+        CodedReason::how_to_allow(device, unmet)
+    )
 }
 
 fn detailed(state: &str, separator: &str, detail: &str) -> String {
@@ -214,11 +220,27 @@ fn sandbox_limit(name: &str) -> String {
     }
 }
 
-fn once_allowed(allow: &[String]) -> String {
+fn allow_command(allow: &[String]) -> String {
     // These permissions alone open no file.
     let needs_path = allow.iter().any(|name| matches!(name.as_str(), "read_files" | "write_files"));
-    let path = if needs_path { ", and with --allowed-path DIRECTORY" } else { "" };
-    format!("once its node is restarted with `{}` added to --allow{path}", escaped(&allow.join(",")))
+    let path = if needs_path { " --path DIRECTORY" } else { "" };
+    format!("rc-node allow {}{path}", rc_scheduler::shell_word(&escaped(&allow.join(","))))
+}
+
+impl CodedReason {
+    /// The end of a sentence, with the line that removes all these obstacles. Empty unless permissions are all it takes.
+    #[doc(hidden)]
+    pub fn how_to_allow(device: &str, unmet: &[Self]) -> String {
+        let words = unmet.iter().map(|reason| match reason.kind() {
+            ReasonKind::TypeNotAllowed { task_type } => Some(vec![task_type.clone()]),
+            ReasonKind::LacksPermissions { permissions } => Some(crate::conventions::granted(permissions)),
+            _ => None,
+        });
+        match &words.collect::<Option<Vec<_>>>().unwrap_or_default().concat()[..] {
+            [] => String::new(),
+            words => format!("; on {device}, run: {}", allow_command(words)),
+        }
+    }
 }
 
 fn list(names: &[String], show: impl Fn(&str) -> String) -> String {

@@ -1,7 +1,7 @@
 //! Builds reasons from the scheduler's verdicts about devices and attempts.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
-use crate::capabilities::{SECRETS_CAPABILITY, is_capability};
+use crate::capabilities::{PRIVATE_FILES_CAPABILITY, SECRETS_CAPABILITY, is_capability};
 use crate::conventions::granted;
 use crate::secrets::SECRET_PREFIX;
 use crate::software_notes::SoftwareNote;
@@ -55,6 +55,9 @@ impl CodedReason {
                     allow.extend(granted(missing));
                     let is_old = unmet.needs_newer_version() || !capabilities(missing).is_empty();
                     others.extend(is_old.then_some(ReasonKind::OnceUpgraded));
+                    if is_worker_only(missing) {
+                        others.push(ReasonKind::WithFlag { flag: format!("--only-devices {}", shell_word(&row.name)) });
+                    }
                     let share = |name| format!("rc-node secret share {name} --for {}", shell_word(&row.name));
                     let bring = |name| format!("rc-node volume move {name} {}", shell_word(&row.name));
                     let volumes = missing.iter().filter_map(|name| name.strip_prefix(VOLUME_PREFIX));
@@ -73,7 +76,7 @@ impl CodedReason {
         if row.active_tasks >= row.max_concurrent_tasks {
             waits.push(ReasonKind::WhenSlotIsFree);
         }
-        // One restart of the node can grant all permissions.
+        // One command can grant all permissions.
         let allow = (!allow.is_empty()).then_some(ReasonKind::OnceAllowed { allow });
         waits.into_iter().chain(allow).chain(others).map(Self::from).collect()
     }
@@ -86,8 +89,14 @@ fn secrets(missing: &[String]) -> Vec<String> {
 
 /// The missing permissions that a newer version would have, except for those with a reason of their own.
 fn capabilities(missing: &[String]) -> Vec<String> {
-    let has_own_reason = |name: &str| [Capacity::DATA_CAPABILITY, SECRETS_CAPABILITY].contains(&name);
+    let has_own_reason =
+        |name: &str| [Capacity::DATA_CAPABILITY, SECRETS_CAPABILITY, PRIVATE_FILES_CAPABILITY].contains(&name);
     missing.iter().filter(|name| is_capability(name) && !has_own_reason(name)).cloned().collect()
+}
+
+/// Whether a device lacks a permission because of its role, and not of its version.
+fn is_worker_only(missing: &[String]) -> bool {
+    missing.iter().any(|name| name == PRIVATE_FILES_CAPABILITY) && capabilities(missing).is_empty()
 }
 
 /// The event that ends an obstacle which passes by itself.
@@ -158,6 +167,7 @@ impl From<&UnmetRequirement> for CodedReason {
             UnmetRequirement::Permissions { missing } if !capabilities(&missing).is_empty() => {
                 ReasonKind::LacksCapabilities { features: capabilities(&missing) }
             }
+            UnmetRequirement::Permissions { missing } if is_worker_only(&missing) => ReasonKind::WorkerOnly,
             UnmetRequirement::Permissions { .. } if unmet.needs_newer_version() => ReasonKind::NeedsNewerVersion,
             UnmetRequirement::Permissions { .. } if unmet.awaited_software().is_some() => {
                 SoftwareNote::reason(SoftwareNote::of(unmet))

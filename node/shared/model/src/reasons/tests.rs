@@ -97,7 +97,7 @@ fn remedies_follow_from_verdicts() {
     let remedies = CodedReason::remedies(&row(unmet));
     let expected = [
         "when it is online again",
-        "once its node is restarted with `command,read_files` added to --allow, and with --allowed-path DIRECTORY",
+        "after `rc-node allow command,read_files --path DIRECTORY` there",
         "after `rc-node peers resume pi`",
         "with --min-cpu-cores 2",
         "without --requires-gpu",

@@ -11,6 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 routes! {
     /// Stops the node.
     SHUTDOWN: Owner = POST "/v1/shutdown" () -> Value;
+    /// Stops the node and starts it again in the same process. Not for the temporary node of a command.
+    RESTART: Owner = POST "/v1/restart" () -> Value;
+    /// Whether this device is alone, and the nodes that it could join.
+    NEARBY: Quick = GET "/v1/nearby" () -> NearbyView;
     /// All devices of the cluster.
     PEERS: Quick = GET "/v1/peers" () -> Vec<PeerView>;
     /// Pauses or drains a device, or ends that.
@@ -23,6 +27,10 @@ routes! {
     PAUSE: Quick = POST "/v1/policy/pause" (; PauseRequest) -> PolicyView;
     /// Ends the pause of this device.
     RESUME: Quick = POST "/v1/policy/resume" () -> PolicyView;
+    /// The permissions that this device's owner grants.
+    PERMISSIONS: Owner = GET "/v1/permissions" () -> DevicePermissions;
+    /// Replaces the permissions until the node stops. Attempts that need a withdrawn one are given back.
+    SET_PERMISSIONS: Owner = PUT "/v1/permissions" (; DevicePermissions) -> DevicePermissions;
     /// Renames this device.
     RENAME: Quick = POST "/v1/name" (; RenameRequest) -> DeviceNameView;
     /// The state of this node, and what waits here.
@@ -64,6 +72,19 @@ pub struct CheckupView {
     pub drops_large_packets: BTreeSet<String>,
 }
 
+/// The nodes around a device that is alone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct NearbyView {
+    /// This device has never met another member.
+    pub alone: bool,
+    /// It has joined a cluster, or was given the address of one.
+    pub expects_members: bool,
+    /// An IP address and port of each node whose announcements arrive; empty unless this device is alone.
+    pub nodes: BTreeSet<String>,
+}
+
 /// A device whose announcements arrive.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -97,6 +118,17 @@ pub struct CheckedView {
     pub translated: bool,
     /// Whether it sees two hosts with the identity of this device.
     pub twins: bool,
+}
+
+/// The permissions that a device's owner grants.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[non_exhaustive]
+pub struct DevicePermissions {
+    /// The words of `--allow`.
+    pub allow: BTreeSet<String>,
+    /// The absolute paths of `--allowed-path`.
+    pub allowed_paths: Vec<std::path::PathBuf>,
 }
 
 /// The new name of a device.

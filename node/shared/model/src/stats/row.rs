@@ -34,13 +34,11 @@ impl EndedRow {
     /// `None` if the task's end may not be reported yet.
     pub fn of(record: &FactRecord, task_type: String) -> Option<Self> {
         let state = record.resolve();
-        let settled = state.settled.filter(|_| state.is_reportable())?;
+        if !state.is_reportable() {
+            return None;
+        }
         let submitted = state.submitted.map_or(0, |submitted| submitted.wall_ms);
-        let decided = settled.verdict.epoch();
-        let device = record.facts().find_map(|fact| match fact {
-            Fact::Leased(lease) if Some(lease.epoch) == decided => Some(lease.to),
-            _ => None,
-        });
+        let device = record.decided_lease().map(|lease| lease.to);
         let busy: Vec<_> = record
             .facts()
             .filter_map(|fact| match fact {

@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::cache::{CacheUse, caches_of};
 use super::checkpoint::{CheckpointOptions, checkpoint};
 use super::data::{DataInput, data_inputs};
+use super::folder::{CommandFolder, folder_of};
 use super::secrets::secrets_of;
 use super::volume::{VolumeUse, volume_of};
 use crate::inline_files::decoded;
@@ -26,7 +27,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-pub(crate) const FIELDS: [&str; 24] = [
+pub(crate) const FIELDS: [&str; 26] = [
     "command",
     "shell",
     "argv",
@@ -35,6 +36,7 @@ pub(crate) const FIELDS: [&str; 24] = [
     "stdin",
     "stdin_blob",
     "timeout",
+    "here",
     "in",
     "data",
     "out",
@@ -44,6 +46,7 @@ pub(crate) const FIELDS: [&str; 24] = [
     "with",
     "secrets",
     "terminal",
+    "pipes",
     "checkpoint",
     "checkpoint_every",
     "cache",
@@ -97,6 +100,8 @@ pub struct CheckedCommand {
     pub data: Vec<DataInput>,
     /// Directories to copy into it, the deepest first. Files and deeper directories win over their content.
     pub input_trees: Vec<InputTree>,
+    /// The submitter's current directory, if the command runs in a copy of it.
+    pub folder: Option<CommandFolder>,
     /// Patterns of files to store after the command ended.
     pub output_globs: Vec<String>,
     /// An archive to unpack in the work directory.
@@ -121,6 +126,8 @@ pub struct CheckedCommand {
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
     pub terminal: Option<String>,
+    /// Its client gets three pipes in place of that terminal.
+    pub has_pipes: bool,
     /// The work of an agent, which runs in place of `argv`.
     pub agent: Option<AgentRequest>,
 }
@@ -229,8 +236,10 @@ impl CheckedCommand {
             data,
             input_files,
             skips_unchanged: fields.boolean("out_changed")?.unwrap_or(false),
+            has_pipes: fields.boolean("pipes")?.unwrap_or(false),
             has_inline_outputs: fields.boolean("inline_out")?.unwrap_or(false),
             input_trees,
+            folder: None,
             input_archive: archive.transpose()?,
             directories,
             links,
@@ -239,6 +248,7 @@ impl CheckedCommand {
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         };
+        let command = Self { folder: folder_of(&fields, &command)?, ..command };
         let command = Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command };
         Ok(Self { volume: volume_of(&fields, &command)?, ..command })
     }
@@ -262,6 +272,9 @@ fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -
             Err(TaskError::invalid("a warm process cannot have a terminal (-t)"))
         }
         Some(_) if has_stdin => Err(TaskError::invalid("give `terminal` (-t) or `stdin` (--stdin), not both")),
+        None if fields.value("pipes").is_some() => {
+            Err(TaskError::invalid("`pipes` needs `terminal`; `rc-node exec -T` sets both"))
+        }
         hash => Ok(hash.map(str::to_owned)),
     }
 }

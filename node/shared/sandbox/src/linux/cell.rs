@@ -60,6 +60,8 @@ struct ReuseState {
     inner: File,
     /// The place of the work directory in it.
     mount_point: &'static str,
+    /// Its second place, if any.
+    alias: Option<std::path::PathBuf>,
     /// The granted paths, in the outer namespace.
     grants: Vec<PathStamp>,
     tmp_dirs: Vec<PathStamp>,
@@ -80,7 +82,9 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         cell.sockets = start.sockets.take();
         let is_spared = start.launch.is_spared;
         drop(start);
-        cell.wait(program, is_spared).send(&cell.socket);
+        let report = cell.wait(program, is_spared);
+        cell.shm.mark_leftovers();
+        report.send(&cell.socket);
         if is_spared {
             // SAFETY: no status is asked for. Fails when no process is left.
             while unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::__WALL) } > 0 {}
@@ -105,7 +109,9 @@ impl<'a> SandboxCell<'a> {
         if first.sockets {
             loopback.then(loopback::open_low_ports).ok_or((LaunchStep::Network, io::Error::last_os_error()))?;
         }
-        let grants = root::granted(first).map(|(path, _)| PathStamp::of_identity(path)).collect();
+        // A file that is replaced loses the mount on it.
+        let guarded = first.guards.iter().map(|(path, _)| root::path_of(path));
+        let grants = root::granted(first).map(|(path, _)| path).chain(guarded).map(PathStamp::of_identity).collect();
         let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
         let outer = File::open("/proc/self/ns/mnt");
         // SAFETY: a plain integer; this process has one thread.
@@ -127,6 +133,7 @@ impl<'a> SandboxCell<'a> {
                 outer,
                 inner,
                 mount_point: first.mount_point(),
+                alias: first.alias_path().map(Into::into),
                 grants,
                 tmp_dirs: built.tmp_dirs,
                 network,
@@ -235,6 +242,7 @@ impl ReuseState {
             // Without this, ids tell how many processes came before, as `/proc/stat` does anyway.
             let _ = last_pid.write_at(b"1", 0);
         }
+        self.alias.iter().try_for_each(root::detach).ok()?;
         root::detach(self.mount_point).ok()
     }
 }

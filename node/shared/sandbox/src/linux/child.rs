@@ -14,11 +14,13 @@ use rustix::fs::{Mode, OFlags};
 
 use super::super::family::ProcessFamily;
 use super::super::limits::{RlimitResource, lower_priority, set, set_open_files};
+use super::super::own_paths::parts_without;
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
 use super::super::{WORK, WindowSize, mounted_at, pty};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
+use super::root::{open_granted, path_of};
 use super::seccomp::{SeccompProfile, install, install_listener};
 use super::view::{self, SystemView};
 use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
@@ -156,7 +158,8 @@ impl PreparedLaunch {
             // The namespaces isolate the program without it, and many tools move files between directories.
             LandlockSupport::default()
         } else {
-            let (read, write) = self.granted(site);
+            let (mut read, mut write) = self.granted(site);
+            let _open = self.open_chosen(read.iter_mut().chain(&mut write)).map_err(at(LaunchStep::Landlock))?;
             let enforced = confine(read.iter().map(PathBuf::as_path), write.iter().map(PathBuf::as_path));
             enforced.map_err(at(LaunchStep::Landlock))?
         };
@@ -209,16 +212,29 @@ impl PreparedLaunch {
             write = write.iter().map(|path| mounted_at(path)).collect();
             write.push("/dev".into());
             write.extend(self.launch.directories().map(PathBuf::from));
+            write.extend(self.launch.alias_path().map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));
             write.extend(self.launch.writes_proc.then(|| "/proc".into()));
         } else {
             write.extend(view::DEVICES.iter().map(PathBuf::from));
             write.extend(self.launch.terminal.iter().flat_map(|_| ["/proc/self/fd/0", "/dev/tty"]).map(PathBuf::from));
             read.extend(site.view.pieces.iter().map(|(path, _)| path.clone()));
+            let guarded: Vec<_> = self.launch.guards.iter().map(|(path, _)| path_of(path)).collect();
+            read = read.iter().flat_map(|dir| parts_without(dir, &guarded)).collect();
             read.extend(view::ACCOUNTS.iter().map(PathBuf::from));
             write.extend(self.work.iter().map(|work| format!("/proc/self/fd/{}", work.as_raw_fd()).into()));
         }
         (read, write)
+    }
+
+    /// Replaces the paths that the task has chosen by those of open files, unless they are mounted.
+    fn open_chosen<'a>(&self, paths: impl Iterator<Item = &'a mut PathBuf>) -> io::Result<Vec<OwnedFd>> {
+        let is_chosen = |path: &&mut PathBuf| self.launch.chosen.iter().any(|chosen| path_of(chosen) == **path);
+        let open = |path: &mut PathBuf| {
+            open_granted(&self.launch, path)
+                .inspect(|file| *path = format!("/proc/self/fd/{}", file.as_raw_fd()).into())
+        };
+        paths.filter(|path| !self.launch.namespaces && is_chosen(path)).map(open).collect()
     }
 
     /// Runs the program. Returns only if that fails.

@@ -105,7 +105,7 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        ProgramChannels { terminal, sockets, is_spared, writes_proc, is_nested, mounts }: ProgramChannels,
+        ProgramChannels { terminal, sockets, is_spared, writes_proc, is_nested, mounts, alias, chosen, guards }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
@@ -121,6 +121,9 @@ impl SpawnerClient {
             writes_proc,
             is_nested,
             mounts,
+            alias: alias.map(|(below, path)| (bytes(&below), bytes(&path))),
+            chosen: chosen.iter().map(bytes).collect(),
+            guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
         };
         loop {
@@ -238,6 +241,9 @@ fn launch_message(
         writes_proc: false,
         is_nested: false,
         mounts: Vec::new(),
+        alias: None,
+        chosen: Vec::new(),
+        guards: Vec::new(),
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),

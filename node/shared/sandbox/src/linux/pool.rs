@@ -27,6 +27,7 @@ pub(super) struct CellHandle {
     read: Vec<OsBytes>,
     write: Vec<OsBytes>,
     is_nested: bool,
+    alias: Option<(OsBytes, OsBytes)>,
 }
 
 impl CellHandle {
@@ -38,6 +39,7 @@ impl CellHandle {
             read: first.read.clone(),
             write: first.write.clone(),
             is_nested: first.is_nested,
+            alias: first.alias.clone(),
         }
     }
 }
@@ -66,7 +68,11 @@ impl CellPool {
         let cells = &mut self.idle().cells;
         let may_reuse = launch.namespaces && !launch.sockets && !launch.writes_proc;
         let fits = |cell: &CellHandle| {
-            may_reuse && cell.read == launch.read && cell.write == launch.write && cell.is_nested == launch.is_nested
+            may_reuse
+                && cell.read == launch.read
+                && cell.write == launch.write
+                && cell.is_nested == launch.is_nested
+                && cell.alias == launch.alias
         };
         let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
         cells.remove(at).map(|(cell, _)| cell)

@@ -1,4 +1,4 @@
-//! Changes the flags of mounts on kernels before 5.12, which have no call that does it for a whole tree.
+//! Reads the list of mounts, and changes their flags on kernels before 5.12, which have no call that does it for a whole tree.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -7,6 +7,7 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
+use super::super::own_paths::rebased;
 use super::root::mount;
 
 /// Flags of a mount that a remount has to repeat, or it would try to take them back.
@@ -20,11 +21,33 @@ pub(super) fn remount(path: &Path, on: libc::c_ulong, off: libc::c_ulong, below_
         let flags = (flags | on) & !off;
         match mount(c"none", at, None, libc::MS_REMOUNT | libc::MS_BIND | flags, None) {
             // A later mount above it covers this one, so its path leads to no mount point.
-            Err(error) if at != path && error.raw_os_error() == Some(libc::EINVAL) => {}
+            Err(error) if at != path && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOENT)) => {}
             done => done?,
         }
     }
     Ok(())
+}
+
+/// Finds all places at which a path is mounted. A container often has a disk, and the node's directory on it once more.
+pub(crate) fn other_mounts() -> impl Fn(&Path) -> Vec<PathBuf> {
+    places_in(&fs::read("/proc/self/mountinfo").unwrap_or_default())
+}
+
+fn places_in(list: &[u8]) -> impl Fn(&Path) -> Vec<PathBuf> + use<> {
+    let path = |text: &[u8]| PathBuf::from(OsString::from_vec(unescape(text)));
+    let mount = |line: &[u8]| match line.split(|byte| *byte == b' ').collect::<Vec<_>>()[..] {
+        [_, _, device, root, point, ..] => Some((path(point), path(&[device, root].concat()))),
+        _ => None,
+    };
+    // For each mount point, its device and the directory on that.
+    let sources: BTreeMap<_, _> = list.split(|byte| *byte == b'\n').filter_map(mount).collect();
+
+    move |path| {
+        let source_of = |path: &Path| path.ancestors().find_map(|point| rebased(path, point, sources.get(point)?));
+        let source = source_of(path);
+        let places = sources.iter().filter_map(|(point, root)| rebased(source.as_ref()?, root, point));
+        places.filter(|place| source_of(place) == source).collect()
+    }
 }
 
 /// The mount points and their flags. Of several mounts at one point, the last one covers the others.
@@ -56,6 +79,13 @@ fn unescape(text: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_is_found_in_each_mount_of_its_disk() {
+        let places =
+            places_in(b"1 0 0:9 / / rw\n2 1 8:2 /nas/node /data rw\n3 1 8:2 /nas /share rw\n4 1 8:3 / /usb rw\n");
+        assert_eq!(places("/data/key".as_ref()), ["/data/key", "/share/node/key"].map(PathBuf::from));
+    }
 
     #[test]
     fn mounts_are_read_with_their_flags_and_odd_names() {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
+use super::super::own_paths::PathGuard;
 use super::super::sys::check;
 use super::super::user::TaskUser;
 use super::super::{WORK, mounted_at};
@@ -51,7 +52,7 @@ pub(super) fn map_user(user: TaskUser) -> io::Result<()> {
 pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRoot, LaunchFailure> {
     // If paths below /tmp are granted, /tmp must be a directory of its own, or they would be mounted in the work
     // directory.
-    let own_tmp = granted(launch).any(|(_, seen)| seen.starts_with("/tmp"))
+    let own_tmp = mount_points(launch).any(|seen| seen.starts_with("/tmp"))
         && granted(launch).all(|(_, seen)| !Path::new("/tmp").starts_with(seen));
     assemble(site, launch, own_tmp).map_err(at(LaunchStep::Root))?;
     let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
@@ -72,13 +73,26 @@ pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, Pa
     all.filter(|(_, seen)| !is_system(seen))
 }
 
+/// The paths at which the program sees its grants and its alias.
+fn mount_points(launch: &LaunchMessage) -> impl Iterator<Item = PathBuf> {
+    granted(launch).map(|(_, seen)| seen).chain(launch.alias_path().map(Path::to_owned))
+}
+
+/// Opens a granted path. Fails if a task has chosen it, and it now leads elsewhere.
+pub(super) fn open_granted(launch: &LaunchMessage, path: &Path) -> io::Result<OwnedFd> {
+    let file = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    let is_chosen = launch.chosen.iter().any(|chosen| path_of(chosen) == path);
+    if is_chosen && fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))? != path {
+        return Err(io::Error::from_raw_os_error(libc::ELOOP));
+    }
+    Ok(file)
+}
+
 fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Result<()> {
     mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
     // Opens the granted paths first, because mounting on the staging directory may hide them.
-    let open = |(path, seen): (&Path, PathBuf)| {
-        rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).map(|file| (seen, file))
-    };
-    let granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
+    let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
+    let mut granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
     let work = staged(launch.mount_point());
@@ -95,7 +109,7 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     } else if !granted.iter().any(|(seen, _)| seen.starts_with("/tmp")) {
         std::os::unix::fs::symlink(&tmp, staged("/tmp"))?;
     }
-    if !granted.iter().any(|(seen, _)| seen.starts_with("/var/tmp")) {
+    if !mount_points(launch).any(|seen| seen.starts_with("/var/tmp")) {
         make_dir(&staged("/var"))?;
         std::os::unix::fs::symlink(&tmp, staged("/var/tmp"))?;
     }
@@ -108,13 +122,79 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
         show(path, piece)?;
     }
     make_devices()?;
-    for (path, file) in granted {
-        let target = staged_path(&path);
-        let source = format!("/proc/self/fd/{}", file.as_raw_fd());
-        make_mount_point(&target, fs::metadata(&source)?.is_dir())?;
-        bind(OsStr::new(&source), &target, libc::MS_REC)?;
+
+    // A guard comes after the grants around it, and before those inside it.
+    for (path, guard) in &launch.guards {
+        let path = path_of(path);
+        granted.extract_if(.., |(seen, _)| path.starts_with(seen)).try_for_each(mount_granted)?;
+        unless_closed(mount_guard(&staged_path(path), *guard))?;
+    }
+    granted.into_iter().try_for_each(mount_granted)?;
+    launch.alias_path().map_or(Ok(()), |path| make_alias_point(path, own_tmp))
+}
+
+/// Makes a directory at `path` without changing any of the device's.
+fn make_alias_point(path: &Path, own_tmp: bool) -> io::Result<()> {
+    let mut dir = PathBuf::from(STAGING);
+    let mut rest = path.iter().skip(1).peekable();
+    while let Some(name) = rest.next_if(|name| dir.join(name).symlink_metadata().is_ok_and(|found| found.is_dir())) {
+        dir.push(name);
+    }
+    let Some(missing) = rest.next() else { return Ok(()) };
+
+    let own = if own_tmp && path.starts_with("/tmp") { staged("/tmp") } else { STAGING.into() };
+    if dir.metadata()?.dev() != own.metadata()?.dev() {
+        rebuild_without(&dir, missing)?;
+    }
+    fs::create_dir(dir.join(missing))?;
+    let target = staged_path(path);
+    make_dir(&target)?;
+    // Writing to `..` must fail, because nothing there comes back.
+    let mut made = target.ancestors().take_while(|above| *above != dir);
+    made.try_for_each(|above| rc_node_base::file_system::set_mode(above, 0o555))
+}
+
+/// Covers a directory of the device, such as `/opt`, with one in memory that has all its entries but one.
+fn rebuild_without(dir: &Path, left_out: &OsStr) -> io::Result<()> {
+    let covered = fs::File::open(dir)?;
+    mount(c"tmpfs", dir, Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
+    let entries = fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?;
+    for entry in entries.flatten().filter(|entry| entry.file_name() != left_out) {
+        let target = dir.join(entry.file_name());
+        if let Ok(link) = entry.path().read_link() {
+            std::os::unix::fs::symlink(link, target)?;
+        } else {
+            make_mount_point(&target, entry.file_type()?.is_dir())?;
+            bind(entry.path().as_os_str(), &target, libc::MS_REC)?;
+        }
     }
     Ok(())
+}
+
+fn mount_granted((path, file): (PathBuf, OwnedFd)) -> io::Result<()> {
+    let target = staged_path(&path);
+    let source = format!("/proc/self/fd/{}", file.as_raw_fd());
+    make_mount_point(&target, fs::metadata(&source)?.is_dir())?;
+    bind(OsStr::new(&source), &target, libc::MS_REC)
+}
+
+/// Makes a path a mount point. A hidden one is empty then.
+fn mount_guard(target: &Path, guard: PathGuard) -> io::Result<()> {
+    if guard < PathGuard::Hidden {
+        return bind(target.as_os_str(), target, libc::MS_REC);
+    }
+    if fs::metadata(target)?.is_dir() {
+        return mount(c"tmpfs", target, Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=64k"));
+    }
+
+    let empty = staged("/dev/.empty");
+    fs::File::create(&empty)?;
+    bind(empty.as_os_str(), target, 0)
+}
+
+/// A path that the cell cannot reach needs no guard: its programs have no more rights.
+fn unless_closed(guarded: io::Result<()>) -> io::Result<()> {
+    guarded.or_else(|error| if error.raw_os_error() == Some(libc::EACCES) { Ok(()) } else { Err(error) })
 }
 
 fn make_devices() -> io::Result<()> {
@@ -160,6 +240,9 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
+    for (path, guard) in launch.guards.iter().filter(|(_, guard)| *guard != PathGuard::Pinned) {
+        unless_closed(set_attributes(path_of(path), ATTR_RDONLY, 0, *guard == PathGuard::ReadOnly))?;
+    }
     mount_in_work(launch)?;
     // SAFETY: a text and its length.
     check(unsafe { libc::sethostname(HOST_NAME.as_ptr().cast(), HOST_NAME.len()) })?;
@@ -173,7 +256,7 @@ fn open_tmp(launch: &LaunchMessage) -> io::Result<Vec<PathStamp>> {
     let device = tmp.metadata()?.dev();
     let is_own = |dir: &&Path| dir.metadata().is_ok_and(|dir| dir.dev() == device);
     let mut stamps = Vec::new();
-    for (_, seen) in granted(launch) {
+    for seen in mount_points(launch) {
         stamps.extend(seen.ancestors().filter(is_own).map(PathStamp::of_content));
     }
     await_later_time(tmp, &stamps)?;
@@ -211,12 +294,15 @@ fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
     for (source, target) in &launch.mounts {
         bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), 0)?;
     }
+    if let Some((below, path)) = &launch.alias {
+        bind(Path::new(WORK).join(path_of(below)).as_os_str(), path_of(path), libc::MS_REC)?;
+    }
     Ok(())
 }
 
 /// Takes a mount out of the file system.
-pub(super) fn detach(mount_point: &str) -> io::Result<()> {
-    let path = CString::new(mount_point)?;
+pub(super) fn detach(mount_point: impl AsRef<Path>) -> io::Result<()> {
+    let path = CString::new(mount_point.as_ref().as_os_str().as_bytes())?;
     // SAFETY: a NUL-terminated string.
     check(unsafe { libc::umount2(path.as_ptr(), libc::MNT_DETACH) }).map(drop)
 }

@@ -46,6 +46,15 @@ impl ShmMount {
         await_later_time(dir, self.untouched.as_slice())
     }
 
+    /// Tells the node if the last program has left anything there.
+    pub(super) fn mark_leftovers(&self) {
+        let is_touched = self.untouched.as_ref().is_some_and(|stamp| !stamp.holds());
+        if is_touched && std::fs::read_dir(SHM_DIR).is_ok_and(|mut names| names.next().is_some()) {
+            // A warm program has no such directory.
+            drop(std::fs::create_dir([crate::NESTED_WORK, crate::TASK_DIRS[2], crate::SHM_MARK].join("/")));
+        }
+    }
+
     /// Frees all that the last program has left there.
     pub(super) fn clear(&mut self) -> io::Result<()> {
         self.untouched.take_if(|stamp| !stamp.holds()).map_or(Ok(()), |_| root::detach(SHM_DIR))

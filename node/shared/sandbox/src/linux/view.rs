@@ -5,23 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::super::SYSTEM_DIRS;
 use super::super::user::TaskUser;
 use super::stamp::PathStamp;
-
-/// Programs and libraries of common distributions. Read-only.
-pub(super) const SYSTEM: [&str; 11] = [
-    "/usr",
-    "/bin",
-    "/sbin",
-    "/lib",
-    "/lib32",
-    "/lib64",
-    "/libx32",
-    "/opt",
-    "/nix/store",
-    "/run/current-system",
-    "/gnu/store",
-];
 
 /// Devices that may be read and written.
 pub(super) const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
@@ -89,7 +75,7 @@ pub(super) struct SystemView {
 impl SystemView {
     /// Finds the parts. Takes as long as starting a program.
     pub(super) fn find(network: bool) -> Self {
-        let wanted: Vec<_> = SYSTEM.iter().chain(&GENERATED).map(PathBuf::from).chain(etc(network)).collect();
+        let wanted: Vec<_> = SYSTEM_DIRS.iter().chain(&GENERATED).map(PathBuf::from).chain(etc(network)).collect();
         let pieces: Vec<_> = wanted.iter().filter_map(|path| Some((path.clone(), piece(path)?))).collect();
         let real = pieces.iter().filter_map(|(_, piece)| match piece {
             VisiblePath::Real { path, .. } => Some(path),
@@ -129,7 +115,7 @@ fn piece(path: &Path) -> Option<VisiblePath> {
 
 /// Whether a path lies among the system's programs and libraries.
 pub(super) fn is_system(path: &Path) -> bool {
-    SYSTEM.iter().any(|shown| path.starts_with(shown))
+    SYSTEM_DIRS.iter().any(|shown| path.starts_with(shown))
 }
 
 /// The files below `/etc`, without accounts.

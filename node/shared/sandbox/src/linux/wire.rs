@@ -61,6 +61,8 @@ pub(super) struct LaunchMessage {
     pub(super) is_nested: bool,
     /// Granted paths as the program sees them, each with a path below the work directory to mount it on.
     pub(super) mounts: Vec<(OsBytes, OsBytes)>,
+    /// A path below the work directory, and an absolute one to mount it on.
+    pub(super) alias: Option<(OsBytes, OsBytes)>,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
@@ -75,10 +77,19 @@ pub(super) struct LaunchMessage {
     pub(super) network: bool,
     pub(super) read: Vec<OsBytes>,
     pub(super) write: Vec<OsBytes>,
+    /// The paths among `read` and `write` that must have no links.
+    pub(super) chosen: Vec<OsBytes>,
+    /// The node's own paths inside these and the system's, each directory before its content.
+    pub(super) guards: Vec<(OsBytes, crate::own_paths::PathGuard)>,
     pub(super) limits: LaunchLimits,
 }
 
 impl LaunchMessage {
+    /// The mount point of [`Self::alias`].
+    pub(super) fn alias_path(&self) -> Option<&std::path::Path> {
+        self.alias.as_ref().map(|(_, path)| super::root::path_of(path))
+    }
+
     /// The path at which a program with its own file system finds [`Self::work`].
     pub(super) const fn mount_point(&self) -> &'static str {
         if self.is_nested { crate::NESTED_WORK } else { crate::WORK }

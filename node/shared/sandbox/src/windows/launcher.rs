@@ -115,6 +115,16 @@ impl Sandbox {
         path.to_owned()
     }
 
+    /// A job object keeps no file from a program.
+    #[doc(hidden)]
+    pub fn protect(&self, _: std::sync::Arc<crate::own_paths::OwnPaths>) {}
+
+    /// The paths that it keeps from programs: none.
+    #[doc(hidden)]
+    pub fn own_paths(&self) -> std::sync::Arc<crate::own_paths::OwnPaths> {
+        std::sync::Arc::default()
+    }
+
     /// The directory in which work directories are created.
     pub fn work_root(&self) -> &Path {
         &self.work_root

@@ -22,3 +22,8 @@ pub fn data_base(_: &Path, work_root: &Path) -> PathBuf {
 pub fn all(data_dir: &Path) -> Vec<PathBuf> {
     Vec::from_iter(existing(data_dir))
 }
+
+/// A node has no directories outside of its data directory.
+pub const fn outside(_: &Path) -> Vec<PathBuf> {
+    Vec::new()
+}

@@ -194,4 +194,10 @@ impl BlobRepository {
         store.unpacked_root.get_or_init(|| root.to_owned());
         self.blocking(move || store.reserve_unpacked(hash, bytes)).await
     }
+
+    /// Stops counting so many of those bytes, which have left the blob's directory.
+    #[doc(hidden)]
+    pub fn release_unpacked(&self, hash: &BlobHash, bytes: u64) {
+        self.inner().store.release_unpacked(hash, bytes);
+    }
 }

@@ -20,7 +20,7 @@ use rc_node_base::boxed;
 use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -86,6 +86,7 @@ pub(super) struct BlobRepositoryInner {
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
     pub(super) background: BackgroundFetches,
     pub(super) removals: PendingRemovals,
+    pub(super) withheld: Mutex<HashMap<String, HashSet<BlobHash>>>,
     pub(super) wake: Notify,
 }
 
@@ -137,6 +138,7 @@ impl BlobRepository {
             avoided: Mutex::default(),
             background: BackgroundFetches::default(),
             removals: PendingRemovals::default(),
+            withheld: Mutex::default(),
             wake: Notify::new(),
         }));
         blobs.remove_soon(removed);
@@ -150,7 +152,13 @@ impl BlobRepository {
 
     /// Serves one stream in the background.
     pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
-        boxed::spawn(serve::serve(self.clone(), peer, stream));
+        self.serve_stream_of(peer, Box::new(|| false), stream);
+    }
+
+    /// The same for a peer that may be a guest.
+    #[doc(hidden)]
+    pub fn serve_stream_of(&self, peer: DeviceId, is_guest: serve::GuestTest, stream: Box<dyn PeerStream>) {
+        boxed::spawn(serve::serve(self.clone(), peer, is_guest, stream));
     }
 
     pub(super) async fn blocking<T: Send + 'static>(

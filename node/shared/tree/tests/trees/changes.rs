@@ -56,7 +56,7 @@ async fn a_change_of_a_file_that_is_cut_stores_only_its_pieces() {
     let (place, mut options) = (TestPlace::new(), WalkOptions::default());
     (options.is_exact, options.cuts_files) = (true, true);
     for (number, (change, pieces)) in [
-        ("head -c 2000000 /dev/urandom > db; ln db link", 8),
+        ("head -c 2000000 /dev/urandom | tr xy ab > db; ln db link", 8),
         ("printf x | dd of=db bs=1 seek=1000000 conv=notrunc", 1),
         ("printf xy | dd of=db bs=1 seek=262143 conv=notrunc", 2),
         ("echo more >> db", 1),

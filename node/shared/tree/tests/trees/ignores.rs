@@ -194,6 +194,15 @@ fn links_that_lead_out_are_followed_except_to_loops_keys_and_the_system() {
     options.follows_links = true;
     assert_eq!(
         (regular_files(&walk(&options)).as_str(), walk(&options).notices.len()),
-        ("shared/a\nshared/other\n", 5)
+        ("shared/a\nshared/other\n", 7)
     );
+}
+
+#[test]
+fn rcignore_may_have_any_line_ends() {
+    let place = TestPlace::new();
+    for text in [r"a\nb", r"\357\273\277a\r\nb\r\n", r"#\351\ra\rb\r", r"a\r\r\nb", r"\377\376a\000\r\000b\000"] {
+        sh(&place.top, &format!("touch a b c; printf '{text}' > .rcignore"));
+        assert_eq!(["a", "b", "c"].map(|name| place.walk().contains(name.as_ref())), [false, false, true], "{text}");
+    }
 }

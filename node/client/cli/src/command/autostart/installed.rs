@@ -48,7 +48,7 @@ impl InstalledUnit {
     }
 
     /// Waits until a node answers that is not the one `before`.
-    pub(super) async fn wait_for_node(&self, before: Option<SystemTime>) -> Result<(), CliError> {
+    pub(in crate::command) async fn wait_for_node(&self, before: Option<SystemTime>) -> Result<(), CliError> {
         let (began, mut progress) = (Instant::now(), ProgressReporter::terminal_only());
         progress.tell("waiting for the node", "");
         let is_stopped = || self.unit.is_running.as_ref().is_some_and(|command| run(command).is_err());

@@ -14,10 +14,12 @@ use std::path::Path;
 
 /// Number of tasks whose files are fetched at the same time.
 const AT_ONCE: usize = 8;
+/// Most steps of a flow that are fetched in order, because one may change the results of another.
+const ORDERED_MAX: usize = 1_000;
 
 /// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
 /// the same name.
-pub(super) async fn fetch(
+pub(in crate::command) async fn fetch(
     place: &NodePaths,
     session: &mut NodeSession,
     id: &str,
@@ -34,7 +36,8 @@ pub(super) async fn fetch(
         let numbered = dir.to_str().map(|dir| dir.replace("{#}", &(task.index + 1).to_string()));
         saver.save(client, &view, numbered.as_deref().map_or(dir, Path::new)).await
     };
-    stream::iter(over.map(&fetch)).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+    let at_once = if view.kind == "flow" && view.total <= ORDERED_MAX { 1 } else { AT_ONCE };
+    stream::iter(over.map(&fetch)).buffer_unordered(at_once).try_collect::<()>().await?;
     let has_clash = saver.has_clash();
     let has_only_leftovers = saver.has_only_leftovers();
     let files = saver.end().map_err(CliError::from).map_err(|error| match has_clash {
@@ -50,8 +53,8 @@ pub(super) async fn fetch(
     }
     let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
     if open > 0 {
-        ProgressReporter::stderr()
-            .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
+        let advice = "for their files, run this again later, or accept a part with `|| test $? = 6`";
+        ProgressReporter::stderr().notice(&format!("tasks that have not ended yet: {open}; {advice}"));
     }
     if view.forgotten > 0 {
         ProgressReporter::stderr()

@@ -12,8 +12,10 @@ use crate::session::NodeSession;
 use crate::width::clip;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, FORGOTTEN, WAITING};
-use rc_node_model::map_job::JOB_LABEL;
-use rc_node_model::routes::{BATCH, BATCH_TASKS_SHOWN_MAX, BatchQuery, NOT_LIVE, RESULT, TASK};
+use rc_node_model::map_job::{JOB_LABEL, MAP_KIND};
+use rc_node_model::routes::{
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, NOT_LIVE, RESULT, TASK,
+};
 use rc_node_model::states::BatchCount;
 use rc_node_sweep::{ResultFormat, ResultTable, TaskResult};
 use rc_scheduler::Status;
@@ -27,6 +29,22 @@ const TASKS_PER_CONNECTION: usize = 4;
 /// In a table for people: the most lines of an output, and the most columns of a cell.
 const LINES_SHOWN: usize = 10;
 const CELL_COLUMNS_MAX: usize = 200;
+
+/// The batch whose results or files are wanted. `last` passes over a `map` that has delivered all of its own.
+pub(super) async fn batch_meant(session: &mut NodeSession, id: String) -> Result<String, CliError> {
+    if !id.eq_ignore_ascii_case("last") {
+        return Ok(id);
+    }
+    let last = super::look(session, &id, TaskSelection::All, 1).await?;
+    if last.kind != MAP_KIND || !last.is_over() || last.tasks.iter().any(|task| !task.task_id.is_empty()) {
+        return Ok(id);
+    }
+
+    let all = session.client.call(BATCHES.call().query(&BatchListQuery { limit: Some(super::BATCHES_MAX) })).await?;
+    let Some(batch) = all.into_iter().find(|batch| batch.kind != MAP_KIND) else { return Ok(id) };
+    ProgressReporter::stderr().notice(&format!("the last map keeps no results; this is the batch {}", batch.batch_id));
+    Ok(batch.batch_id)
+}
 
 /// Prints the rows of the first `limit` tasks. Fails after that if a result could not be read in full.
 pub(super) async fn print(
@@ -139,6 +157,7 @@ fn unlisted(view: &BatchView, is_at_end: bool) -> TaskResult {
         false => BatchCount::Unknown.word(),
         true if is_at_end && !view.is_over() => WAITING,
         true if view.forgotten > 0 => FORGOTTEN,
+        true if view.kind == MAP_KIND && view.cancelled == 0 => Status::Completed.word(),
         true => Status::Cancelled.word(),
     });
     row

@@ -72,7 +72,8 @@ impl DemoCluster {
     pub(super) async fn start(&mut self, index: usize, ticket: Option<&str>) -> Result<(), CliError> {
         let data_dir = self.data_dir(index);
         if let Some(ticket) = ticket {
-            join::store(&data_dir, &ticket.parse().map_err(join::invalid)?)?;
+            rc_node_device::identity::join(&data_dir, &ticket.parse().map_err(join::invalid)?)
+                .map_err(join::refused)?;
         }
         let log = File::create(self.log(index)).and_then(|log| Ok((log.try_clone()?, log)));
         let (out, err) = log.map_err(|error| failed("cannot write a log", error))?;

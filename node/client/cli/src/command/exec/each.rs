@@ -203,6 +203,8 @@ pub(super) async fn run(
                 }
                 if !own.spec.outs.is_empty() {
                     saver.save(session.client.another(), &view, &directory(&share.device)).await?;
+                } else {
+                    crate::command::aftermath::name_files(&view);
                 }
                 summary.add(&share.device, &view);
             }

@@ -4,13 +4,12 @@ use super::choice::{InterruptChoice, ask, is_asked};
 #[cfg(unix)]
 use super::terminal;
 use super::{OwnCommand, hints};
-use crate::args::ExecArgs;
 use crate::client::ApiClient;
 use crate::command::explain::advice;
-use crate::command::result::{command_output, failure, lacked_memory, print_streams};
+use crate::command::result::{command_output, failure, lacked_memory, print_streams, save_here};
 use crate::command::workdir;
 use crate::error::{CliError, ExitKind};
-use crate::files::OutputFiles;
+use crate::files::{OutputFiles, folder_origin};
 use crate::interrupt::InterruptListener;
 use crate::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::{FormatPrinter, OutputFormat};
@@ -18,8 +17,9 @@ use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState};
 use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::{CANCEL, LogsQuery};
+use rc_node_model::routes::{CANCEL, LogsQuery, NOT_LIVE, TASK};
 use rc_scheduler::{ErrorClass, Status};
 
 /// A command that is watched.
@@ -113,7 +113,7 @@ async fn conclude(
     if let Some(own) = watched.own
         && view.status() != Some(Status::Completed)
     {
-        print_hints(own.args, view, finished.as_ref().ok().copied(), progress);
+        print_hints(own, view, seen, finished.as_ref().ok().copied(), progress);
     }
     let code = finished?;
 
@@ -131,21 +131,37 @@ async fn conclude(
             }
         }
         saver.end().map_err(|error| unsaved(error.into(), id, view))?;
-    } else if files.blobs().next().is_some() {
-        let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
-        ProgressReporter::stderr().notice(&notice);
+    } else if files.withheld.is_some() && is_from_here(client, id).await {
+        save_here(paths, client, &[id]).await.map_err(|error| unsaved(error, id, view))?;
+    } else {
+        crate::command::aftermath::name_files(view);
     }
 
     check_written(seen).map(|()| code)
 }
 
+/// Whether a command has run with `--here` in a copy of the current directory.
+async fn is_from_here(client: &ApiClient, id: &str) -> bool {
+    let payload = client.another().call(TASK.of(id).query(&NOT_LIVE)).await.ok().and_then(|task| task.payload);
+    let origin = payload.and_then(|json| CommandPayload::decode(json.get().as_bytes()).here.read());
+    origin.is_some_and(|origin| origin.path == folder_origin(".".as_ref(), None).path)
+}
+
 /// Names the likely causes of a command's failure. `code` is its exit code, if it has one.
-fn print_hints(args: &ExecArgs, view: &ResultView, code: Option<u8>, progress: &mut ProgressReporter) {
+fn print_hints(
+    own: OwnCommand<'_>,
+    view: &ResultView,
+    seen: &PrintedLog,
+    code: Option<u8>,
+    progress: &mut ProgressReporter,
+) {
+    let OwnCommand { args, stager, .. } = own;
     let hint = hints::shell(&args.argv, code)
         .or_else(|| hints::repository(args))
-        .or_else(|| hints::missing_file(args, code))
+        .or_else(|| hints::missing_file(args, code, |path| args.files.knows(stager, path)))
+        .or_else(|| args.files.hint(stager, &seen.tail))
         .or_else(|| hints::of_device(view));
-    for hint in hint.into_iter().chain(crate::software::hint(view, args)) {
+    for hint in hint.into_iter().chain(crate::software::hint(view, args, stager)) {
         progress.notice(&hint);
     }
 

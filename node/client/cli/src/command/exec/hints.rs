@@ -3,7 +3,6 @@
 use crate::args::ExecArgs;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_result::HINT_FIELD;
-use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
 use rc_scheduler::shell_word;
 use std::path::{Component, Path};
 
@@ -23,7 +22,8 @@ pub(super) fn repository(args: &ExecArgs) -> Option<String> {
     let runs_git = args.argv.iter().flat_map(|word| word.split_whitespace()).any(|word| word == "git");
     let sent = || args.files.ins.iter().map(|given| plain(Path::new(given)));
     let repository = sent().map(|dir| dir.join(".git")).find(|git| git.is_dir() && sent().all(|path| path != git))?;
-    runs_git.then(|| format!("rc-node: if git misses its repository, add --in {}", repository.display()))
+    (runs_git && !args.files.here)
+        .then(|| format!("rc-node: if git misses its repository, add --here or --in {}", repository.display()))
 }
 
 /// The cause that the device has recognised, such as its sandbox.
@@ -37,7 +37,7 @@ fn plain(path: &Path) -> &Path {
 }
 
 /// Suggests `--in` for a file that the command names and that only this device has.
-pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> {
+pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(&Path) -> bool) -> Option<String> {
     if args.files.cwd.is_some() {
         return None;
     }
@@ -46,21 +46,16 @@ pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> 
         top.is_some_and(|top| ["pyvenv.cfg", "conda-meta"].iter().any(|mark| top.join(mark).exists()))
     };
     if args.argv.first().is_some_and(is_in_environment) {
-        return Some(format!("rc-node: {VIRTUAL_ENVIRONMENT_ADVICE}"));
+        return Some(format!("rc-node: {}", args.files.given().environment_advice()));
     }
     let name = |text: &str| text.rsplit(['/', ':']).next().unwrap_or_default().to_owned();
-    let comes_along = |word: &str| {
-        args.files.ins.iter().any(|file| {
-            name(&Path::new(file).to_string_lossy()) == name(word) || plain(word.as_ref()).starts_with(file)
-        })
-    };
     let is_missing = |(place, word): &(usize, &String)| {
         // Every device has its own /bin and /etc, so only paths of users say much, unless nothing was found there.
         let top = word.strip_prefix('/').and_then(|path| path.split_once('/'));
         let is_users = top.is_some_and(|(top, _)| ["home", "tmp", "root", "mnt", "media"].contains(&top));
         let is_argument = *place > 0 && is_users && code != Some(0);
         let elsewhere = Path::new(word).is_relative() || is_argument || (*place == 0 && code == Some(NOT_FOUND));
-        elsewhere && word.contains(['.', '/']) && Path::new(word).is_file() && !comes_along(word)
+        elsewhere && word.contains(['.', '/']) && Path::new(word).is_file() && !is_known(word.as_ref())
     };
     let (_, word) = args.argv.iter().enumerate().find(is_missing)?;
     let path = word.strip_prefix("./").unwrap_or(word);
@@ -69,7 +64,8 @@ pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> 
         true => format!("add --in {}", shell_word(path)),
         false => format!("add --in {} and write {}", shell_word(path), shell_word(&format!("./{}", name(path)))),
     };
-    Some(format!("rc-node: the command runs in a directory of its own; to copy {word} into it, {flag}"))
+    let offer = if is_below && !args.files.here { ", which --here fills with this folder" } else { "" };
+    Some(format!("rc-node: the command runs in a directory of its own{offer}; to copy {word} into it, {flag}"))
 }
 
 #[cfg(test)]
@@ -92,6 +88,8 @@ mod tests {
                 task,
                 input: false,
                 terminal: false,
+                pipes: false,
+                ssh: false,
                 terminal_key: None,
                 all: false,
                 later: None,
@@ -101,7 +99,7 @@ mod tests {
                 backup: crate::args::BackupFlag::default(),
                 argv,
             };
-            missing_file(&args, code)
+            missing_file(&args, code, |path| ins.iter().any(|file| plain(path) == Path::new(file)))
         };
         let said = hint(&[script], &[], Some(NOT_FOUND)).unwrap();
         assert!(said.ends_with(&format!("add --in {script} and write ./s.sh")), "{said}");

@@ -1,4 +1,4 @@
-//! `exec -t`: connects this terminal to the command.
+//! `exec -t` and `-T`: connects this terminal, or the pipes of this process, to the command.
 
 use super::follow::{ExecOutcome, WatchedCommand, cancel, until_end};
 use crate::client::post_duplex;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Longest wait for the node when a session is given up; it may be the node that hangs.
 const CANCEL_TIME_MAX: Duration = Duration::from_secs(3);
-const ONCE: &str = "a command with a terminal is not started again; run it anew";
+const ONCE: &str = "a command with -t or -T is not started again; run it anew";
 
 /// Waits for the command's start, and then lends it the terminal until it ends.
 pub(super) async fn attend(
@@ -45,8 +45,10 @@ pub(super) async fn attend(
     progress.clear();
     let Some(terminal) = terminal else { return until_end(&mut session.client, watched, interrupt, progress).await };
     let epoch = terminal.epoch();
+    let has_pipes = watched.own.is_some_and(|own| own.args.pipes);
+    let run = async { if has_pipes { terminal.run_with_pipes().await } else { terminal.run().await } };
     let end = tokio::select! {
-        end = terminal.run() => end,
+        end = run => end,
         () = interrupt.hit() => return Ok(ExecOutcome::Ended(WaitOutcome::Interrupted)),
     };
     let (what, why, hint) = match end {
@@ -60,6 +62,8 @@ pub(super) async fn attend(
         Ok(SessionEnd::Lost) => {
             ("the connection to the command was lost", "its device or this node is gone".into(), ONCE)
         }
+        Err(error) if has_pipes && error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(ExecOutcome::Unread),
+        Err(error) if has_pipes => ("cannot pass on input or output; the command is cancelled", error.to_string(), ""),
         Err(error) => ("cannot use the terminal; the command is cancelled", error.to_string(), ""),
     };
     drop(tokio::time::timeout(CANCEL_TIME_MAX, cancel(session, id)).await);

@@ -5,6 +5,7 @@ use crate::error::CliError;
 use crate::files::check_outs;
 use crate::progress::ProgressReporter;
 use rc_node_base::shell::paths::mentions;
+use rc_node_base::shell::values::ValueSource;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::{FlowFileError, FlowPlan, PlannedTask};
 
@@ -25,12 +26,19 @@ fn outline(task: &PlannedTask) -> CommandOutline {
 }
 
 /// Refuses results outside of a command's directory. Names the first command that seems to expect the files of an
-/// earlier one without asking for them.
+/// earlier one without asking for them, and the first with a value whose shell syntax stays text.
 pub(super) fn check_files(plan: &FlowPlan) -> Result<(), FlowFileError> {
     let commands: Vec<_> = plan.tasks.iter().map(outline).collect();
     for (task, command) in plan.tasks.iter().zip(&commands) {
         let checked = check_outs(&command.outs, false).map_err(CliError::from);
         checked.map_err(|error| task.refused("payload.out", &error.in_one_line()))?;
+    }
+
+    if let Some(at) = commands.iter().position(|command| ValueSource::Words.is_protected_in(&command.line)) {
+        ProgressReporter::stderr().notice(&format!(
+            "rc-node: in task `{}`, a value of --set or `each` stays text; for the shell to run it, put it into `variables`",
+            plan.tasks[at].name
+        ));
     }
 
     let unasked =

@@ -1,5 +1,6 @@
 //! The local files and directories that the tasks of a flow name.
 
+use super::folder::{self, FOLDER_NAME};
 use crate::command_files::command_line;
 use crate::error::CliError;
 use crate::files::{InputStager, database_log, path_and_name, without_data};
@@ -35,6 +36,9 @@ struct FlowFile {
 fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliError> {
     if text.is_empty() {
         return Err(CliError::usage("the name of a file is empty", ""));
+    }
+    if text == FOLDER_NAME {
+        return Ok((".".into(), ".".to_owned()));
     }
     let plain = Some(text.trim_start_matches("./")).filter(|plain| !plain.is_empty()).unwrap_or(".");
     let (path, name) = path_and_name(base, plain, list)?;
@@ -113,6 +117,7 @@ impl FlowFiles {
         let mut table = Map::new();
         for (text, FlowFile { path, name, data, is_moved }) in &self.0 {
             let selection = data.as_ref().map_or(TreeSelection::Data, |data| without_data(name, data.iter()));
+            let selection = if text == FOLDER_NAME { selection.into_folder() } else { selection };
             let (entry, details) = inputs.entry(path, name.clone(), selection)?;
             let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
             // The same key must go with the same flow, also after `touch`.
@@ -164,6 +169,9 @@ impl FlowFiles {
         let mut inputs = InputStager::new(options);
         self.table(&mut inputs)?;
         inputs.upload(place).await?;
+        if self.0.contains_key(FOLDER_NAME) {
+            folder::add(&mut flow, &inputs.folder_origin());
+        }
         if let (Some(table), DocumentValue::Map(fields)) = (self.table(&mut inputs)?, &mut flow.kind) {
             let value = DocumentNode::at(flow.place, table);
             fields.push(DocumentField { place: flow.place, name: FILES_FIELD.to_owned(), value });

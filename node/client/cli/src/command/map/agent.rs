@@ -1,12 +1,12 @@
 //! The process that a device runs for `DEVICE:/path`, in the sandbox of a command. It is `map` itself, with a tunnel to
 //! its node in place of the socket, and with a directory of the node for its journal.
 
+use super::RunRole;
 use super::journal::ShortHash;
 use super::names::NameSource;
 use super::record::{JobRecord, json};
 use super::remote::{AgentInput, AgentMap, AgentWork, InputFlag, StoredPath};
-use super::run::{MapRun, RunRole};
-use super::work::FileCommand;
+use super::run::MapRun;
 use super::{as_internal_error, preview, sent};
 use crate::args::MapArgs;
 use crate::client::{download, use_tunnel};
@@ -89,7 +89,8 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     // The journal knows a command by the paths of its inputs, so these must be the same in each run.
     let key = String::from(ShortHash::of(&json(&(&args.command, &start.paths))));
     let inputs = InputsDir::create(start.state_dir.join("inputs").join(key)).map_err(unwritten)?;
-    let grant = FileGrant { paths: start.granted, inputs: inputs.0.clone(), may_write: start.may_write };
+    let state_dir = start.state_dir.canonicalize().map_err(unwritten)?;
+    let grant = FileGrant { paths: start.granted, state_dir, inputs: inputs.0.clone(), may_write: start.may_write };
     let mut paths = start.paths.into_iter();
     let dirs = Vec::from_iter(paths.by_ref().take(work.dirs));
     enter(&mut args, &dirs, &Vec::from_iter(paths.by_ref().take(work.files)))?;
@@ -112,7 +113,7 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     // An earlier attempt has left its tasks and its output.
     let [tasks_path, output_path] = ["tasks", "output"].map(|kind| jobs_dir.join(format!("{job}.{kind}")));
     args.resume |= tasks_path.exists();
-    let mut command = FileCommand::of_map(&args)?;
+    let mut command = super::flags::of_map(place, &args)?;
     (command.options, command.grant) = (SEND_OPTIONS, Some(grant));
     let names = NameSource::of(place, &args, &command)?;
     if args.each.files.dry_run {

@@ -1,7 +1,8 @@
 //! `attach` for the job of a `map`. The device that has the files writes the results; any other shows the progress.
 
+use super::RunRole;
 use super::names::{ListedWork, NameSource};
-use super::run::{MapRun, RunRole};
+use super::run::MapRun;
 use super::sent::{SentCommand, StoredJob};
 use super::work::FileCommand;
 use super::{as_internal_error, detach};
@@ -55,7 +56,7 @@ pub(in crate::command) async fn attach(
         };
 
         ProgressReporter::stderr().notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
-        let code = collect(place, session, stored).await?;
+        let code = collect(place, session, stored, &job).await?;
         for other in StoredJob::detached(place).iter().filter(|other| other.id != id) {
             if let Ok(view) = job_view(&mut session.client, &other.id.to_string()).await
                 && view.name.as_ref() == Some(&name)
@@ -89,11 +90,11 @@ pub(super) async fn collect_earlier(
 ) -> Result<(), CliError> {
     for stored in StoredJob::detached(place) {
         let is_same = stored.header.identity.iter().map(|part| &part.0).eq(&command.identity);
-        if is_same && session.client.call(MAP_JOB.of(&stored.id.to_string())).await.is_ok() {
+        if is_same && let Ok(job) = session.client.call(MAP_JOB.of(&stored.id.to_string())).await {
             let notice = format!("rc-node: first the results of the detached job {}", stored.id);
             ProgressReporter::stderr().notice(&notice);
             let id = stored.id;
-            let code = Box::pin(collect(place, session, stored)).await?;
+            let code = Box::pin(collect(place, session, stored, &job)).await?;
             if code > COUNTED_MAX || StoredJob::detached(place).iter().any(|stored| stored.id == id) {
                 return Err(CliError::new(ExitKind::Interrupted, "stopped before the job had ended", "", ""));
             }
@@ -103,7 +104,12 @@ pub(super) async fn collect_earlier(
 }
 
 /// Writes the results of the commands that an earlier process has sent, as that process would have.
-async fn collect(place: &NodePaths, session: &mut NodeSession, mut stored: StoredJob) -> Result<u8, CliError> {
+async fn collect(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    mut stored: StoredJob,
+    job: &MapJobView,
+) -> Result<u8, CliError> {
     let path = stored.path().to_owned();
     let unread = |error: io::Error| CliError::file("read", path.display(), &error);
     let args: MapArgs = serde_json::from_value(stored.header.args.take()).map_err(|error| unread(error.into()))?;
@@ -113,7 +119,7 @@ async fn collect(place: &NodePaths, session: &mut NodeSession, mut stored: Store
     std::env::set_current_dir(&here)
         .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
 
-    let mut command = FileCommand::of_map(&args)?;
+    let mut command = super::flags::of_map(place, &args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
     command.sent_settings = Some(stored.header.settings.clone());
     // They were shown when the job began.
@@ -134,9 +140,28 @@ async fn collect(place: &NodePaths, session: &mut NodeSession, mut stored: Store
             let request = super::record::json(&RemoveRequest { ids: vec![detached_batch_name(stored.id)] });
             drop(session.client.call(REMOVE_FILES.call().body(request)).await);
         }
+        let failed_files = (code == 0 || code < COUNTED_MAX && args.max_replace_args.is_none()).then_some(code.into());
+        release(&mut session.client, job, failed_files.unwrap_or(usize::MAX)).await?;
         stored.close(code != 0);
     }
     Ok(code)
+}
+
+/// Lets the retention of a job begin, unless more files may have `failed` here than in the cluster: then it has results
+/// that are not written.
+async fn release(client: &mut ApiClient, job: &MapJobView, failed: usize) -> Result<(), CliError> {
+    let id = &job.batch_id;
+    if failed > 0 && job_view(client, id).await.is_ok_and(|view| failed > view.failed + view.cancelled) {
+        let text =
+            format!("rc-node: the cluster keeps the results for another `attach`; to delete them: rc-node rm {id}");
+        ProgressReporter::stderr().notice(&text);
+        return Ok(());
+    }
+
+    match client.call(CANCEL.of(&job.task_id)).await.map_err(CliError::from) {
+        Err(error) if error.exit != ExitKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Finds the tasks of the detached commands.
@@ -186,7 +211,9 @@ impl BatchTasks {
         }
 
         let (task, status) = self.page[&place].clone();
-        Ok(SentCommand { task: Some(task), is_cancelled: status == Some(Status::Cancelled), ..command })
+        command.task = Some(task);
+        command.is_cancelled = status == Some(Status::Cancelled);
+        Ok(command)
     }
 }
 

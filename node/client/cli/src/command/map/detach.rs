@@ -13,64 +13,22 @@ use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::units::show_size;
 use rc_node_model::api::{BatchAccepted, ExplainRowView, JSON_LINES, PeerView, StoreView};
 use rc_node_model::conventions::LANE_LABEL;
-use rc_node_model::inline_files::InlineRoom;
-use rc_node_model::map_job::{DetachedCommands, LISTED_COMMANDS_MAX};
+use rc_node_model::map_job::DetachedCommands;
 use rc_node_model::reasons::ReasonKind;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{EXPLAIN, PEERS, STORES, SUBMIT_BATCH, StoresQuery};
 use rc_scheduler::shell_word;
-use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Seek, Write};
 use std::path::Path;
 use std::time::Duration;
 use tempfile::SpooledTempFile;
-use tokio::sync::Notify;
 
 /// Requests of up to this many bytes need no file.
 const MEMORY_BYTES_MAX: usize = 1 << 20;
-/// Most bytes of the files that travel inside their tasks, which all devices that store these have in memory.
-const INLINE_BYTES_MAX: u64 = 32 << 20;
 /// Pause between two looks at the devices that install the software.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
-
-/// Tells the commands that they are to be left to the cluster.
-#[derive(Debug, Default)]
-pub(super) struct HandOver {
-    has_begun: Cell<bool>,
-    begun: Notify,
-    left_running: Cell<usize>,
-    inline_bytes: Cell<u64>,
-}
-
-impl HandOver {
-    pub(super) fn begin(&self) {
-        self.has_begun.set(true);
-        self.begun.notify_waiters();
-    }
-
-    pub(super) fn has_begun(&self) -> bool {
-        self.has_begun.get()
-    }
-
-    pub(super) async fn begun(&self) {
-        if !self.has_begun() {
-            self.begun.notified().await;
-        }
-    }
-
-    /// Whether one more task may stay as it is: the job's report has to list it.
-    pub(super) fn admits_running(&self) -> bool {
-        self.left_running.replace(self.left_running.get() + 1) < LISTED_COMMANDS_MAX
-    }
-
-    /// The room inside the task of a command whose small files have this length.
-    pub(super) fn admit_inline(&self, room: InlineRoom, bytes: u64) -> InlineRoom {
-        self.inline_bytes.update(|all| all + bytes.min(room.bytes));
-        if self.inline_bytes.get() <= INLINE_BYTES_MAX { room } else { InlineRoom::default() }
-    }
-}
 
 pub(super) fn too_old() -> CliError {
     let hint = "if the running node is older than this program, start it again";

@@ -1,17 +1,22 @@
 //! The names of the files: those of the command line and of its directories, or as many as standard input has.
 
+use super::name_list::{ListRefusal, NameList};
 use super::sent::SentCommand;
+use super::subject::{BlockSpool, InputBlock, ValueRule};
 use super::work::FileCommand;
 use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
-use crate::replacement::is_in;
+use crate::replacement::{is_in, replaced_for_group};
 use crate::session::NodePaths;
-use crate::system::{FileId, file_id, file_name};
+use crate::system::{FileId, file_id, file_name, path_bytes};
 use rc_node_base::text::{decode, strip_os_error_code};
+use rc_node_map::blocks::BlockRule;
 use rc_node_map::grant::FileGrant;
-use rc_node_map::walk::{FileWalk, WalkedEntry};
+use rc_node_map::layout::real_file;
+use rc_node_map::values::{combinations, split};
+use rc_node_map::walk::{FileWalk, WalkOmission, WalkedEntry};
 use rc_node_map::watch::NameFilter;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,19 +27,23 @@ use tokio::sync::mpsc;
 const AHEAD: usize = 100_000;
 /// The same for commands that were sent earlier, which take more memory.
 const SENT_AHEAD: usize = 64;
+/// The default of `--block`, as in GNU parallel.
+const BLOCK_BYTES: usize = 1 << 20;
 
 /// The next thing to work on.
 #[derive(Debug)]
 pub(super) enum ListedWork {
-    /// A file that the user has named.
+    /// A file that the user has named, or a combination of values.
     Named(OsString),
     /// A file that a walk has found.
     Found(OsString),
     /// A directory that cannot be walked, and why.
     Failed(OsString, String),
-    /// A walk has left something out.
-    Notice(String),
+    /// A walk has left something out, which may have a notice of its own.
+    Omitted(WalkOmission, Option<String>),
     Sent(Box<SentCommand>),
+    /// A block of `--pipe`, with its name for people.
+    Block(OsString, InputBlock),
 }
 
 /// The number of names so far, and whether there are no more.
@@ -42,12 +51,13 @@ pub(super) enum ListedWork {
 struct NameCount {
     names: AtomicUsize,
     complete: AtomicBool,
+    refusal: ListRefusal,
 }
 
 /// A source of names.
 #[derive(Debug)]
 pub(super) struct NameSource {
-    typed: std::vec::IntoIter<OsString>,
+    typed: std::vec::IntoIter<ListedWork>,
     /// The names that follow.
     read: Option<mpsc::Receiver<Result<ListedWork, CliError>>>,
     count: Arc<NameCount>,
@@ -55,7 +65,7 @@ pub(super) struct NameSource {
 
 /// The files and directories that rc-node itself writes. Its messages may be redirected into the directory that it reads.
 pub(super) fn own_files(place: &NodePaths, to: Option<&Path>) -> Vec<FileId> {
-    let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
+    let own = [place.private_dir(Path::new(".")), Path::new("/dev/stdout"), Path::new("/dev/stderr")];
     own.into_iter().chain(to).filter_map(|path| file_id(&path.metadata().ok()?)).collect()
 }
 
@@ -68,17 +78,28 @@ fn listed(entry: WalkedEntry, grant: Option<&FileGrant>) -> ListedWork {
         WalkedEntry::File(path) if is_granted(&path) => ListedWork::Found(plain(path)),
         WalkedEntry::File(path) | WalkedEntry::Link(path) => {
             let to = if grant.is_some() { "a granted file" } else { "a file" };
-            ListedWork::Notice(format!("left out: {}, a link that does not lead to {to}", plain(path).display()))
+            let text = format!("left out: {}, a link that does not lead to {to}", plain(path).display());
+            ListedWork::Omitted(WalkOmission::Link, Some(text))
         }
+        WalkedEntry::Omitted(omission) => ListedWork::Omitted(omission, None),
+        WalkedEntry::Unmounted(path, error) => ListedWork::Failed(plain(path), CliError::from(error).in_one_line()),
         WalkedEntry::Unreadable(path, error) => {
             ListedWork::Failed(plain(path), strip_os_error_code(&error).to_lowercase())
         }
     }
 }
 
+/// Opens a file, or standard input for `-`.
+pub(super) fn open_input(path: &OsStr) -> Result<Box<dyn Read + Send>, CliError> {
+    if path == "-" {
+        return Ok(Box::new(io::stdin()));
+    }
+    Ok(Box::new(std::fs::File::open(path).map_err(|error| CliError::file("read", path.display(), &error))?))
+}
+
 /// The lines of a list, or with `null`, strings that end with a NUL character. A list in UTF-16 is read as a whole.
-fn lines(stdin: io::Stdin, null: bool) -> Box<dyn Iterator<Item = io::Result<Vec<u8>>>> {
-    let mut input = BufReader::new(stdin);
+pub(super) fn lines(list: NameList, null: bool) -> Box<dyn Iterator<Item = io::Result<Vec<u8>>>> {
+    let mut input = BufReader::new(list);
     let is_utf16 = |begin: &[u8]| begin.starts_with(&[0xff, 0xfe]) || begin.starts_with(&[0xfe, 0xff]);
     if null || !input.fill_buf().is_ok_and(is_utf16) {
         return Box::new(input.split(if null { 0 } else { b'\n' }));
@@ -116,15 +137,29 @@ impl NameSource {
 
         #[cfg(windows)]
         let typed: Vec<_> = typed.into_iter().flat_map(crate::system::expanded).collect();
-        let count = NameCount { names: typed.len().into(), complete: true.into() };
+        let count = NameCount { names: typed.len().into(), complete: true.into(), ..NameCount::default() };
+        let typed = Vec::from_iter(typed.into_iter().map(ListedWork::Named));
         Ok(Self { typed: typed.into_iter(), read: None, count: Arc::new(count) })
     }
 
     /// The files and directories of the flags, or without any, the list on standard input.
     pub(super) fn of(place: &NodePaths, args: &MapArgs, command: &FileCommand) -> Result<Self, CliError> {
+        if args.pipe {
+            return Self::of_blocks(place, args);
+        }
+        // With -N0, the names only count the commands.
+        let allow_values =
+            |rule| command.values.rule.set(if args.max_replace_args == Some(0) { ValueRule::Never } else { rule });
+        if args.lists > 0 {
+            allow_values(ValueRule::UnlessFiles);
+            let names = combinations(super::value_lists::read(args)?).map(|name| Ok(ListedWork::Named(name)));
+            return Ok(Self::typed(Vec::new())?.followed_by(AHEAD, || names));
+        }
+
         let source = Self::typed(args.names.clone())?;
         if !args.recursive.is_empty() {
             for dir in &args.recursive {
+                command.disks.check(dir.as_ref())?;
                 std::fs::read_dir(dir).map_err(|error| CliError::file("read", dir.display(), &error))?;
             }
             let filter = NameFilter::new(true, &args.include, &args.exclude)?;
@@ -134,14 +169,18 @@ impl NameSource {
             }
             let own = own_files(place, args.to.as_ref().map(Path::new));
             let grant = command.grant.clone();
-            let walks = args
-                .recursive
-                .clone()
-                .into_iter()
-                .flat_map(move |dir| FileWalk::new(dir.into(), filter.clone(), own.clone()));
-            return Ok(source.followed_by(move || walks.map(move |entry| Ok(listed(entry, grant.as_ref())))));
+            let disks = Arc::clone(&command.disks);
+            let hidden = args.hidden;
+            let walks = args.recursive.clone().into_iter().flat_map(move |dir| {
+                FileWalk::new(dir.into(), filter.clone(), own.clone(), Arc::clone(&disks)).with_hidden(hidden)
+            });
+            return Ok(source.followed_by(AHEAD, move || walks.map(move |entry| Ok(listed(entry, grant.as_ref())))));
         }
         if !args.names.is_empty() {
+            let are_missing = args.names.iter().all(|name| Path::new(name).symlink_metadata().is_err());
+            if are_missing && !args.resume && command.grant.is_none() && args.max_replace_args != Some(0) {
+                place.user.notice("rc-node: for values that are no files, write ::: before them");
+            }
             return Ok(source);
         }
 
@@ -149,25 +188,62 @@ impl NameSource {
             let hint = "e.g. rc-node map 'wc -l {}' *.txt, rc-node map -r DIR 'wc -l {}', or find . -print0 | rc-node map -0 'wc -l {}'";
             return Err(CliError::usage("no files are given", hint));
         }
+        allow_values(ValueRule::ByFirst);
         let null = args.null;
+        let list = NameList::new(io::stdin(), null, Arc::clone(&source.count.refusal));
         let unread = |error| CliError { exit: ExitKind::Failed, ..CliError::file("read", "standard input", &error) };
         let name = move |line: io::Result<Vec<u8>>| line.map(if null { file_name } else { meant }).map_err(unread);
-        let names =
-            move || lines(io::stdin(), null).map(name).filter(|name| !name.as_ref().is_ok_and(|name| name.is_empty()));
-        Ok(source.followed_by(move || names().map(|name| name.map(ListedWork::Named))))
+        let names = move || lines(list, null).map(name).filter(|name| !name.as_ref().is_ok_and(|name| name.is_empty()));
+        Ok(source.followed_by(AHEAD, move || names().map(|name| name.map(ListedWork::Named))))
     }
 
-    /// Adds the names that a thread reads. It ends with the process, if they do not end before.
+    /// The blocks of standard input, or of the one file.
+    fn of_blocks(place: &NodePaths, args: &MapArgs) -> Result<Self, CliError> {
+        let hint = "e.g. rc-node map --pipe 'wc -l' < big.txt";
+        let (input, name) = match &args.names[..] {
+            _ if args.max_replace_args == Some(0) => {
+                return Err(CliError::usage("a block needs at least one record", "leave out -N0"));
+            }
+            [] if !io::stdin().is_terminal() => (open_input("-".as_ref())?, "standard input".to_owned()),
+            [file] => (open_input(file)?, file.display().to_string()),
+            _ => return Err(CliError::usage("--pipe takes a command in quotes, and standard input or one file", hint)),
+        };
+        let records = args.max_replace_args.map(usize::from);
+        let rule = BlockRule::new(
+            args.block.unwrap_or(BLOCK_BYTES),
+            records,
+            args.recstart.as_deref(),
+            args.recend.as_deref(),
+        );
+
+        let mut spool = BlockSpool::new(place.data_dir.clone());
+        let blocks = rule.cut(input).zip(1_u64..).map(move |(content, number)| {
+            let failed = |verb, error| CliError {
+                exit: ExitKind::Failed,
+                hint: String::new(),
+                ..CliError::file(verb, &name, &error)
+            };
+            let block = spool.add(&content.map_err(|error| failed("read", error))?);
+            Ok(ListedWork::Block(
+                format!("block {number}").into(),
+                block.map_err(|error| failed("keep a block of", error))?,
+            ))
+        });
+        Ok(Self::typed(Vec::new())?.followed_by(1, || blocks))
+    }
+
+    /// Adds the names that a thread reads `ahead`. It ends with the process, if they do not end before.
     fn followed_by<I: Iterator<Item = Result<ListedWork, CliError>>>(
         self,
+        ahead: usize,
         names: impl FnOnce() -> I + Send + 'static,
     ) -> Self {
-        let (tell, read) = mpsc::channel(AHEAD);
+        let (tell, read) = mpsc::channel(ahead);
         let count = Arc::clone(&self.count);
         count.complete.store(false, Ordering::Relaxed);
         std::thread::spawn(move || {
             for listed in names() {
-                count.names.fetch_add(usize::from(!matches!(listed, Ok(ListedWork::Notice(_)))), Ordering::Relaxed);
+                count.names.fetch_add(usize::from(!matches!(listed, Ok(ListedWork::Omitted(..)))), Ordering::Relaxed);
                 let has_failed = listed.is_err();
                 if tell.blocking_send(listed).is_err() || has_failed {
                     return;
@@ -181,16 +257,54 @@ impl NameSource {
     /// A source of commands that have so many files, and the way to fill it.
     pub(super) fn of_sent(files: usize) -> (Self, mpsc::Sender<Result<ListedWork, CliError>>) {
         let (tell, read) = mpsc::channel(SENT_AHEAD);
-        let count = Arc::new(NameCount { names: files.into(), complete: true.into() });
+        let count = Arc::new(NameCount { names: files.into(), complete: true.into(), ..NameCount::default() });
         (Self { typed: Vec::new().into_iter(), read: Some(read), count }, tell)
+    }
+
+    /// Reads all names, and leaves their files out of the folder of `--here`: each goes only with its own command.
+    pub(super) async fn keep_home(&mut self, args: &MapArgs, command: &mut FileCommand) -> Result<(), CliError> {
+        let mut all = Vec::new();
+        let mut names = if args.pipe { args.names.clone() } else { Vec::new() };
+        while command.template.group_size() > 0
+            && let Some(listed) = self.next().await?
+        {
+            if let ListedWork::Named(name) | ListedWork::Found(name) = &listed {
+                names.push(name.clone());
+            }
+            all.push(listed);
+        }
+        all.extend(&mut self.typed);
+        self.typed = all.into_iter();
+
+        // A value may happen to be the name of a directory.
+        let are_paths = args.lists == 0 && names.first().is_some_and(|first| Path::new(first).exists());
+        let mut inputs = split(&names);
+        let own = command.file_flags.own_ins.iter().chain(&command.file_flags.own_data);
+        let own = own.flat_map(|text| {
+            inputs.iter().flat_map(|name| replaced_for_group(text, 1, &[path_bytes(name.as_ref())], 1))
+        });
+        let own: Vec<_> = own.map(file_name).collect();
+        inputs.retain(|name| are_paths || Path::new(name).is_file());
+
+        let paths = inputs.iter().chain(&own).filter_map(|name| real_file(&command.here, name.as_ref()).ok());
+        let stream = Path::new("/dev/stdin").canonicalize().ok().filter(|_| args.pipe);
+        command.file_flags.keep_home(paths.chain(stream));
+        Ok(())
     }
 
     /// `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<ListedWork>, CliError> {
-        match (self.typed.next(), &mut self.read) {
+        let next = match (self.typed.next(), &mut self.read) {
             (None, Some(read)) => read.recv().await.transpose(),
-            (name, _) => Ok(name.map(ListedWork::Named)),
-        }
+            (listed, _) => Ok(listed),
+        };
+        self.check().and(next)
+    }
+
+    /// Fails if the rest of the list cannot be used.
+    pub(super) fn check(&self) -> Result<(), CliError> {
+        let refused = |why| CliError::new(ExitKind::Failed, "cannot read standard input", why, "");
+        self.count.refusal.get().map(refused).map_or(Ok(()), Err)
     }
 
     /// Takes back the last name, which is none of the job's files.

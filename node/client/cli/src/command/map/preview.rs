@@ -2,6 +2,7 @@
 
 use super::layout::JobLayout;
 use super::names::{ListedWork, NameSource};
+use super::subject::CommandSubject;
 use super::template::FileAccess;
 use super::work::FileCommand;
 use crate::command_files::print_preview;
@@ -20,15 +21,31 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
 
     let mut group = NameGroup::default();
     let mut known = BTreeSet::new();
+    let mut report = super::MapReport::new(false);
     let mut number = 0;
     let mut show = |files: Vec<OsString>| {
         number += 1;
         print_preview(&describe(place, command, number, &files, &mut known)?)
     };
     while let Some(listed) = names.next().await? {
-        let (ListedWork::Named(name) | ListedWork::Found(name)) = listed else { continue };
-        group.push(name, &command.template, &command.here).map(&mut show).transpose()?;
+        match listed {
+            ListedWork::Named(name) | ListedWork::Found(name) => {
+                group.push(name, &command.template, &command.here).map(&mut show).transpose()?;
+            }
+            ListedWork::Block(name, block) => {
+                show(Vec::new())?;
+                print_preview(&describe_input(
+                    "stdin",
+                    &name.to_string_lossy(),
+                    CommandSubject::Block(block).bytes(),
+                    None,
+                ))?;
+            }
+            ListedWork::Omitted(omission, notice) => report.omit(omission, notice),
+            ListedWork::Failed(..) | ListedWork::Sent(_) => {}
+        }
     }
+    report.end_notices();
     group.take().map_or(Ok(ExitKind::Ok.code()), show)
 }
 
@@ -41,7 +58,8 @@ fn describe(
     known: &mut BTreeSet<PathBuf>,
 ) -> Result<String, CliError> {
     let typed = &files[..files.len().min(command.template.group_size())];
-    let layout = JobLayout::new(&command.here, typed, number, &command.template, &command.file_flags);
+    let template = command.values.sort(typed, |_| false).template(&command.template);
+    let layout = JobLayout::new(&command.here, typed, number, &template, &command.file_flags);
     let layout = layout.map_err(|error| CliError::file("read", super::shown(files), &error))?;
     let mut text = format!("{}\n", command.template.for_group(layout.words.len()).shown(&layout.words, number));
 
@@ -76,5 +94,5 @@ fn describe(
     let partial = layout.incomplete_directories().filter(|dir| !is_sent(dir));
     text.extend(partial.map(|dir| format!("  left out: the other files in {}\n", layout.shown(dir).display())));
     text.extend(layout.downloads().into_iter().filter_map(|entry| entry.url).map(|url| format!("  data: {url}\n")));
-    Ok(text + &command.input.spec.describe(&command.input.stager, &mut BTreeSet::new()))
+    Ok(text + &command.spec.describe(&command.stager, &mut BTreeSet::new()))
 }

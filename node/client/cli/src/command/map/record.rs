@@ -1,5 +1,6 @@
 //! Tells the cluster about the [job](rc_node_model::map_job) of a run, beside the work and without delaying it.
 
+pub(super) use super::sent::json;
 use crate::args::MapArgs;
 use crate::client::ApiClient;
 use crate::error::CliError;
@@ -48,10 +49,6 @@ pub(in crate::command) fn typed_line(words: impl Iterator<Item = String>) -> Str
 
 pub(super) fn request(args: &MapArgs, typed: String) -> MapJobRequest {
     MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None }
-}
-
-pub(super) fn json(value: &impl serde::Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("all keys are strings")
 }
 
 fn locked_file(place: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {

@@ -124,7 +124,7 @@ async fn submit(
     }
 
     let why = NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()).words;
-    let hint = "its node has to run, with --allow command,read_files,write_files --allowed-path DIR";
+    let hint = format!("on {device}, run: rc-node allow command,read_files,write_files --path DIRECTORY");
     drop(session.client.call(CANCEL.of(&accepted.task_id)).await);
     Err(CliError::new(ExitKind::ExecOurs, format!("cannot use the files of {device}"), why, hint))
 }
@@ -177,9 +177,15 @@ impl RemoteMap {
     /// `None` if the files are those of this device. `typed` is the command line for people.
     pub(in crate::command) fn of(args: &MapArgs, typed: &str) -> Result<Option<Self>, CliError> {
         args.recursive.iter().chain(&args.to).try_for_each(|dir| check_colon(dir))?;
-        let files = args.names.iter().filter(|_| args.max_replace_args != Some(0));
+        let files = args.names.iter().filter(|_| args.max_replace_args != Some(0) && args.lists == 0);
         let mut all = args.recursive.iter().chain(files).chain(&args.to);
         let Some(first) = all.find_map(|name| DevicePath::parse(name)) else { return Ok(None) };
+        if args.pipe || args.each.files.here {
+            return Err(CliError::usage(
+                format!("{} cannot use {first}", if args.pipe { "--pipe" } else { "--here" }),
+                format!("run this map on {} itself", first.device),
+            ));
+        }
         let mut args = args.clone();
         let work = AgentMap {
             dirs: args.recursive.len(),

@@ -1,17 +1,20 @@
 //! Prints what the commands print, reports progress, and counts.
 
+use super::helpers::HelpingDevices;
 use super::job::JobOutcome;
 use super::journal::JournalEntry;
 use super::shown;
+use super::subject::CommandSubject;
 use super::work::task_name;
 use crate::client::ApiClient;
 use crate::command::result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
 use crate::gain::JobTally;
-use crate::notices::{NoticeLog, PendingNotice};
+use crate::notices::{NoticeKind, NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
 use rc_node_base::units::show_duration;
+use rc_node_map::walk::WalkOmission;
 use rc_node_model::map_job::{LISTED_COMMANDS_MAX, ListedCommand, MapProgress};
 use rc_node_model::routes::RESULT;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +52,8 @@ pub(super) struct MapReport {
     output: FormatPrinter<Stdout>,
     began: Instant,
     keep_order: bool,
+    /// The word for the things that are counted.
+    pub(super) noun: &'static str,
     /// The turn whose output is printed next, and the last one that was given out.
     turn: u64,
     last_turn: u64,
@@ -58,12 +63,11 @@ pub(super) struct MapReport {
     completed: usize,
     failed: usize,
     pub(super) skipped: usize,
+    omitted: BTreeMap<WalkOmission, usize>,
     /// The first failed files.
     named: Vec<String>,
     /// The numbers of the first commands that have failed for some file.
     failed_commands: BTreeSet<u64>,
-    /// The tasks of earlier runs whose output this one prints.
-    pub(super) recovered: BTreeSet<String>,
     /// The files that were left to the cluster, and those whose commands were cancelled there.
     detached: usize,
     cancelled: usize,
@@ -71,6 +75,7 @@ pub(super) struct MapReport {
     listed: Vec<ListedCommand>,
     left_running: Vec<ListedCommand>,
     devices: BTreeMap<String, u32>,
+    pub(super) helpers: HelpingDevices,
     /// The time of this run is not that of its commands.
     pub(super) is_collecting: bool,
     /// The progress of the detached commands, which `attach` shows while it waits for them.
@@ -89,6 +94,7 @@ impl MapReport {
             output: FormatPrinter::stdout(OutputFormat::Table),
             began: Instant::now(),
             keep_order,
+            noun: "file",
             turn: 1,
             last_turn: 0,
             held: BTreeMap::new(),
@@ -96,17 +102,24 @@ impl MapReport {
             completed: 0,
             failed: 0,
             skipped: 0,
+            omitted: BTreeMap::new(),
             named: Vec::new(),
             failed_commands: BTreeSet::new(),
-            recovered: BTreeSet::new(),
             detached: 0,
             cancelled: 0,
             listed: Vec::new(),
             left_running: Vec::new(),
             devices: BTreeMap::new(),
+            helpers: HelpingDevices::default(),
             is_collecting: false,
             job_bar: None,
             copy: None,
+        }
+    }
+
+    pub(super) const fn note_subject(&mut self, subject: &CommandSubject) {
+        if matches!(subject, CommandSubject::Values(_)) {
+            self.noun = "value";
         }
     }
 
@@ -195,6 +208,21 @@ impl MapReport {
         self.notices.tell(&self.progress, notice);
     }
 
+    /// Counts something that a walk has left out.
+    pub(super) fn omit(&mut self, omission: WalkOmission, notice: Option<String>) {
+        *self.omitted.entry(omission).or_default() += 1;
+        notice.into_iter().for_each(|text| self.notice((NoticeKind::Differs, text)));
+    }
+
+    /// Counts the notices that were not printed, and all that was left out.
+    pub(super) fn end_notices(&mut self) {
+        self.notices.end(&self.progress);
+        let omitted: Vec<_> = self.omitted.iter().map(|(omission, count)| omission.counted(*count)).collect();
+        if !omitted.is_empty() {
+            self.progress.notice(&format!("rc-node: left out: {}", omitted.join(", ")));
+        }
+    }
+
     /// Reserves the next place in the order of the output.
     pub(super) const fn next_turn(&mut self) -> u64 {
         self.last_turn += 1;
@@ -224,6 +252,7 @@ impl MapReport {
     ) -> Result<Vec<JournalEntry>, CliError> {
         let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
         if let Some((run, bytes)) = run {
+            self.helpers.add(&run);
             self.tally.add(run, 1.0);
             self.tally.bytes = self.tally.bytes.saturating_add(bytes);
         }
@@ -258,7 +287,7 @@ impl MapReport {
                 }
                 self.progress.notice(&failure.of(&shown(names)));
                 let more = names.iter().take(NAMED_MAX - self.named.len());
-                self.named.extend(more.map(|name| name.to_string_lossy().into_owned()));
+                self.named.extend(more.map(|name| shown(std::slice::from_ref(name))));
             }
         }
         self.print(client, turn, output, task, done).await
@@ -336,9 +365,9 @@ impl MapReport {
 
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
-        self.notices.end(&self.progress);
+        self.end_notices();
         let seconds = self.began.elapsed();
-        let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
+        let files = |count: usize| format!("{count} {}{}", self.noun, if count == 1 { "" } else { "s" });
         let mut text = match self.is_collecting {
             true => format!("rc-node: the results of {} are written", files(self.completed)),
             false => format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds)),
@@ -366,7 +395,7 @@ impl MapReport {
         if self.ended() + self.skipped > 0 {
             return self.end();
         }
-        self.notices.end(&self.progress);
+        self.end_notices();
         self.exit_code()
     }
 

@@ -1,6 +1,7 @@
 //! One run over all files: takes the next names, keeps enough commands under way, and ends when all have ended, the user
 //! has had enough, or the rest is left to the cluster.
 
+use super::RunRole;
 use super::cluster::{MapStallDetector, look_at_cluster, note_outages, slots};
 use super::detach::{self, DetachedBatch};
 use super::job::JobOutcome;
@@ -9,7 +10,8 @@ use super::names::{ListedWork, NameSource};
 use super::record::JobRecord;
 use super::report::MapReport;
 use super::resume;
-use super::sent::{JobFile, SentCommand};
+use super::sent::SentCommand;
+use super::subject::{CommandSubject, InputBlock};
 use super::window::InFlightLimits;
 use super::work::MapContext;
 use crate::args::MapArgs;
@@ -23,6 +25,7 @@ use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_map::groups::NameGroup;
+use rc_node_map::walk::WalkOmission;
 use rc_node_model::map_job::MapProgress;
 use rc_node_model::routes::{BLOBS, CANCEL, CANCEL_BATCH, MAP_COMPLETED, MapCompletedQuery, NOT_LIVE, TASK};
 use rc_scheduler::Status;
@@ -36,25 +39,13 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The share of this device's room for blobs that files under way may take.
 const ROOM_SHARE: u64 = 4;
 
-/// The part that this process has in its job.
-pub(super) enum RunRole {
-    /// `map`, which the user waits for.
-    Attached(JobFile),
-    /// `map --detach`.
-    Detaching(JobFile),
-    /// `attach`, which writes the results of commands that an earlier process has sent.
-    Collecting,
-    /// The agent with this task.
-    #[cfg_attr(windows, expect(dead_code, reason = "Windows runs no agents"))]
-    Agent(String),
-}
-
 /// A command that is about to start, or under way.
 struct PlannedCommand {
     number: u64,
     /// Its place in the order of the output.
     turn: u64,
     names: Vec<OsString>,
+    subject: CommandSubject,
     /// The length of its files.
     bytes: u64,
     sent: Option<Box<SentCommand>>,
@@ -70,6 +61,8 @@ enum RunEnding {
     Interrupted,
     /// The job was cancelled.
     Cancelled,
+    /// A disk is full or not mounted.
+    Blocked,
     /// The rest goes on without this process, which exits with this code.
     Detached(u8),
 }
@@ -146,6 +139,19 @@ impl<'a> MapRun<'a> {
                 Ok(code)
             }
             Ok(RunEnding::Interrupted) if self.is_started_again(session).await => Ok(interrupt.code()),
+            Ok(RunEnding::Blocked) => {
+                self.stop(session).await;
+                let code = self.report.end().max(1);
+                let again = if matches!(self.role, RunRole::Collecting) {
+                    "`attach`"
+                } else {
+                    "the same command with --resume"
+                };
+                self.report
+                    .progress
+                    .notice(&format!("rc-node: stopped, because a disk is full or missing; {again} does the rest"));
+                Ok(code)
+            }
             Ok(stopped) => {
                 self.stop(session).await;
                 self.report.end();
@@ -279,7 +285,7 @@ impl<'a> MapRun<'a> {
         session: &mut NodeSession,
         interrupt: &mut InterruptListener,
     ) -> Result<RunEnding, CliError> {
-        let mut software = Box::pin(self.work.preparing(std::future::pending::<()>()));
+        let mut software = Box::pin(super::flags::preparing(self.work, std::future::pending::<()>()));
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -296,7 +302,13 @@ impl<'a> MapRun<'a> {
                 listed = self.names.next(), if self.has_more && self.planned.is_empty() => RunEvent::Listed(listed?),
             };
             match event {
-                RunEvent::Ended(ended) => self.note_end(session, *ended).await?,
+                RunEvent::Ended(ended) => {
+                    let has_failed = ended.1.as_ref().is_ok_and(|outcome| outcome.failure.is_some());
+                    self.note_end(session, *ended).await?;
+                    if has_failed && self.work.is_blocked.get() {
+                        return Ok(RunEnding::Blocked);
+                    }
+                }
                 RunEvent::Listed(listed) => self.plan(session, listed).await?,
                 RunEvent::Tick => self.look(session).await?,
             }
@@ -310,7 +322,7 @@ impl<'a> MapRun<'a> {
         {
             let mut client = self.clients.pop().unwrap_or_else(|| work.client());
             self.running.push(Box::pin(async move {
-                let outcome = work.run(&mut client, next.number, &next.names, next.sent.take()).await;
+                let outcome = work.run(&mut client, next.number, &next.names, &next.subject, next.sent.take()).await;
                 (next, outcome, client)
             }));
         }
@@ -322,31 +334,35 @@ impl<'a> MapRun<'a> {
         let (work, client) = (self.work, &mut session.client);
         self.has_more = listed.is_some();
         let (plan, sent) = match listed {
-            Some(ListedWork::Notice(text)) => {
-                self.report.notice((NoticeKind::Differs, text));
+            Some(ListedWork::Omitted(omission, text)) => {
+                self.report.omit(omission, text);
                 return Ok(());
             }
             Some(ListedWork::Failed(name, why)) => (resume::GroupPlan::failure(name, why), None),
             Some(ListedWork::Found(name)) if resume::is_result(work, &name) => {
                 self.names.uncount();
+                self.report.omit(WalkOmission::Result, None);
                 return Ok(());
             }
             Some(ListedWork::Sent(sent)) => {
                 self.number = sent.number;
-                (resume::plan_sent(work, client, &mut self.report, &sent).await, Some(sent))
+                (resume::plan_sent(work, client, &sent).await, Some(sent))
             }
             Some(ListedWork::Named(name) | ListedWork::Found(name)) => {
                 let Some(files) = self.group.push(name, &work.command.template, &work.command.here) else {
                     return Ok(());
                 };
-                (self.plan_group(client, files).await, None)
+                (self.plan_group(client, files, None).await, None)
             }
+            Some(ListedWork::Block(name, block)) => (self.plan_group(client, vec![name], Some(block)).await, None),
             None => {
                 let Some(files) = self.group.take() else { return Ok(()) };
-                (self.plan_group(client, files).await, None)
+                (self.plan_group(client, files, None).await, None)
             }
         };
 
+        self.report.note_subject(&plan.subject);
+        plan.notices.into_iter().for_each(|notice| self.report.notice(notice));
         for outcome in plan.skipped {
             let printed = self.report.skip(client, outcome).await?;
             self.note_printed(printed)?;
@@ -358,18 +374,18 @@ impl<'a> MapRun<'a> {
         }
         if !plan.names.is_empty() {
             let turn = self.report.next_turn();
-            self.planned.push_back(PlannedCommand {
-                number: self.number,
-                turn,
-                names: plan.names,
-                bytes: plan.bytes,
-                sent,
-            });
+            let resume::GroupPlan { names, subject, bytes, .. } = plan;
+            self.planned.push_back(PlannedCommand { number: self.number, turn, names, subject, bytes, sent });
         }
         Ok(())
     }
 
-    async fn plan_group(&mut self, client: &mut ApiClient, files: Vec<OsString>) -> resume::GroupPlan {
+    async fn plan_group(
+        &mut self,
+        client: &mut ApiClient,
+        files: Vec<OsString>,
+        block: Option<InputBlock>,
+    ) -> resume::GroupPlan {
         self.number += 1;
         // With --resume, the files ahead are as likely to be done already as those so far.
         let size = self.work.command.template.group_size().max(1);
@@ -377,7 +393,7 @@ impl<'a> MapRun<'a> {
         let begun = self.number.saturating_sub((self.report.skipped / size) as u64);
         self.work.total.set(self.number + ahead.saturating_mul(begun) / self.number);
 
-        resume::plan(self.work, client, &mut self.report, (self.number, files), self.args.resume).await
+        resume::plan(self.work, client, (self.number, files), block, self.args.resume).await
     }
 
     async fn note_end(
@@ -412,6 +428,7 @@ impl<'a> MapRun<'a> {
 
     /// Looks at the cluster, and tells it and the user how far the job is.
     async fn look(&mut self, session: &mut NodeSession) -> Result<(), CliError> {
+        self.names.check()?;
         if let Some(peers) = look_at_cluster(self.work, &mut session.client).await {
             self.limits.usual = slots(&peers);
             note_outages(&peers, &mut self.online, &mut self.report);
@@ -441,6 +458,13 @@ impl<'a> MapRun<'a> {
         self.report.tally.jobs = self.args.jobs.map(usize::from);
         if !matches!(self.role, RunRole::Collecting) {
             self.report.estimate_gain(&mut session.client).await;
+            let chosen = &self.args.each.task.requirements;
+            let idle = self
+                .report
+                .helpers
+                .explain_idle(&mut session.client, &chosen.only_devices, &chosen.exclude_devices)
+                .await;
+            idle.iter().for_each(|text| self.report.progress.notice(text));
         }
         if self.names.total().0 == 0 && !self.args.include.is_empty() {
             let text =

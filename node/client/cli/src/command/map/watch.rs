@@ -6,7 +6,7 @@ use super::job::JobOutcome;
 use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use super::names::{NameSource, own_files};
 use super::template::quoted;
-use super::work::{FileCommand, MapContext, delete_setting};
+use super::work::{MapContext, delete_setting};
 use super::{as_internal_error, shown};
 use crate::args::WatchArgs;
 use crate::client::ApiClient;
@@ -40,7 +40,7 @@ fn command(words: &[String]) -> String {
 
 pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
     let is_dry_run = args.each.files.dry_run;
-    let mut command = FileCommand::new(&command(&args.argv), 1, args.each, true)?;
+    let mut command = super::flags::of_line(place, &command(&args.argv), 1, 0, args.each, true)?;
     if command.template.strings().any(|string| string.part == FileNamePart::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
@@ -60,7 +60,7 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     }
 
     let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
-    let inputs = command.upload(place).await.map_err(as_internal_error)?;
+    let inputs = super::flags::upload(&mut command, place).await.map_err(as_internal_error)?;
 
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
@@ -71,8 +71,8 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
-    let work = MapContext::new(place, command, inputs, journal);
-    work.preparing(work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from))))
+    let work = MapContext::new(place, command, inputs, journal)?;
+    super::flags::preparing(&work, work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from))))
         .await
         .map_err(as_internal_error)
 }
@@ -94,15 +94,23 @@ async fn run(
     inbox.begin(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
     progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", inbox.typed.display()));
     loop {
-        while running.len() < jobs_max
-            && let Some((file, stamp)) = inbox.take(&work.journal.borrow())
-        {
+        while running.len() < jobs_max {
+            let Some((file, stamp)) = inbox.take(&work.journal.borrow()) else { break };
+            if let Some(text) = super::resume::why_done_elsewhere(work, &inbox.typed.join(&file)) {
+                progress.notice(&format!("rc-node: {text}"));
+                work.journal
+                    .borrow_mut()
+                    .add(JournalEntry::new(&inbox.real.join(&file), Some(stamp), FileState::Done), 0)?;
+                inbox.put_back(&file, false);
+                continue;
+            }
             number += 1;
             let typed = [inbox.typed.join(&file).into_os_string()];
             progress.notice(&format!("rc-node: {} submitted", shown(&typed)));
             let mut client = clients.pop().unwrap_or_else(|| work.client());
             running.push(async move {
-                let finished = work.run(&mut client, number, &typed, None).await;
+                let finished =
+                    work.run(&mut client, number, &typed, &super::subject::CommandSubject::Files, None).await;
                 (file, stamp, finished, client)
             });
         }

@@ -1,12 +1,13 @@
 //! The connection to the cluster: through the node of this device, or through one in this process if none runs.
 
 use super::folders::AllowedFolders;
+use crate::args::McpArgs;
 use crate::client::{ApiClient, ClientError};
 use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use rc_node_base::locks::locked;
 use rc_node_model::routes::CANCEL;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,6 +22,10 @@ pub(super) struct ToolContext {
     pub(super) folders: AllowedFolders,
     /// The secrets that the user lets the assistant use.
     pub(super) secrets: Vec<String>,
+    /// The user lets commands change the first folder.
+    pub(super) may_change: bool,
+    /// The tasks with `here` whose changes are not written yet.
+    pub(super) unwritten: Mutex<BTreeSet<String>>,
     read_only: bool,
     /// The node in this process, once it was needed.
     own: tokio::sync::Mutex<Option<NodeSession>>,
@@ -31,9 +36,20 @@ pub(super) struct ToolContext {
 }
 
 impl ToolContext {
-    pub(super) fn new(place: NodePaths, folders: AllowedFolders, secrets: Vec<String>, read_only: bool) -> Self {
+    pub(super) fn new(place: NodePaths, folders: AllowedFolders, args: &McpArgs) -> Self {
         let (own, submitted, is_aborted) = (tokio::sync::Mutex::default(), Mutex::default(), AtomicBool::new(false));
-        Self { place, folders, secrets, read_only, own, submitted, is_aborted, ended: CancellationToken::new() }
+        Self {
+            place,
+            folders,
+            secrets: args.secrets.clone(),
+            may_change: args.here,
+            unwritten: Mutex::default(),
+            read_only: args.read_only,
+            own,
+            submitted,
+            is_aborted,
+            ended: CancellationToken::new(),
+        }
     }
 
     /// A connection for one call. Starts a node in this process if none runs on this device.

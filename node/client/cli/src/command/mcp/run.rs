@@ -3,7 +3,7 @@
 use super::cluster::ToolContext;
 use super::part::{BYTES_MAX, bounded};
 use super::read_tools::TaskToolArgs;
-use super::{ToolReply, read_tools};
+use super::{ToolReply, changes, read_tools};
 use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
@@ -12,6 +12,7 @@ use crate::error::{CliError, ExitKind};
 use crate::files::{CommandSpec, DataSpec, InputNaming, InputSource, InputStager, NamedInput, StdinSpec, patterns};
 use crate::stored::SendOptions;
 use crate::watch::{NO_FIT_AFTER, is_end};
+use rc_node_base::locks::locked;
 use rc_node_client::{LocalNode, UserDialog};
 use rc_node_model::api::{AcceptedView, CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
@@ -42,6 +43,8 @@ type RequirementsJson = Map<String, Value>;
 #[serde(deny_unknown_fields)]
 pub(super) struct CommandArgs {
     command: String,
+    #[serde(default)]
+    here: bool,
     /// Packages, as in the payload.
     #[serde(default)]
     with: Vec<String>,
@@ -154,7 +157,8 @@ pub(super) async fn wait_for(
         // The task was there before the call, and stays.
         None => settle(&mut client.another(), &args.task_id, Duration::ZERO).await?,
     };
-    Ok(report(&view))
+    let reply = report(&view);
+    Ok(changes::write(cluster, view, reply).await)
 }
 
 pub(super) async fn cancel(cluster: &ToolContext, args: TaskToolArgs) -> Result<ToolReply, CliError> {
@@ -212,6 +216,7 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
     };
 
     let spec = CommandSpec {
+        folder: args.here.then(|| cluster.folders.find(".")).transpose()?.map(|(dir, _)| dir),
         ins: args.files.iter().map(text).chain(args.local_files.iter().map(local)).collect::<Result<_, _>>()?,
         data: args.data.iter().map(data).collect::<Result<_, _>>()?,
         outs: patterns(&args.out),
@@ -250,6 +255,7 @@ async fn submit(
     let id = answer.json::<AcceptedView>()?.task_id;
     let mut other = client.another();
     cluster.track(&id, true);
+    locked(&cluster.unwritten).extend(task["payload"].get("here").map(|_| id.clone()));
     let settled = call.run_until_cancelled(settle(client, &id, patience)).await;
     match &settled {
         Some(Ok((view, _))) if is_end(view.status()) => cluster.forget(&id),
@@ -265,7 +271,7 @@ async fn submit(
         Some(Ok((view, false))) => {
             let mut reply = report(&view);
             reply.text.extend(crate::software::notices_in(&answer).iter().map(|notice| format!("\nrc-node: {notice}")));
-            Ok(reply)
+            Ok(changes::write(cluster, view, reply).await)
         }
         Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
         None => {

@@ -30,6 +30,9 @@ pub(super) async fn add(
     mut given: JsonObject,
     call: &CancellationToken,
 ) -> Result<ToolReply, CliError> {
+    if given.contains_key("here") {
+        return Err(CliError::usage("`here` is only for run_command", "the user can run: rc-node serve add --here"));
+    }
     let mut request: JsonObject = OF_SERVICE.iter().filter_map(|field| given.remove_entry(*field)).collect();
     let (patience, mut task) = run::command_task(cluster, arguments(given)?).await?;
     task["retry"] = json!({});

@@ -111,7 +111,7 @@ fn looking() -> [Tool; 7] {
 /// A service takes most arguments of a command.
 fn serving(command: &Tool) -> [Tool; 2] {
     let mut fields = command.input_schema["properties"].as_object().cloned().unwrap_or_default();
-    fields.retain(|name, _| !["checkpoint", "out", "timeout_seconds"].contains(&name.as_str()));
+    fields.retain(|name, _| !["checkpoint", "here", "out", "timeout_seconds"].contains(&name.as_str()));
     let mut fields = Value::Object(fields);
     let number = |description: &str| json!({ "type": "integer", "minimum": 0, "description": description });
     fields["name"] = text("The service's name; one of that name is replaced");
@@ -135,9 +135,14 @@ fn running() -> [Tool; 3] {
             "Run a command",
             "Runs a shell command on the device that suits it best, and returns its output and exit code. It starts \
              in an empty directory, in a sandbox without network and without the device's files. Pass what it needs \
-             in `files`.",
+             in `files`, or set `here`.",
             &json!({
                 "command": text("A line for /bin/sh"),
+                "here": {
+                    "type": "boolean",
+                    "description": "Start in a copy of the first directory that the user opened, with its hidden files. \
+                                    If the user allows it, what the command changes there is changed here",
+                },
                 "with": texts(
                     "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, and \
                      wheels such as pip:pillow>=10, or @requirements.txt for a local file. Where a message suggests \

@@ -11,8 +11,10 @@ use rc_scheduler::{
 /// All attempts, the oldest first: one for each lease, but a lease under which the attempt of the one before goes on is
 /// no attempt of its own.
 pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Option<&LiveState>) -> Vec<AttemptReport> {
-    let mut leases: Vec<_> = leases(record).collect();
+    let decided = record.decided_lease();
+    let mut leases: Vec<_> = leases(record).chain(&decided).collect();
     leases.sort_by_key(|lease| lease.epoch);
+    leases.dedup();
     let next = leases.iter().skip(1).map(|lease| Some(*lease)).chain([None]);
     let goes_on = |lease: &LeasedFact, next: Option<&LeasedFact>| {
         next.is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none()
@@ -23,7 +25,7 @@ pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Opt
 
 /// The device that received a lease.
 pub(in crate::driver) fn holder(record: &FactRecord, epoch: Epoch) -> Option<DeviceId> {
-    leases(record).find(|lease| lease.epoch == epoch).map(|lease| lease.to)
+    leases(record).copied().chain(record.decided_lease()).find(|lease| lease.epoch == epoch).map(|lease| lease.to)
 }
 
 /// Returns whether an outcome came after the task had been decided otherwise. Uses the holders' clocks, which is

@@ -8,8 +8,7 @@ use crate::software::driver::with_notes;
 use rc_node_model::explanation::{DecidedPlacement, TaskExplanation};
 use rc_node_model::reasons::ReasonKind;
 use rc_scheduler::{
-    ErrorClass, Fact, FactRecord, LeasedFact, LiveState, NewTask, Reason, ResolvedState, SchedulerView, Status, TaskId,
-    TaskSpec,
+    ErrorClass, FactRecord, LiveState, NewTask, Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec,
 };
 use std::collections::BTreeMap;
 
@@ -105,15 +104,8 @@ fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Optio
 
 /// The lease that counts: the one chosen as the result, otherwise the last.
 fn placed(record: &FactRecord, state: &ResolvedState<'_>) -> Option<DecidedPlacement> {
-    let decided = state.settled.and_then(|settled| settled.verdict.epoch());
     let all = attempts::attempts(record, state, None);
-    let lease = |epoch| -> Option<&LeasedFact> {
-        record.facts().find_map(|fact| match fact {
-            Fact::Leased(lease) if lease.epoch == epoch => Some(lease),
-            _ => None,
-        })
-    };
-    let lease = decided.and_then(lease).or(state.lease)?;
+    let lease = record.decided_lease().or(state.lease.copied())?;
     let attempt = all.into_iter().find(|attempt| attempt.epoch == lease.epoch)?;
     Some(DecidedPlacement {
         device: lease.to,

@@ -148,3 +148,27 @@ fn a_copy_is_listed_with_its_attempt_and_ends_are_in_order() {
     assert_eq!(of(facts([(1, 30), (2, 40)])), both([1, 2]), "the copy started before the attempt ended");
     assert_eq!(of(facts([(1, 50), (2, 40)])), both([2, 1]));
 }
+
+#[test]
+fn a_result_has_its_device_attempt_and_epoch_without_its_lease() {
+    let failed = |n| closed(n, Some(ErrorClass::Network), 10);
+    let cases = [
+        (vec![], 1),
+        (vec![failed(1), failed(2)], 3),
+        (vec![failed(1), leased(2, 2)], 2),
+        (vec![leased(2, 2), failed(2)], 3),
+        // The normal form drops the lowest lease.
+        ((3..12).map(|n| leased(n, 1)).collect(), 1),
+    ];
+    for (facts, number) in cases {
+        let epoch = Epoch::new(1, 3, 0);
+        let end = [submitted(), closed(3, None, 20)].into_iter().chain(settled(TaskVerdict::Result(epoch)));
+        let mut record = FactRecord::from_facts(end.chain(facts));
+        record.normalise();
+
+        let all = attempts::attempts(&record, &record.resolve(), None);
+        let decided = all.iter().filter(|it| it.epoch == epoch).map(|it| (it.device, it.attempt, &it.outcome[..]));
+        assert_eq!(Vec::from_iter(decided), [(B, number, "completed")]);
+        assert_eq!(attempts::holder(&record, epoch), Some(B));
+    }
+}

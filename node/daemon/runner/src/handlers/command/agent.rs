@@ -18,6 +18,7 @@ use tokio::net::unix::pipe;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::CommandHandler;
+use super::granted_paths::not_granted;
 use super::workdir::AGENTS_DIR;
 
 /// The path without links, as far as it exists.
@@ -65,15 +66,20 @@ impl CommandHandler {
         work: &Path,
     ) -> Result<Option<AbortOnDropHandle<()>>, TaskError> {
         let Some(request) = &payload.agent else { return Ok(None) };
-        let granted = self.grants.paths.clone();
-        let real = |path: &String| {
-            let is_granted = |real: &PathBuf| granted.iter().any(|own| real.starts_with(own));
-            let why = format!("{path} is outside the paths that the device's owner allows (--allowed-path)");
-            resolved(path.as_ref()).filter(is_granted).ok_or_else(|| TaskError::new(ErrorClass::PermissionDenied, why))
-        };
         if ctx.limits().sandbox.allow_filesystem != Some(true) {
             return Err(TaskError::invalid("`map` needs `sandbox.allow_filesystem`"));
         }
+
+        let granted = self.granted_paths(ctx, payload)?;
+        let real = |path: &String| {
+            let is_in = |all: &[PathBuf], real: &Path| all.iter().any(|dir| real.starts_with(dir));
+            let real = resolved(path.as_ref()).filter(|real| is_in(&self.grants.paths, real));
+            let real = real.ok_or_else(|| not_granted(ctx, path.as_ref()))?;
+            // A new directory beside the node's own needs the one that has both.
+            let needed = real.ancestors().find(|above| is_in(&granted, above) || above.exists());
+            self.check_not_own(ctx, needed.unwrap_or(&real))?;
+            Ok::<_, TaskError>(real)
+        };
         let paths = request.paths.iter().map(real).collect::<Result<_, _>>()?;
         let (may_write, state_dir) = (ctx.limits().sandbox.writes, self.work_root.join(AGENTS_DIR));
         let start = AgentStart { work: request.work.clone(), paths, granted, may_write, state_dir: state_dir.clone() };

@@ -61,7 +61,7 @@ impl CommandHandler {
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, "this task runs without checkpoints"));
         };
         let place = if options.is_file { StateDirectory::of_file } else { StateDirectory::new };
-        let dir = place(&inputs.dirs.work, &self.dirs_seen(&inputs.dirs).work, &options.dir);
+        let dir = place(&inputs.dirs.work, &self.work_seen(inputs), &options.dir);
         let mut attempt = repository.begin(task, ctx.epoch(), dir, options.every);
         if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.repository())) {
             // The copy fails if that was not enough.

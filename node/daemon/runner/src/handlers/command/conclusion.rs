@@ -9,7 +9,7 @@ use super::files::WorkDirSnapshot;
 use super::memory::{self, SystemKills};
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
-use super::{missing, outputs, surroundings};
+use super::{layout_hints, missing, outputs, surroundings};
 use rc_node_base::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
@@ -57,8 +57,14 @@ pub(super) async fn conclude(
 
     if has_exited
         && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
-        && let Err(error) =
-            outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
+        && let Err(error) = outputs::store_outputs(
+            ctx,
+            Arc::clone(&inputs),
+            payload.output_globs,
+            payload.has_inline_outputs,
+            &mut result,
+        )
+        .await
     {
         if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
             // This device has no room for the files.
@@ -79,7 +85,8 @@ pub(super) async fn conclude(
     let error = match ended.why {
         CommandEndCause::Exited if let Some(signal) = ended.exit.signal() => signal_error(ctx, signal),
         CommandEndCause::Exited => {
-            let failure = missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await;
+            let failure =
+                missing::exit_error(ctx, &payload.argv, &payload.input_files, &inputs, &payload.software, code).await;
             let Some((error, missing)) = failure else { return Ok(result.to_value()) };
             result.output.missing = missing;
             error
@@ -96,7 +103,9 @@ pub(super) async fn conclude(
     let has_network = ctx.limits().sandbox.allow_network == Some(true);
     // Test runners report errors on their standard output.
     let streams = [&result.output.stderr, &result.output.stdout];
-    Err(match streams.into_iter().find_map(|text| surroundings::sandbox_hint(tier, has_network, text)) {
+    let of_sandbox = streams.into_iter().find_map(|text| surroundings::sandbox_hint(tier, has_network, text));
+    let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), &result.output.stderr);
+    Err(match of_layout.as_deref().or(of_sandbox) {
         Some(hint) if error.class == ErrorClass::TaskError && ctx.device_fault().is_none() => {
             with_hint(error, &result, hint)
         }

@@ -7,7 +7,7 @@
 mod changes;
 pub(super) mod copies;
 pub(super) mod placement;
-mod view;
+pub(super) mod view;
 
 use rc_node_base::locks::locked;
 use std::collections::{HashMap, VecDeque};
@@ -58,7 +58,7 @@ struct KnownViews {
 
 /// The data that is ready on this device.
 pub(super) struct DataCache {
-    root: PathBuf,
+    pub(super) root: PathBuf,
     exposure: DataExposure,
     known: Mutex<KnownViews>,
 }

@@ -1,5 +1,7 @@
 //! Copies files into a command's work directory before it starts, and tells afterwards what it has done to them.
 
+mod folder;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
@@ -11,6 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::data::copies::LentCopy;
 use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
+use super::folder::{FolderAlias, IdleFolders, LentFolder};
 use super::home::{self, TaskDirs};
 use super::system;
 use super::trees::copy_trees;
@@ -22,6 +25,7 @@ use rc_node_base::units::show_size;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
+use rc_node_model::task_types::folder::CommandFolder;
 use rc_node_sandbox::TaskUser;
 use rc_node_sandbox::directory::{FileKind, FileStatus};
 use rc_node_store::blobs::BlobRepository;
@@ -44,9 +48,16 @@ pub(super) struct CopiedInput {
     _open: Option<File>,
     /// Its type, if it came with a directory.
     pub(super) in_tree: Option<FileKind>,
+    /// That directory is the folder of `--here`.
+    pub(super) is_of_folder: bool,
 }
 
 impl CopiedInput {
+    const fn of_tree(mark: FileStatus) -> Self {
+        let in_tree = Some(mark.kind);
+        Self { blob: None, is_inline: false, mark, mode: mark.mode, _open: None, in_tree, is_of_folder: false }
+    }
+
     pub(super) fn is_unchanged(&self, now: &FileStatus) -> bool {
         self.mark == *now
     }
@@ -82,6 +93,10 @@ pub(super) struct WorkDirSnapshot {
     pub(super) cache_dirs: Vec<PathBuf>,
     /// Its path is among the `data_paths`.
     pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
+    /// The folder of `--here`, its copy, and its absolute path.
+    pub(super) folder: Option<CommandFolder>,
+    pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
+    pub(super) alias: Option<FolderAlias>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
@@ -127,17 +142,26 @@ pub(super) async fn copy_inputs(
     ctx: &TaskContext,
     dirs: &TaskDirs,
     payload: &CheckedCommand,
-    data: Vec<DataPlacement>,
+    (data, folders): (Vec<DataPlacement>, &IdleFolders),
     user: Option<TaskUser>,
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
     let work = &dirs.work;
     let mut inputs = WorkDirSnapshot::new(dirs.clone(), user, umask).map_err(not_copied)?;
-    inputs.skips_unchanged = payload.skips_unchanged;
+    inputs.skips_unchanged = payload.skips_unchanged || payload.folder.is_some();
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
     let locked = user.filter(|_| has_trees || !data.is_empty() || !payload.links.is_empty());
     locked.map_or(Ok(()), |_| system::take_back(work)).map_err(not_copied)?;
+    let mut trees = payload.input_trees.clone();
+    if let Some(folder) = &payload.folder {
+        inputs = Box::pin(folders.lend(ctx, folder, inputs)).await?;
+        trees.retain(|tree| Some(tree) != folder.tree.as_ref());
+        let inner = trees.iter().map(|tree| &tree.path).filter(|path| !folder.dir().starts_with(path));
+        let files = payload.input_files.iter().map(|file| &file.path).chain(data.iter().map(|data| &data.path));
+        let mut paths = inner.chain(files).chain(payload.links.iter().map(|(path, _)| path));
+        paths.try_for_each(|path| inputs.vacate(path)).map_err(not_copied)?;
+    }
     for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
@@ -163,7 +187,9 @@ pub(super) async fn copy_inputs(
         inputs.unpack(&blob).await.map_err(not_copied)?;
     }
     if has_trees {
-        inputs = copy_trees(ctx, &payload.input_trees, inputs).await?;
+        if !trees.is_empty() {
+            inputs = copy_trees(ctx, &trees, inputs).await?;
+        }
         for (path, mode) in &payload.directories {
             // A tree may have a link in this place, or a read-only directory above it.
             if !path.ancestors().any(|above| inputs.files.contains_key(above)) {
@@ -236,6 +262,9 @@ impl WorkDirSnapshot {
             secret_files: BTreeSet::new(),
             cache_dirs: Vec::new(),
             volume: None,
+            folder: None,
+            lent_folder: None,
+            alias: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),
             bytes: 0,
@@ -321,7 +350,15 @@ impl WorkDirSnapshot {
         system::symlink(target, &self.dirs.work.join(path))?;
 
         let mark = FileStatus::at(&self.dirs.work.join(path))?;
-        let link = CopiedInput { blob: None, is_inline: false, mark, mode: None, _open: None, in_tree: None };
+        let link = CopiedInput {
+            blob: None,
+            is_inline: false,
+            mark,
+            mode: None,
+            _open: None,
+            in_tree: None,
+            is_of_folder: false,
+        };
         self.files.insert(path.to_owned(), link);
         Ok(())
     }
@@ -352,6 +389,7 @@ impl WorkDirSnapshot {
             mode: Some(mode & MODE_BITS),
             _open: None,
             in_tree: None,
+            is_of_folder: false,
         };
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
@@ -393,6 +431,7 @@ impl WorkDirSnapshot {
             mode: copied.mode,
             _open: open,
             in_tree: None,
+            is_of_folder: false,
         };
         Ok(())
     }
@@ -412,14 +451,7 @@ impl WorkDirSnapshot {
                     self.directory_dates.insert(path.clone(), mark.modified_ns);
                     open.push(path);
                 } else {
-                    self.files.entry(path).or_insert(CopiedInput {
-                        blob: None,
-                        is_inline: false,
-                        mark,
-                        mode: mark.mode,
-                        _open: None,
-                        in_tree: Some(mark.kind),
-                    });
+                    self.files.entry(path).or_insert(CopiedInput::of_tree(mark));
                 }
             }
         }
@@ -431,6 +463,7 @@ impl WorkDirSnapshot {
         while let Some(ArchiveEntry { path, bytes, mode, modified_ns }) = ArchiveEntry::read(&mut source).await? {
             let path =
                 path_below(&path).ok_or_else(|| io::Error::other("its archive has a path that leads outside"))?;
+            self.vacate(&path)?;
             let mut file = tokio::fs::File::from_std(self.create(&path)?);
             tokio::io::copy(&mut (&mut source).take(bytes), &mut file).await?;
             file.flush().await?;

@@ -44,8 +44,9 @@ impl CommandHandler {
             }
             // Many programs would go on without it, and say nothing.
             None if self.shelter.tier() > SandboxTier::Limits => {
-                let notice =
-                    format!("rc-node: the sandbox hides the {what}; the device's owner can show it: --allow {what}\n");
+                let notice = format!(
+                    "rc-node: the sandbox hides the {what}; the device's owner can show it: rc-node allow {what}\n"
+                );
                 ctx.output(OutputStream::Stderr, notice.as_bytes());
             }
             None => {}

@@ -12,7 +12,8 @@ use super::system;
 use rc_node_base::file_details::{BytePath, out_matches};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::{TASK_DIRS, TaskUser};
+use rc_node_sandbox::directory::FileStatus;
+use rc_node_sandbox::{SHM_MARK, TASK_DIRS, TaskUser};
 
 /// Most entries of the work directory that get a link in the home directory, besides those that the payload names.
 const LINKS_MAX: usize = 256;
@@ -41,6 +42,12 @@ fn is_directory(path: &Path) -> bool {
 fn names_in(dir: &Path) -> impl Iterator<Item = OsString> + use<> {
     let entries = is_directory(dir).then(|| dir.read_dir().ok()).flatten().into_iter().flatten().flatten();
     entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink())).map(|entry| entry.file_name())
+}
+
+/// Whether a pattern names an entry at the top, and not just everything.
+fn is_named(patterns: &[String], name: &OsString) -> bool {
+    let mut tops = patterns.iter().filter_map(|pattern| pattern.split('/').next());
+    tops.any(|top| !matches!(top, "*" | "**") && out_matches(top.as_bytes(), name.as_encoded_bytes()))
 }
 
 impl TaskDirs {
@@ -86,14 +93,9 @@ impl TaskDirs {
     /// Moves the entries of those directories into the work directory that these patterns name, and that it lacks.
     /// Returns whether there are any.
     pub(super) fn move_results_in(&self, patterns: &[String]) -> bool {
-        let is_named = |name: &OsString| {
-            let mut tops = patterns.iter().filter_map(|pattern| pattern.split('/').next());
-            tops.any(|top| !matches!(top, "*" | "**") && out_matches(top.as_bytes(), name.as_encoded_bytes()))
-        };
-
         let mut has_moved = false;
         for (dir, _) in self.others() {
-            for name in names_in(dir).filter(is_named) {
+            for name in names_in(dir).filter(|name| is_named(patterns, name)) {
                 let target = self.work.join(&name);
                 has_moved |= target.symlink_metadata().is_err() && fs::rename(dir.join(name), target).is_ok();
             }
@@ -106,14 +108,17 @@ impl TaskDirs {
         let left = self.others().flat_map(|(dir, shown)| {
             let (hidden, others): (Vec<_>, Vec<_>) = names_in(dir).partition(is_hidden);
             let names = others.into_iter().chain(hidden).take(NAMED_MAX);
-            names.map(|name| BytePath([shown.as_bytes(), b"/", name.as_encoded_bytes()].concat()))
+            names.map(|name| match name == SHM_MARK {
+                true => BytePath(b"/dev/shm".into()),
+                false => BytePath([shown.as_bytes(), b"/", name.as_encoded_bytes()].concat()),
+            })
         });
         left.collect()
     }
 
     /// Whether the command has left anything there but caches and settings.
     pub(super) fn has_files_outside(&self) -> bool {
-        self.others().any(|(dir, _)| names_in(dir).any(|name| !is_hidden(&name)))
+        self.others().any(|(dir, _)| names_in(dir).any(|name| !is_hidden(&name) && name != SHM_MARK))
     }
 
     /// Moves those directories into the work directory, unless they are empty, so that they are kept with it.
@@ -139,8 +144,32 @@ pub(super) fn link_inputs(inputs: &WorkDirSnapshot, payload: &CheckedCommand) ->
     let named = named.filter_map(|path| Some(path.iter().next()?.to_owned()));
     let others = names_in(&dirs.work).filter(|name| !is_hidden(name) || dirs.work.join(name).is_file());
 
-    for name in named.chain(others.take(LINKS_MAX)).collect::<std::collections::BTreeSet<_>>() {
+    let names: std::collections::BTreeSet<_> = if payload.folder.is_some() {
+        // On the submitter's device, the files of the folder are not in the home directory either.
+        payload.secrets.iter().filter_map(|secret| Some(secret.file.as_ref()?.iter().next()?.to_owned())).collect()
+    } else {
+        named.chain(others.take(LINKS_MAX)).collect()
+    };
+    for name in names {
         system::symlink(&path_bytes(&Path::new("..").join(TASK_DIRS[0]).join(&name)), &dirs.home.join(name))?;
     }
     Ok(())
+}
+
+/// Replaces each untouched input that these patterns name by the file that has taken the place of its link in the home
+/// directory, as after `sed -i ~/NAME`.
+pub(super) fn move_edits_in(inputs: &WorkDirSnapshot, patterns: &[String]) {
+    let dirs = &inputs.dirs;
+    if !dirs.is_nested() || inputs.files.is_empty() || patterns.is_empty() {
+        return;
+    }
+
+    for name in names_in(&dirs.home).filter(|name| is_named(patterns, name)) {
+        let target = dirs.work.join(&name);
+        let input = inputs.files.get(Path::new(&name)).zip(FileStatus::at(&target).ok());
+        if input.is_some_and(|(input, now)| input.is_unchanged(&now)) {
+            // A file that stays is named in the result.
+            drop(fs::rename(dirs.home.join(name), target));
+        }
+    }
 }

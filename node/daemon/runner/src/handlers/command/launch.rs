@@ -42,8 +42,16 @@ impl CommandHandler {
     ) -> Result<LaunchedCommand, TaskError> {
         let dirs = &inputs.dirs;
         let seen = self.dirs_seen(dirs);
-        let terminal = if let ProgramAccess::Terminal(it) = access { Some(it) } else { None };
-        let mut hold = self.hold(ctx, dirs)?;
+        let terminal = if let ProgramAccess::Terminal(it) = access
+            && !payload.has_pipes
+        {
+            Some(it)
+        } else {
+            None
+        };
+        let mut chosen = self.granted_paths(ctx, payload)?;
+        let mut hold = self.hold(ctx, dirs, chosen.clone())?;
+        chosen.retain(|path| self.grants.paths.iter().any(|own| path != own && path.starts_with(own)));
         hold.read.extend(data.granted().chain(environment.granted()));
         hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
         if let Some(volume) = &inputs.volume {
@@ -58,6 +66,12 @@ impl CommandHandler {
         let mut program = self.program(ctx, payload, &seen, grouped);
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
+        if let Some(cwd) =
+            inputs.alias.as_ref().filter(|_| program.cwd.is_relative()).and_then(|alias| alias.seen(&program.cwd))
+        {
+            program.env.insert(at, ("PWD".into(), cwd.clone().into()));
+            program.cwd = cwd;
+        }
         program.env.splice(at..at, environment.variables(&self.path, &seen.home));
         #[cfg(unix)]
         if let Some((first, rest)) = environment.launcher(&seen.work).split_first() {
@@ -77,6 +91,9 @@ impl CommandHandler {
             writes_proc,
             is_nested: dirs.is_nested(),
             mounts,
+            alias: inputs.alias.clone().map(|alias| (alias.below, alias.path)),
+            chosen,
+            guards: Vec::new(),
         };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;

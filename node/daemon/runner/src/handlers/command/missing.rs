@@ -1,6 +1,7 @@
 //! Recognises that a command failed because this device lacks a program, a library or a Python module, and says how to
 //! get it. Another device may have it.
 
+use super::files::WorkDirSnapshot;
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::MissingSoftware;
@@ -50,6 +51,7 @@ pub(super) async fn exit_error(
     ctx: &TaskContext,
     argv: &[String],
     files: &[InputFile],
+    inputs: &WorkDirSnapshot,
     software: &SoftwareRequest,
     code: i32,
 ) -> Option<(TaskError, Option<MissingSoftware>)> {
@@ -57,7 +59,7 @@ pub(super) async fn exit_error(
     let stderr = stderr.text();
     let mut message = format!("the command exited with code {code}");
     let mut missing = None;
-    match lacked(argv, &reporting_scripts(ctx, files, &stderr).await, code, &stderr) {
+    match lacked(argv, &reporting_scripts(ctx, files, inputs, &stderr).await, code, &stderr) {
         None if code == 0 => return None,
         // A shell reports in this way that a program below it was killed, as systems do to free memory.
         _ if code == 128 + Signal::KILL.as_raw() => ctx.set_device_fault(Some(DeviceFault::Killed)),
@@ -99,6 +101,8 @@ fn reported(line: &str) -> Option<&str> {
     if let Some((_, program)) = line.split_once(": command not found: ") {
         return Some(program);
     }
+    // The reports of two programs in a pipeline may run into each other.
+    let line = if line.ends_with(": not found") { line.split_inclusive(": not found").next()? } else { line };
     let mut fields = line.rsplit(": ");
     let (why, program, before) = (fields.next()?, fields.next()?, fields.next()?);
     // Other programs write `NAME: not found`, too. A shell puts its name or the number of a line before that.
@@ -118,11 +122,16 @@ fn relies_on(line: &str, program: &str) -> bool {
     line.programs().any(|named| named == program) && !line.operators.contains("||") && !line.words.iter().any(is_if)
 }
 
-/// The text of the files of `in` whose names a shell has put before its report of a missing program.
-async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], stderr: &str) -> String {
+/// The text of the files of `in` and of the folder whose names a shell has put before its report of a missing program.
+async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], inputs: &WorkDirSnapshot, stderr: &str) -> String {
     let reports = stderr.lines().filter(|line| reported(line).is_some());
     let names: Vec<_> = reports.filter_map(|line| Path::new(line.split(':').next()?).file_name()).collect();
-    let mut scripts = String::new();
+    let mut scripts = inputs
+        .lent_folder
+        .as_ref()
+        .filter(|_| !names.is_empty())
+        .map(|folder| folder.texts(&inputs.dirs, &names, SCRIPT_BYTES_MAX))
+        .unwrap_or_default();
     for file in files.iter().filter(|file| file.path.file_name().is_some_and(|name| names.contains(&name))) {
         if let Some(content) = &file.inline {
             scripts.push('\n');
@@ -167,6 +176,7 @@ mod tests {
             "/bin/sh: 1: tool: not found",
             "bash: line 1: tool: command not found",
             "sh: tool: not found",
+            "sh: 1: sh: 1: tool: not foundsort: not found",
             "run.sh: line 3: tool: not found",
             "/system/bin/sh: tool: inaccessible or not found",
             "zsh:1: command not found: tool",

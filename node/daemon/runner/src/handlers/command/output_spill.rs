@@ -1,6 +1,7 @@
 //! Stores long output as a whole. A result holds only the beginning of each stream; once a stream is longer, all of it
 //! goes into a blob as it comes, which the result names as `stdout_blob` or `stderr_blob`. A stream beyond
-//! [`STREAM_BYTES_MAX`] is not stored, because blobs are copied to another device, and none is if blobs take half of
+//! [`STREAM_BYTES_MAX`], or more for a filter, is not stored,
+//! because blobs are copied to another device, and none is if blobs take half of
 //! the room that they may take. Then the result has its length, `stdout_length` or `stderr_length`.
 
 use std::sync::Arc;
@@ -17,6 +18,8 @@ use rc_node_model::task_error::TaskError;
 
 /// Size of the buffer between the output and the blob.
 const PIPE_BYTES: usize = 64 * 1024;
+/// A filter may print so many bytes more for each byte of its standard input.
+const FILTER_GROWTH: u64 = 4;
 
 /// A blob that is being written. Dropping it discards the blob: the first field is dropped first.
 struct SpillBlob {
@@ -28,6 +31,8 @@ struct SpillBlob {
 #[derive(Default)]
 pub(super) struct StreamSpill {
     bytes: u64,
+    /// The length that is stored beyond the usual limit.
+    extra_bytes: u64,
     draft: Option<SpillBlob>,
     /// Hides the values of the attempt's secrets.
     mask: Option<OutputMask>,
@@ -52,7 +57,7 @@ impl StreamSpill {
         let before = self.bytes;
         self.bytes += chunk.len() as u64;
         let draft = self.draft.take();
-        if self.bytes <= kept_max || self.bytes > STREAM_BYTES_MAX {
+        if self.bytes <= kept_max || self.bytes > STREAM_BYTES_MAX + self.extra_bytes {
             return;
         }
         let (mut draft, beginning) = match draft {
@@ -97,6 +102,12 @@ pub(super) struct OutputSpill {
 }
 
 impl OutputSpill {
+    /// The streams of a command whose standard input has this length.
+    pub(super) fn of_filter(input_bytes: u64) -> Self {
+        let stdout = StreamSpill { extra_bytes: FILTER_GROWTH * input_bytes, ..StreamSpill::default() };
+        Self { stdout: Arc::new(Mutex::new(stdout)), ..Self::default() }
+    }
+
     /// Streams that are never stored.
     pub(super) fn unstored() -> Self {
         let stream = || Arc::new(Mutex::new(StreamSpill { bytes: STREAM_BYTES_MAX, ..StreamSpill::default() }));

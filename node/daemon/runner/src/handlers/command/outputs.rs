@@ -69,7 +69,8 @@ pub(super) async fn store_outputs(
     let is_last_use =
         is_all && search.details.visible_outside().next().is_none() && whole_result.output.return_code == Some(0);
     let (single, packed) = divide(search.files, is_inline, |path| small_new_bytes(&root, &inputs, path));
-    let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
+    let mut room = is_inline
+        .then(|| inline_room(whole_result, &json!((&search.details, &search.skipped, &search.withheld)), &single));
     // A directory that is kept or used again needs its files as they are, and another user could still change them.
     let may_link =
         cfg!(unix) && is_last_use && !inputs.is_reused && inputs.cache_dirs.is_empty() && inputs.user.is_none();
@@ -115,6 +116,7 @@ pub(super) async fn store_outputs(
     }
     result.skipped = search.skipped;
     result.limit = search.limit;
+    result.withheld = inputs.folder.as_ref().map(|_| search.withheld);
     Ok(())
 }
 

@@ -11,11 +11,12 @@ use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use super::files::WorkDirSnapshot;
-use super::home::TaskDirs;
+use super::home::{TaskDirs, move_edits_in};
 use super::warm::TASK_FILE;
 use rc_node_base::file_details::{BytePath, FileDetails, FileLink, OutputDetails, out_matches, to_nanoseconds};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_model::command_result::{SKIPPED_LINK, SKIPPED_SPECIAL};
+use rc_node_model::task_types::folder::ALL_CHANGES;
 use rc_node_sandbox::NESTED_WORK;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 
@@ -33,6 +34,8 @@ pub(super) struct FoundOutputs {
     pub(super) files: Vec<PathBuf>,
     /// Matches that are not stored, with the reason.
     pub(super) skipped: Vec<String>,
+    /// The directories of the folder of `--here` whose changes are no results.
+    pub(super) withheld: Vec<String>,
     /// The limit that ended the search early.
     pub(super) limit: Option<String>,
     /// Complete but for its `files`.
@@ -62,6 +65,7 @@ struct OutputSearch<'a> {
 pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OutputRoot, FoundOutputs)> {
     let dirs = &inputs.dirs;
     let root = OutputRoot { dir: OpenDirectory::open(&dirs.work)?, names: OnceLock::new() };
+    move_edits_in(inputs, globs);
     let mut found = search_work(&root, inputs, globs)?;
     if !found.details.unmatched.is_empty() && dirs.move_results_in(&found.details.unmatched) {
         found = search_work(&root, inputs, globs)?;
@@ -76,7 +80,7 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
 fn search_work(root: &OutputRoot, inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<FoundOutputs> {
     let ran_ns = (inputs.began_ns, to_nanoseconds(SystemTime::now()).unwrap_or(i64::MAX));
     let details = OutputDetails { umask: inputs.umask, ran_ns, unmatched: globs.to_vec(), ..OutputDetails::default() };
-    let unmet = inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
+    let unmet = searched_inputs(inputs);
     let mut search = OutputSearch {
         root,
         first_names: HashMap::new(),
@@ -89,10 +93,33 @@ fn search_work(root: &OutputRoot, inputs: &WorkDirSnapshot, globs: &[String]) ->
     search.walk(&root.dir, Path::new(""), 0)?;
     if search.found.limit.is_none() {
         // The deepest first, so that a reader can remove them in this order.
-        let removed = search.unmet.iter().rev().filter(|path| is_missed(inputs, globs, path));
-        search.found.details.removed = removed.map(|path| bytes_of(path)).collect();
+        let removed = std::mem::take(&mut search.unmet).into_iter().rev();
+        let removed = removed.filter(|path| is_missed(inputs, globs, path) && !search.withholds(path));
+        search.found.details.removed = removed.map(bytes_of).collect();
+    }
+    if inputs.folder.is_some() {
+        // The search has not met the unchanged files.
+        let is_input = |glob: &String| inputs.files.keys().any(|path| out_matches(glob.as_bytes(), &path_bytes(path)));
+        search.found.details.unmatched.retain(|glob| glob != ALL_CHANGES && !is_input(glob));
     }
     Ok(search.found)
+}
+
+/// The inputs that a search meets unless they are gone. It passes over the unchanged parts of a folder.
+fn searched_inputs(inputs: &WorkDirSnapshot) -> BTreeSet<&Path> {
+    let Some((folder, changes)) = inputs.lent_folder.as_ref().and_then(|it| Some((it, it.changes(&inputs.dirs)?)))
+    else {
+        return inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
+    };
+
+    let files = inputs.files.iter().filter(|(_, file)| !file.is_of_folder).map(|(path, _)| path);
+    let mut all: BTreeSet<_> = files.chain(inputs.directories.keys().filter(|dir| !folder.has(dir))).collect();
+    for top in changes.paths.iter().map(|path| folder.dir.join(path)) {
+        let is_below = |path: &&PathBuf| path.starts_with(&top);
+        all.extend(inputs.files.range(top.clone()..).map(|(path, _)| path).take_while(is_below));
+        all.extend(inputs.directories.range(top.clone()..).map(|(path, _)| path).take_while(is_below));
+    }
+    all.into_iter().map(PathBuf::as_path).collect()
 }
 
 /// Whether the removal of an input is reported. A directory may have thousands that nobody asks for.
@@ -148,8 +175,14 @@ fn count_names(dir: &OpenDirectory, depth: usize, counts: &mut HashMap<i128, i12
 }
 
 /// The target of a symbolic link. One that names the work directory, as `ln -s "$PWD/a"` does, becomes relative.
-fn link_target(dirs: &TaskDirs, path: &Path) -> io::Result<BytePath> {
-    let target = dirs.work.join(path).read_link()?;
+fn link_target(inputs: &WorkDirSnapshot, path: &Path) -> io::Result<BytePath> {
+    let dirs = &inputs.dirs;
+    let mut target = dirs.work.join(path).read_link()?;
+    if let Some(alias) = &inputs.alias
+        && let Ok(below) = target.strip_prefix(&alias.path)
+    {
+        target = dirs.work.join(&alias.below).join(below);
+    }
     let tops = [&dirs.work, &TaskDirs::nested(NESTED_WORK.as_ref()).work, Path::new("/task")].map(Path::to_owned);
     let Some(below) = tops.iter().find_map(|top| target.strip_prefix(top).ok()) else { return Ok(bytes_of(&target)) };
 
@@ -157,6 +190,12 @@ fn link_target(dirs: &TaskDirs, path: &Path) -> io::Result<BytePath> {
     let common = dir.iter().zip(below).take_while(|(own, other)| own == other).count();
     let way: PathBuf = dir.iter().skip(common).map(|_| OsStr::new("..")).chain(below.iter().skip(common)).collect();
     Ok(bytes_of(if way.as_os_str().is_empty() { Path::new(".") } else { &way }))
+}
+
+/// Whether the target of a link lies in the command's home or temporary directory, which no other device has.
+fn is_in_scratch(dirs: &TaskDirs, target: &BytePath) -> bool {
+    let tops = [&dirs.top, Path::new(NESTED_WORK)];
+    tops.iter().any(|top| Path::new(&target.to_string()).starts_with(top))
 }
 
 /// Opens the directory of a file below `root` without following links; `None` if that is `root`.
@@ -216,12 +255,16 @@ impl OutputSearch<'_> {
 
     /// Searches a directory. Returns whether it is empty.
     fn walk(&mut self, dir: &OpenDirectory, at: &Path, depth: usize) -> io::Result<bool> {
-        let names = self.names(dir)?;
+        let folder = self.inputs.lent_folder.as_ref();
+        let changed = folder.and_then(|it| it.changes(&self.inputs.dirs)?.names.get(at.strip_prefix(&it.dir).ok()?));
+        let names = changed.cloned().map_or_else(|| self.names(dir), Ok)?;
         for name in &names {
             // The entry is gone.
             let Ok(about) = dir.status(name) else { continue };
             let path = at.join(name);
-            self.unmet.remove(path.as_path());
+            if !self.has_other_kind(&path, about.kind) {
+                self.unmet.remove(path.as_path());
+            }
             let is_asked = || self.globs.iter().any(|glob| Path::new(glob).starts_with(&path));
             if self.inputs.is_data(&path, &about) || (self.inputs.cache_dirs.contains(&path) && !is_asked()) {
                 continue;
@@ -245,7 +288,26 @@ impl OutputSearch<'_> {
                 }
             }
         }
-        Ok(names.is_empty())
+        Ok(names.is_empty() && changed.is_none())
+    }
+
+    /// Whether an entry of a folder has made way for one of another kind, and so counts as removed.
+    fn has_other_kind(&self, path: &Path, kind: FileKind) -> bool {
+        let inputs = self.inputs;
+        let directory = || inputs.directories.get(path).map(|_| FileKind::Directory);
+        inputs.folder.is_some()
+            && !inputs.data_paths.contains(path)
+            && inputs.files.get(path).map(|file| file.mark.kind).or_else(directory).is_some_and(|given| given != kind)
+    }
+
+    /// Whether a change is no result by the rules of `--here`; notes that.
+    fn withholds(&mut self, path: &Path) -> bool {
+        let Some(dir) = self.inputs.folder.as_ref().and_then(|folder| folder.withholds(path)) else { return false };
+        let dir = bytes_of(dir).to_string();
+        if self.found.withheld.len() < NAMED_MAX && !self.found.withheld.contains(&dir) {
+            self.found.withheld.push(dir);
+        }
+        true
     }
 
     /// Whether a pattern may match a directory at the top, or something in it.
@@ -270,6 +332,9 @@ impl OutputSearch<'_> {
             return;
         }
         let is_unchanged = copied.is_some_and(|copied| copied.is_unchanged(about));
+        if !is_unchanged && self.withholds(&path) {
+            return;
+        }
         if !self.matches(&path) {
             if !is_unchanged {
                 self.leave(&path);
@@ -280,7 +345,10 @@ impl OutputSearch<'_> {
             return;
         }
         if about.kind == FileKind::Link {
-            return match link_target(&self.inputs.dirs, &path) {
+            return match link_target(self.inputs, &path) {
+                Ok(target) if is_in_scratch(&self.inputs.dirs, &target) => {
+                    self.skip(&path, &format!("leads to the command's HOME or TMPDIR, and {SKIPPED_SPECIAL}"));
+                }
                 Ok(target) => self.found.details.links.push(FileLink { path: bytes_of(&path), target, hard: false }),
                 Err(error) => self.skip(&path, &format!("cannot be read: {error}")),
             };
@@ -316,7 +384,7 @@ impl OutputSearch<'_> {
         let modified_ns = self.found.details.chosen_date(about.modified_ns);
         let modified_ns = modified_ns.filter(|date| self.inputs.directory_dates.get(path) != Some(date));
         let is_usual = mode == usual && modified_ns.is_none();
-        if is_usual && (given.is_some() || !is_empty) {
+        if (is_usual && (given.is_some() || !is_empty)) || self.withholds(path) {
             return;
         }
         let has_files = self.found.files.last().is_some_and(|file| file.starts_with(path));

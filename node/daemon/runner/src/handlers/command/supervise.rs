@@ -54,6 +54,9 @@ pub(super) async fn supervise(
     let output = match &checkpoints {
         _ if is_replica => OutputSpill::unstored(),
         Some(checkpoints) => checkpoints.output.clone(),
+        None if let Some(StdinFeed::File(path)) = &stdin => {
+            OutputSpill::of_filter(path.metadata().map_or(0, |it| it.len()))
+        }
         None => OutputSpill::default(),
     };
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);

@@ -18,7 +18,7 @@ const OLD_CPU_WORDS: [&str; 7] = [
     "but these aren't available on your machine",
 ];
 /// The lines at the end of the output in which words count. Node.js prints a stack after its message.
-const LAST_LINES: usize = 25;
+pub(super) const LAST_LINES: usize = 25;
 
 const OFFLINE_WORDS: [&str; 7] = [
     "Network is unreachable",

@@ -5,7 +5,7 @@ use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::SandboxedProcess;
-use rc_node_terminal::{TerminalHub, TerminalSession};
+use rc_node_terminal::{CommandStreams, TerminalHub, TerminalSession};
 
 use super::CommandHandler;
 
@@ -46,7 +46,8 @@ pub(super) async fn attend<F: Future>(
     mut process: SandboxedProcess,
     supervise: impl FnOnce(SandboxedProcess) -> F,
 ) -> F::Output {
-    let Some((session, master)) = session.zip(process.take_terminal()) else { return supervise(process).await };
+    let Some(session) = session else { return supervise(process).await };
+    let streams = CommandStreams::take(&mut process);
     let kill = process.killer();
-    Box::pin(session.serve((master, ctx.epoch()), ctx.cancelled(), kill, supervise(process))).await
+    Box::pin(session.serve((streams, ctx.epoch()), ctx.cancelled(), kill, supervise(process))).await
 }

@@ -17,6 +17,7 @@ use rustix::fs::{CWD, RenameFlags, renameat, renameat_with, symlinkat};
 
 use super::files::WorkDirSnapshot;
 use super::hardware::variable;
+use super::kept_folder::KeptFolder;
 use super::{CommandHandler, replica, system};
 
 /// The volumes of a node, which exist only after its handlers.
@@ -50,6 +51,7 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         payload: &CheckedCommand,
+        kept_folder: Option<KeptFolder>,
         mut inputs: WorkDirSnapshot,
     ) -> Result<WorkDirSnapshot, TaskError> {
         let Some(wanted) = &payload.volume else { return Ok(inputs) };
@@ -60,11 +62,22 @@ impl CommandHandler {
         };
         let lent = volumes.lend(&wanted.name, replica::key_of(ctx).unwrap_or(ctx.task()), inputs.user);
         let lent = ctx.cancel_token().run_until_cancelled(lent).await.ok_or_else(TaskError::stopped)?;
-        let lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
+        let mut lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
 
         let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
-        let (source, path) = (self.shelter.read_seen(lease.dir()), wanted.dir.clone());
-        let seen = if is_mounted { self.dirs_seen(&inputs.dirs).work.join(&path) } else { source.clone() };
+        let (mut source, path) = (self.shelter.read_seen(lease.dir()), wanted.dir.clone());
+        let link = (!is_mounted && kept_folder.is_none()).then(|| (inputs.dirs.work.clone(), path.clone()));
+        let work_seen = self.dirs_seen(&inputs.dirs).work;
+        if let Some(folder) = kept_folder {
+            lease.pause_snapshots().await;
+            Box::pin(folder.update(ctx, &inputs, lease.dir().to_owned(), work_seen.clone())).await?;
+            source.push(&path);
+            lease.part.clone_from(&path);
+            inputs.alias.iter_mut().for_each(|alias| alias.below.clone_from(&path));
+        }
+
+        let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(&path));
+        let seen = if is_mounted { aliased.unwrap_or_else(|| work_seen.join(&path)) } else { source.clone() };
         let place = move || place(&mut inputs, source, path, is_mounted).map(|has_hidden| (inputs, has_hidden));
         let placed = tokio::task::spawn_blocking(place).await.map_err(io::Error::other).flatten();
         let (mut inputs, has_hidden) =
@@ -75,7 +88,6 @@ impl CommandHandler {
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
         ctx.set_saves_on_stop(true);
-        let link = (!is_mounted).then(|| (inputs.dirs.work.clone(), wanted.dir.clone()));
         inputs.volume = Some(Arc::new(CommandVolume { lease, seen, link }));
         Ok(inputs)
     }

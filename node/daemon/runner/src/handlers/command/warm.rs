@@ -45,6 +45,7 @@ const STALLED: &str = "the warm process waits for input, but has not answered: f
 const NOT_KEPT: &str = "rc-node: the warm process was ended, because it printed something else than one result line\n";
 
 /// A handler's access to warm processes.
+#[derive(Clone)]
 pub(super) struct WarmSettings {
     pool: Arc<WarmPool>,
     /// For a task type of the owner: its idle time, and a text that changes with its program.
@@ -75,6 +76,10 @@ impl CommandHandler {
     pub fn with_warm_program(mut self, pool: Arc<WarmPool>, idle_time: Duration, version: String) -> Self {
         self.warm = Some(WarmSettings { pool, own_program: Some((idle_time, version)) });
         self
+    }
+
+    pub(super) fn end_idle_processes(&self) {
+        self.warm.iter().for_each(|settings| settings.pool.free_memory(None));
     }
 
     /// Decides whether a command runs warm, and with which others. Also frees the memory that it reserves.
@@ -176,7 +181,8 @@ impl CommandHandler {
         let user = self.shelter.other_user();
         let dir = WorkDir::create(&self.work_root, user, TaskDirs::single).await?;
         let mut inputs =
-            files::copy_inputs(ctx, &dir.dirs, payload, data.placements(&self.shelter), user, umask).await?;
+            files::copy_inputs(ctx, &dir.dirs, payload, (data.placements(&self.shelter), &self.folders), user, umask)
+                .await?;
         inputs.is_reused = true;
         let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
         // No other process of any node on this host has that name, so it identifies the children of this one.

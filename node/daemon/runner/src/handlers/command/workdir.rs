@@ -117,6 +117,16 @@ fn has_left_files(result: &Value) -> bool {
     left.next().is_some() || files.stayed().next().is_some() || files.limit.is_some()
 }
 
+/// Whether the work directory itself may have changes that the user wants, and that the result lacks.
+pub(super) fn has_unreturned_work(ctx: &TaskContext, done: &Result<Value, TaskError>) -> bool {
+    let Some(result) = done.as_ref().map_or_else(|error| error.result.as_deref(), Some) else { return false };
+    let files = ResultFiles::deserialize(result).unwrap_or_default();
+    match &files.details {
+        Some(details) => !details.left.is_empty() || files.stayed().next().is_some() || files.limit.is_some(),
+        None => !ctx.is_cancelled() || ctx.is_over_own_limit(),
+    }
+}
+
 /// Removes work directories that a killed node left behind. Call it at the start of a node, before its first task: two
 /// nodes never share a work root.
 ///

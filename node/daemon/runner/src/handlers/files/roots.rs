@@ -1,19 +1,26 @@
 //! Holds the directories that the owner allows open, and finds the one that a path belongs to.
 
 use std::io::{self, ErrorKind};
+use std::os::fd::AsFd;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, File, MetadataExt, OpenOptions, OpenOptionsExt};
 
 use rc_node_base::units::show_limit;
 use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_sandbox::own_paths::{OwnPaths, PathUse, trace};
 
 const PATH_BYTES_MAX: usize = 4096;
+const OWN_FILE: &str = "it belongs to the node itself, and no grant includes it";
 
 /// Directories that tasks may work in.
 #[derive(Debug)]
-pub struct FileRoots(Vec<FileRoot>);
+pub struct FileRoots {
+    roots: Vec<FileRoot>,
+    own_paths: Arc<OwnPaths>,
+}
 
 #[derive(Debug)]
 struct FileRoot {
@@ -37,6 +44,8 @@ pub(super) struct ResolvedPath<'a> {
     pub(super) root: &'a Dir,
     /// Relative to `root`, without `..`; `.` is the root itself.
     pub(super) path: PathBuf,
+    own_paths: &'a OwnPaths,
+    usage: PathUse,
 }
 
 impl FileRoots {
@@ -45,9 +54,14 @@ impl FileRoots {
     /// # Errors
     /// It is not a directory, or cannot be opened.
     pub fn new(home: &Path) -> Result<Self, RootsError> {
-        let mut roots = Self(Vec::new());
+        let mut roots = Self { roots: Vec::new(), own_paths: Arc::default() };
         roots.allow(home)?;
         Ok(roots)
+    }
+
+    /// Keeps these paths from tasks.
+    pub(crate) fn protecting(self, own_paths: Arc<OwnPaths>) -> Self {
+        Self { own_paths, ..self }
     }
 
     /// Allows another directory with everything in it, or a single file.
@@ -62,7 +76,7 @@ impl FileRoots {
             let dir = Dir::open_ambient_dir(dir, ambient_authority())?;
             Ok(FileRoot { path: real, dir, only })
         };
-        self.0.push(open().map_err(|source| RootsError { path: path.to_owned(), source })?);
+        self.roots.push(open().map_err(|source| RootsError { path: path.to_owned(), source })?);
         Ok(())
     }
 
@@ -70,7 +84,7 @@ impl FileRoots {
     pub(super) fn narrowed(&self, asked: &[PathBuf]) -> Result<Self, TaskError> {
         let narrow = |path: &PathBuf| {
             let text = path.to_str().ok_or_else(|| TaskError::invalid("`sandbox.allowed_paths` must be UTF-8"))?;
-            let place = self.place(text)?;
+            let place = self.place(text, PathUse::Read)?;
             let open = || {
                 let (dir, only) = match place.root.metadata(&place.path)?.is_dir() {
                     true => (place.root.open_dir(&place.path)?, None),
@@ -80,11 +94,11 @@ impl FileRoots {
             };
             open().map_err(|error: io::Error| failed(text, &error))
         };
-        asked.iter().map(narrow).collect::<Result<_, _>>().map(Self)
+        Ok(Self { roots: asked.iter().map(narrow).collect::<Result<_, _>>()?, own_paths: Arc::clone(&self.own_paths) })
     }
 
     /// Resolves a path: relative to the first directory, or absolute and below an allowed one.
-    pub(super) fn place(&self, text: &str) -> Result<ResolvedPath<'_>, TaskError> {
+    pub(super) fn place(&self, text: &str, usage: PathUse) -> Result<ResolvedPath<'_>, TaskError> {
         let path = Path::new(text);
         if text.is_empty() || text.len() > PATH_BYTES_MAX || text.contains('\0') {
             return Err(TaskError::invalid(format!(
@@ -97,22 +111,26 @@ impl FileRoots {
         let below = |root: &FileRoot| path.strip_prefix(&root.path).ok().map(Path::to_owned);
         let (root, rest) = if path.is_absolute() {
             // The innermost one, because allowed directories may contain each other.
-            let found = self.0.iter().filter_map(|root| below(root).map(|rest| (root, rest)));
+            let found = self.roots.iter().filter_map(|root| below(root).map(|rest| (root, rest)));
             found.min_by_key(|(_, rest)| rest.components().count()).ok_or_else(|| {
-                refused(text, "outside the directories that the device's owner allows (--allowed-path)")
+                refused(text, "outside the directories that the device's owner allows; on that device, run: rc-node allow --path DIRECTORY")
             })?
         } else {
-            let first = self.0.first().ok_or_else(|| refused(text, "the device's owner allows no directory"))?;
+            let first = self.roots.first().ok_or_else(|| refused(text, "the device's owner allows no directory"))?;
             (first, path.to_owned())
         };
         let rest: PathBuf = rest.components().filter(|part| matches!(part, Component::Normal(_))).collect();
+        if self.own_paths.forbids(&trace(&root.path.join(&rest)).0, usage) {
+            return Err(refused(text, OWN_FILE));
+        }
+
         let path = match &root.only {
             Some(file) if rest.as_os_str().is_empty() => file.clone(),
             Some(file) => file.join(rest),
             None if rest.as_os_str().is_empty() => PathBuf::from("."),
             None => rest,
         };
-        Ok(ResolvedPath { root: &root.dir, path })
+        Ok(ResolvedPath { root: &root.dir, path, own_paths: &self.own_paths, usage })
     }
 
     /// Reads a whole file of at most `bytes_max` bytes, for handlers of other task types.
@@ -121,7 +139,7 @@ impl FileRoots {
     /// The file is outside the allowed directories, cannot be read, or is too long.
     pub fn read(&self, path: &str, bytes_max: u64) -> Result<Vec<u8>, TaskError> {
         use std::io::Read;
-        let place = self.place(path)?;
+        let place = self.place(path, PathUse::Read)?;
         let read = || {
             let mut bytes = Vec::new();
             place.open_read()?.take(bytes_max + 1).read_to_end(&mut bytes)?;
@@ -156,6 +174,20 @@ pub(super) fn too_long(bytes_max: u64, by: &str) -> io::Error {
 }
 
 impl ResolvedPath<'_> {
+    /// Checks an open file, or a name in an open directory: another task may have changed a link since the path was checked.
+    fn check_open(&self, file: &impl AsFd, name: &Path) -> io::Result<()> {
+        #[cfg(target_vendor = "apple")]
+        let real = rustix::fs::getpath(file).map(|path| PathBuf::from(&*path.to_string_lossy()));
+        #[cfg(not(target_vendor = "apple"))]
+        let real = std::fs::read_link(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&file.as_fd())));
+        match real {
+            Ok(real) if self.own_paths.forbids(&real.join(name), self.usage) => {
+                Err(io::Error::new(ErrorKind::PermissionDenied, OWN_FILE))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The parent directory, and the name in it.
     pub(super) fn parent(&self) -> io::Result<(Dir, PathBuf)> {
         let name = self.path.file_name().filter(|_| self.path != Path::new("."));
@@ -164,6 +196,7 @@ impl ResolvedPath<'_> {
         })?;
         let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let dir = parent.map_or_else(|| self.root.try_clone(), |parent| self.root.open_dir(parent))?;
+        self.check_open(&dir, name.as_ref())?;
         Ok((dir, name.into()))
     }
 
@@ -175,6 +208,7 @@ impl ResolvedPath<'_> {
     /// Opens a regular file. Does not wait for a pipe's other end, and does not make a terminal the controlling one.
     pub(super) fn open(&self, options: &mut OpenOptions) -> io::Result<File> {
         let file = self.root.open_with(&self.path, options.custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY))?;
+        self.check_open(&file, Path::new(""))?;
         let about = file.metadata()?;
         if about.is_dir() {
             return Err(io::Error::new(io::ErrorKind::IsADirectory, "is a directory"));

@@ -1,9 +1,10 @@
 // Shows what the node says needs attention: a title, a cause, advice, and buttons or links that act on it.
 
-import { ago, button, el, link, order, part, prose, quoted, recent } from "./base.js"
+import { ago, button, el, get, link, order, part, prose, quoted, recent } from "./base.js"
 import { t } from "./words.js"
 
 const DISMISSED_MAX = 200
+const NEARBY_MAX = 5
 const SEVERITIES = ["failure", "warning", "note"]
 
 export const runCause = (detail) => detail.replace(/^a run failed: (task_error: )?/, "")
@@ -128,6 +129,19 @@ export async function troubles({ pauseMs, isUrgent }, signal) {
     .flat()
     .sort((a, b) => rank(a) - rank(b))
     .map(shown)
+}
+
+// A row for a device that is alone although other nodes are nearby.
+export async function strangers({ members }, signal) {
+  const { nodes } = members > 1 ? { nodes: [] } : await get("/v1/nearby", signal)
+  const row = {
+    key: "alone",
+    title: t("This device is alone in its cluster"),
+    cause: t("Nodes nearby: {0}", nodes.slice(0, NEARBY_MAX).join(", ")),
+    advice: t("To join one, get three words from `rc-node invite` there, and run `rc-node join WORDS` here."),
+    to: [t("Add a device"), { view: "invite" }],
+  }
+  return nodes.length ? [row] : []
 }
 
 // The keys of the troubles that this browser no longer shows.

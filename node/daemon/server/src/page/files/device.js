@@ -77,7 +77,7 @@ function installed(peer, name, { software }) {
   return empty(
     peer.permissions.includes("software")
       ? t("Nothing is installed yet.")
-      : t("Its owner has not allowed software (`--allow software`)."),
+      : t("Its owner has not allowed software (`rc-node allow software`)."),
   )
 }
 

@@ -1,6 +1,6 @@
 // Answers "is everything all right?": what needs attention, what runs now, the devices, and then charts.
 
-import { dismiss, dismissed, troubleRow, troubles } from "./attention.js"
+import { dismiss, dismissed, strangers, troubleRow, troubles } from "./attention.js"
 import { ENDED, button, el, empty, fill, get, heading, keep, link, metrics } from "./base.js"
 import { chart } from "./charts.js"
 import { card, shown } from "./devices.js"
@@ -131,7 +131,7 @@ export function overview(body, query, signal) {
     const isUrgent = signs !== before
     // A longer pause pays for the checks.
     if (isUrgent && before) rows += 100
-    judge(await troubles({ pauseMs, isUrgent }, signal), status)
+    judge((await Promise.all([troubles({ pauseMs, isUrgent }, signal), strangers(status, signal)])).flat(), status)
     before = signs
   }
   return { title: t("Overview"), update, rows: () => rows }

@@ -127,7 +127,7 @@ function command(types, peers) {
     { class: "card drop" },
     el("h2", {}, t("Command")),
     !types.includes("command") &&
-      el("p", { class: "why" }, t("No device runs commands now. Owners allow them with --allow command.")),
+      el("p", { class: "why" }, t("No device runs commands now. Owners allow them with rc-node allow command.")),
     field(t("Command line"), line),
     field(t("Software to install"), software),
     field(t("Files to send along; drop them here"), picked),

@@ -40,8 +40,8 @@ const ZH = {
   "may change everything": "可以更改",
   "may only look": "只能查看",
   Name: "名称",
-  "No device runs commands now. Owners allow them with --allow command.":
-    "目前没有设备运行命令。设备所有者可用 --allow command 允许。",
+  "No device runs commands now. Owners allow them with rc-node allow command.":
+    "目前没有设备运行命令。设备所有者可用 rc-node allow command 允许。",
   "No task fits.": "没有符合的任务。",
   normal: "普通",
   "not responding": "无响应",
@@ -140,6 +140,10 @@ const ZH = {
   "Mend the cause, and add it again.": "排除原因后，重新添加该服务。",
   "The service {0} is down": "服务 {0} 不可用",
   "It is starting. If that takes long, read its output.": "它正在启动。如果耗时过长，请查看输出。",
+  "This device is alone in its cluster": "集群中只有本设备",
+  "Nodes nearby: {0}": "附近的节点：{0}",
+  "To join one, get three words from `rc-node invite` there, and run `rc-node join WORDS` here.":
+    "要加入，请在该设备上用 `rc-node invite` 获取三个单词，再在本设备运行 `rc-node join WORDS`。",
   "Read its output, mend the cause, and restart it.": "请查看输出，排除原因后重启。",
   "Switch on a device that can run it and has `--allow serve`.": "请开启一台能运行它且带有 `--allow serve` 的设备。",
   Services: "服务",
@@ -262,7 +266,8 @@ const ZH = {
   Sensors: "传感器",
   "Unknown while the device does not answer.": "设备没有响应，暂时未知。",
   "Nothing is installed yet.": "尚未安装软件。",
-  "Its owner has not allowed software (`--allow software`).": "所有者未允许安装软件（`--allow software`）。",
+  "Its owner has not allowed software (`rc-node allow software`).":
+    "所有者未允许安装软件（`rc-node allow software`）。",
   "Largest files": "最大的文件",
   Size: "大小",
   "Kept as": "保留原因",

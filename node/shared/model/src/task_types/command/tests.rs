@@ -48,6 +48,7 @@ fn both_forms_are_read() {
         agent: None,
         data: Vec::new(),
         input_trees: Vec::new(),
+        folder: None,
         input_archive: None,
         directories: Vec::new(),
         links: Vec::new(),
@@ -58,6 +59,7 @@ fn both_forms_are_read() {
         volume: None,
         secrets: Vec::new(),
         terminal: None,
+        has_pipes: false,
         checkpoint: None,
         output_globs: vec!["*.png".into()],
     };

@@ -119,6 +119,15 @@ impl BlobStore {
         Ok(())
     }
 
+    pub(in crate::blobs) fn release_unpacked(&self, hash: &BlobHash, bytes: u64) {
+        let mut index = self.index();
+        if let Some(counted) = index.touch(hash).and_then(|entry| entry.unpacked.as_mut()) {
+            let released = bytes.min(*counted);
+            *counted -= released;
+            index.used -= released;
+        }
+    }
+
     /// Removes blobs so that the disk has `bytes` free; none if that is not enough. Returns whether it has. Blocks.
     pub(in crate::blobs) fn make_disk_room(&self, bytes: u64) -> bool {
         let short = || bytes.saturating_sub(self.free_bytes().unwrap_or(u64::MAX));

@@ -5,17 +5,15 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::super::system;
+use super::super::{has_variable, system};
 use super::copies::LentCopy;
 use super::view::DataView;
 use rc_node_base::windows_names::path_bytes;
 use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_model::compat::OLD_LAYOUT_VARIABLE;
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_model::task_types::data::DataKind;
+use rc_node_model::task_types::data::{DataKind, LINK_AWARE, names_any};
 
-/// Programs and functions that act on a symbolic link itself, and not on its target.
-const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
-    mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
 /// Programs that refuse a file with a second name, or store it as a link. They read all of it, so a copy costs little more.
 const COUNT_LINKS: &str = "bzip2 gzip tar xz";
 /// Programs and functions that change the names of a file.
@@ -70,12 +68,6 @@ pub(crate) fn command_text(payload: &CheckedCommand, work: &Path, is_input: impl
     words.chain(["Makefile"]).filter_map(script).fold(payload.argv.join(" "), |text, script| text + "\n" + &script)
 }
 
-/// Whether a command with this text names one of these programs.
-fn names_any(text: &str, programs: &str) -> bool {
-    let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-    words.any(|word| programs.split(' ').any(|program| program == word))
-}
-
 /// Whether a command with this text moves, removes or hard-links this path, none of which works with a mount point.
 fn is_moved(path: &Path, text: &str) -> bool {
     text.split([';', '&', '|', '\n']).any(|command| {
@@ -95,6 +87,9 @@ impl DataPlacement {
     /// The placement for a command with this [text](command_text); `None` if the link stays.
     pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
         let needs_files = cfg!(windows) || names_any(text, LINK_AWARE);
+        if !needs_files && has_variable(ctx, OLD_LAYOUT_VARIABLE) {
+            return None;
+        }
         if self.view.kind != DataKind::Directory && names_any(text, COUNT_LINKS) {
             return Some(Self { method: DataMethod::Copy, ..self });
         }

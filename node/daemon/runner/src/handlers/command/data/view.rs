@@ -34,7 +34,7 @@ pub(super) const RUNNABLE: u32 = 0o555;
 const PASSABLE: u32 = 0o711;
 
 /// A directory that is removed when this is dropped, which blocks.
-pub(super) struct OwnedDirectory(pub(super) PathBuf);
+pub(crate) struct OwnedDirectory(pub(crate) PathBuf);
 
 impl Drop for OwnedDirectory {
     fn drop(&mut self) {
@@ -207,7 +207,7 @@ impl ViewOrder<'_> {
 }
 
 /// Creates a directory with a random name in `parent`.
-pub(super) fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
+pub(crate) fn make_dir(parent: &Path) -> io::Result<OwnedDirectory> {
     directory_builder(PASSABLE).recursive(true).create(parent)?;
     for dir in parent.ancestors().take(2) {
         // The umask may have taken rights away.

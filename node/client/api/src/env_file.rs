@@ -1,0 +1,156 @@
+//! Reads the variables of a `.env` file, in the syntax that python-dotenv and Docker Compose share. Runs no shell.
+
+use crate::error::FilesError;
+use rc_node_base::text::decode;
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::path::Path;
+
+/// The limit for a file, and for its values after `${NAME}` is filled in.
+const BYTES_MAX: usize = 1 << 20;
+/// Stands for `\$` until the variables are filled in. No text has this character.
+const ESCAPED_DOLLAR: char = '\0';
+
+/// The variables by name.
+pub type EnvVariables = BTreeMap<String, String>;
+
+/// The message never has a value, which may be a password.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum EnvMistake {
+    #[error("expected NAME=VALUE")]
+    NoAssignment,
+    #[error("a quote is not closed")]
+    OpenQuote,
+    #[error("text follows the closing quote")]
+    AfterQuote,
+    #[error("the value is in typographic quotes; use \" or '")]
+    TypographicQuote,
+    #[error("it takes the value of a variable that is not set; a value in single quotes stays as it is")]
+    Unset,
+    #[error("the values are longer than 1 MiB")]
+    TooLong,
+}
+
+/// Adds the variables of a file to those of earlier files.
+pub fn read_env_file(path: &Path, variables: &mut EnvVariables) -> Result<(), FilesError> {
+    let unread = |error: io::Error| FilesError::file("read", path.display(), &error);
+    let invalid = |why: String| FilesError::usage(format!("--env-file {}: {why}", path.display()), "");
+
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).map_err(unread)?;
+    if file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(unread)? > BYTES_MAX {
+        return Err(invalid("it is longer than 1 MiB".to_owned()));
+    }
+    let text = decode(bytes).map_err(|error| invalid(error.to_string()))?;
+    parse(&text, variables).map_err(|(line, mistake)| invalid(format!("line {line}: {mistake}")))
+}
+
+fn parse(text: &str, variables: &mut EnvVariables) -> Result<(), (usize, EnvMistake)> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let mut rest = text.as_str();
+    let mut room = BYTES_MAX;
+    loop {
+        // Files that were joined have several byte-order marks.
+        rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        if rest.is_empty() {
+            return Ok(());
+        } else if rest.starts_with('#') {
+            rest = first_line(rest).1;
+            continue;
+        }
+
+        let located = |mistake| (text[..text.len() - rest.len()].matches('\n').count() + 1, mistake);
+        let (name, value, after) = assignment(rest, variables).map_err(located)?;
+        room = room.checked_sub(value.len()).ok_or_else(|| located(EnvMistake::TooLong))?;
+        variables.insert(name.to_owned(), value);
+        rest = after;
+    }
+}
+
+fn first_line(text: &str) -> (&str, &str) {
+    text.split_once('\n').unwrap_or((text, ""))
+}
+
+fn is_blank(c: char) -> bool {
+    c.is_whitespace() && c != '\n'
+}
+
+fn lookup(name: &str, known: &EnvVariables) -> Option<String> {
+    known.get(name).cloned().or_else(|| std::env::var(name).ok())
+}
+
+/// The name and the value that a text begins with, and the lines after them.
+fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<(&'a str, String, &'a str), EnvMistake> {
+    let text = text.strip_prefix("export").filter(|rest| rest.starts_with(is_blank)).unwrap_or(text).trim_start();
+    let (name, rest) = text.split_at(text.find(['=', '\n']).unwrap_or(text.len()));
+    let name = name.trim_end();
+    if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_.-".contains(c)) {
+        return Err(EnvMistake::NoAssignment);
+    }
+    let Some(rest) = rest.strip_prefix('=') else {
+        return Ok((name, lookup(name, known).ok_or(EnvMistake::Unset)?, rest));
+    };
+
+    let mut chars = rest.trim_start_matches(is_blank).chars();
+    match chars.next() {
+        Some(quote @ ('"' | '\'')) => {
+            let value = quoted(&mut chars, quote)?;
+            let (tail, after) = first_line(chars.as_str());
+            if tail.trim_start().starts_with(|c| c != '#') {
+                return Err(EnvMistake::AfterQuote);
+            }
+            Ok((name, if quote == '"' { expanded(&value, known)?.replace(ESCAPED_DOLLAR, "$") } else { value }, after))
+        }
+        Some('“' | '”' | '„' | '‘' | '’') => Err(EnvMistake::TypographicQuote),
+        _ => {
+            let (line, after) = first_line(rest);
+            let before_comment = line.match_indices('#').map(|(at, _)| &line[..at]).find(|it| it.ends_with(is_blank));
+            Ok((name, expanded(before_comment.unwrap_or(line).trim(), known)?, after))
+        }
+    }
+}
+
+/// Reads up to the closing quote.
+fn quoted(chars: &mut std::str::Chars<'_>, quote: char) -> Result<String, EnvMistake> {
+    let mut value = String::new();
+    loop {
+        match chars.next().ok_or(EnvMistake::OpenQuote)? {
+            '\\' => match (chars.next().ok_or(EnvMistake::OpenQuote)?, quote) {
+                ('n', '"') => value.push('\n'),
+                ('r', '"') => value.push('\r'),
+                ('t', '"') => value.push('\t'),
+                ('\\', '"') => value.push('\\'),
+                ('$', '"') => value.push(ESCAPED_DOLLAR),
+                (c, _) if c == quote => value.push(c),
+                (c, _) => value.extend(['\\', c]),
+            },
+            c if c == quote => return Ok(value),
+            c => value.push(c),
+        }
+    }
+}
+
+/// Fills in `${NAME}` and `${NAME:-DEFAULT}`. Any other `$` stays, because passwords have it.
+fn expanded(mut text: &str, known: &EnvVariables) -> Result<String, EnvMistake> {
+    let mut value = String::new();
+    while let Some((before, rest)) = text.split_once("${")
+        && let Some((inner, after)) = rest.split_once('}')
+    {
+        value += before;
+        value += &match inner.split_once(":-") {
+            Some((name, default)) => lookup(name, known).filter(|it| !it.is_empty()).unwrap_or_else(|| default.into()),
+            None => lookup(inner, known).ok_or(EnvMistake::Unset)?,
+        };
+        if value.len() > BYTES_MAX {
+            return Err(EnvMistake::TooLong);
+        }
+        text = after;
+    }
+    Ok(value + text)
+}
+
+/// The fuzz target.
+#[doc(hidden)]
+pub fn fuzz_env_file(bytes: &[u8]) {
+    _ = parse(&String::from_utf8_lossy(bytes), &mut EnvVariables::new());
+}

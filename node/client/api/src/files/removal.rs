@@ -1,0 +1,123 @@
+//! Keeps aside the files that a command has removed from its copy of the folder.
+
+use super::FetchedFile;
+use super::writer::backup_name;
+use crate::system::path_bytes;
+use rc_node_map::aliases::PathAliases;
+use rc_node_tree::BACKUP_DIR;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The paths here of all that one command has removed.
+#[derive(Debug, Default)]
+pub struct RemovedPaths {
+    folder: PathBuf,
+    all: BTreeSet<PathBuf>,
+    /// The paths that are links here. The command has seen a copy of their targets.
+    links: BTreeSet<PathBuf>,
+    /// The paths at which it has made something of another kind.
+    replaced: BTreeSet<PathBuf>,
+}
+
+/// Whether a file belongs to an SQLite database here. SQLite removes the log of its copy, but the database here may
+/// not have those rows.
+pub fn is_database_part(path: &Path) -> bool {
+    let database = path.to_str().and_then(|path| path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")));
+    database.is_some_and(|database| Path::new(database).is_file())
+}
+
+/// Backups with one name have the same content.
+fn move_all(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.symlink_metadata()?.is_dir() {
+        return fs::rename(from, to).map(|()| drop(fs::remove_file(from)));
+    }
+
+    fs::create_dir_all(to)?;
+    for entry in from.read_dir()? {
+        let name = entry?.file_name();
+        move_all(&from.join(&name), &to.join(name))?;
+    }
+    fs::remove_dir(from)
+}
+
+impl RemovedPaths {
+    /// `made` has the links and directories among the results. Call it before anything is removed.
+    pub fn new(
+        folder: &Path,
+        all: BTreeSet<PathBuf>,
+        files: &mut [FetchedFile],
+        made: impl Iterator<Item = PathBuf>,
+    ) -> Self {
+        if all.is_empty() {
+            return Self::default();
+        }
+
+        let links: BTreeSet<_> = all.iter().filter(|path| path.is_symlink()).cloned().collect();
+        for draft in files.iter_mut().filter_map(|file| file.content.draft.as_mut()) {
+            if draft.0.ancestors().any(|above| links.contains(above))
+                && let Ok(real) = draft.0.canonicalize()
+            {
+                draft.0 = real;
+            }
+        }
+
+        let results = files.iter().map(|file| file.path.clone()).chain(made);
+        let mut replaced: BTreeSet<_> =
+            results.filter_map(|path| path.ancestors().find_map(|above| all.get(above)).cloned()).collect();
+        // On a disk that ignores case, `a.JPG` is in the way of `a.jpg`.
+        let aliases = PathAliases::new(files.iter().map(|file| file.path.clone()));
+        replaced.extend(all.iter().filter(|path| aliases.contains(&Path::new(".").join(path))).cloned());
+        Self { folder: if folder == Path::new(".") { PathBuf::new() } else { folder.to_owned() }, all, links, replaced }
+    }
+
+    /// The paths that have to go before the results are written, or else the others; the deepest first. The files
+    /// behind a link are not among them: here, `rm -r` would have left them alone.
+    pub fn paths(&self, are_in_the_way: bool) -> impl Iterator<Item = &PathBuf> {
+        self.all.iter().rev().filter(move |path| {
+            path.ancestors().any(|above| self.replaced.contains(above)) == are_in_the_way
+                && !path.ancestors().skip(1).any(|above| self.links.contains(above))
+        })
+    }
+
+    /// Calls `keep` with the place of a path among the backups of the folder, so that a directory which is published or
+    /// packed gets none. Outside of the folder or its disk, the nearest directory that stays has them.
+    fn among_backups<T>(&self, path: &Path, keep: impl Fn(PathBuf) -> io::Result<T>) -> io::Result<T> {
+        let keep_in = |top: &Path| {
+            let below = path.strip_prefix(top).ok().filter(|below| below.is_relative() && !below.starts_with(".."));
+            let (below, backups) = (below.ok_or(io::ErrorKind::InvalidInput)?, top.join(BACKUP_DIR));
+            let mut builder = fs::DirBuilder::new();
+            // The file may come from a private directory.
+            #[cfg(unix)]
+            std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+            fs::create_dir_all(&backups)?;
+            builder.recursive(true).create(backups.join(below.parent().unwrap_or(below)))?;
+            keep(backups.join(below))
+        };
+
+        let stays = path.ancestors().find(|above| !self.all.contains(*above)).unwrap_or(Path::new(""));
+        keep_in(&self.folder).or_else(|_| keep_in(stays))
+    }
+
+    /// Removes a directory that has nothing but earlier backups. Those join the backups of its files.
+    pub fn remove_directory(&self, dir: &Path) -> io::Result<()> {
+        let earlier = dir.join(BACKUP_DIR);
+        if earlier.is_dir() && dir.read_dir()?.count() == 1 {
+            self.among_backups(dir, |place| move_all(&earlier, &place))?;
+        }
+        fs::remove_dir(dir)
+    }
+
+    /// Moves a link, or a file with this hash, among the backups. Returns where.
+    pub fn keep_aside(&self, path: &Path, hash: &str) -> io::Result<PathBuf> {
+        let target = path.read_link().map(|target| blake3::hash(&path_bytes(&target)).to_hex());
+        let backup = self.among_backups(path, |place| {
+            let backup = place.with_file_name(backup_name(path, target.as_deref().unwrap_or(hash)));
+            fs::rename(path, &backup).map(|()| backup)
+        })?;
+
+        // Renaming does nothing if both are names of one file.
+        drop(fs::remove_file(path));
+        Ok(backup)
+    }
+}

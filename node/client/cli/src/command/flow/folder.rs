@@ -1,0 +1,63 @@
+//! `flow run --here`: gives each command of a flow the current directory.
+
+use crate::progress::ProgressReporter;
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::flow::tree::{DocumentField, DocumentValue};
+use rc_node_model::flow::{DocumentNode, FlowPlan};
+use rc_node_model::task_types::folder::{ALL_CHANGES, FolderOrigin};
+use serde_json::{Value, json};
+
+/// Stands for the folder among the names of a flow's files.
+pub(super) const FOLDER_NAME: &str = "--here";
+
+/// Puts the folder into all commands below a node. A second call only replaces the origin.
+pub(super) fn add(node: &mut DocumentNode, origin: &FolderOrigin) {
+    let may_be_command = node.get("task_type").is_none_or(|word| word.to_value() == CommandPayload::TASK_TYPE);
+    match &mut node.kind {
+        DocumentValue::List(items) => items.iter_mut().for_each(|item| add(item, origin)),
+        DocumentValue::Map(fields) if may_be_command => {
+            for DocumentField { name, value, .. } in fields {
+                match name == "payload" && value.get("argv").or(value.get("command")).is_some() {
+                    true => add_to_payload(value, origin),
+                    false => add(value, origin),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+fn add_to_payload(payload: &mut DocumentNode, origin: &FolderOrigin) {
+    let node = |value: Value| DocumentNode::at(payload.place, value);
+    let mut inputs = match payload.get("in") {
+        Some(DocumentNode { kind: DocumentValue::List(items), .. }) => items.clone(),
+        other => Vec::from_iter(other.cloned()),
+    };
+    inputs.retain(
+        |item| !matches!(&item.kind, DocumentValue::Text(text) if [".", "./", FOLDER_NAME].contains(&text.as_str())),
+    );
+    inputs.insert(0, node(FOLDER_NAME.into()));
+
+    let set = [
+        ("here", node(json!(origin))),
+        ("in", DocumentNode { place: payload.place, kind: DocumentValue::List(inputs) }),
+        ("out", payload.get("out").cloned().unwrap_or_else(|| node(json!([ALL_CHANGES])))),
+    ];
+    if let DocumentValue::Map(fields) = &mut payload.kind {
+        fields.retain(|field| set.iter().all(|(name, _)| field.name != *name));
+        fields.extend(set.map(|(name, value)| DocumentField { place: value.place, name: name.to_owned(), value }));
+    }
+}
+
+/// Says so if a task waits for another one without taking its files.
+pub(super) fn warn_of_order(plan: &FlowPlan) {
+    let mut commands =
+        plan.tasks.iter().filter(|task| task.task_type() == CommandPayload::TASK_TYPE && task.uses.is_empty());
+    if let Some((task, earlier)) = commands.find_map(|task| Some((&task.name, &plan.tasks[*task.after.first()?].name)))
+    {
+        ProgressReporter::stderr().notice(&format!(
+            "rc-node: task `{task}` gets the folder as it is now; for the files of `{earlier}`, put \
+             \"{{{{tasks.{earlier}.result.files}}}}\" into its `in`"
+        ));
+    }
+}

@@ -1,0 +1,44 @@
+//! Writes the changes of a command with `here` into the folder, if the user allows that.
+
+use super::ToolReply;
+use super::cluster::ToolContext;
+use crate::error::CliError;
+use crate::files::{FileSaver, OutputFiles};
+use crate::watch::is_end;
+use rc_node_base::locks::locked;
+use rc_node_client::LocalNode;
+use rc_node_model::api::ResultView;
+
+/// Writes the changes once the task has ended, and adds the outcome to the reply.
+pub(super) async fn write(cluster: &ToolContext, view: ResultView, mut reply: ToolReply) -> ToolReply {
+    if !is_end(view.status()) || !locked(&cluster.unwritten).remove(&view.task_id) {
+        return reply;
+    }
+
+    let left = OutputFiles::of(view.result.as_deref());
+    reply.text.extend(left.details.iter().flat_map(|details| &details.removed).map(|name| format!("removed {name}\n")));
+    reply.text.extend(left.withheld_notices().map(|(_, text)| text + "\n"));
+    if !cluster.may_change {
+        reply.text += "the local folder is unchanged; the user can allow changes: rc-node mcp --here\n";
+    } else if let Err(error) = save(cluster, view).await {
+        reply.text += &error.in_one_line();
+        reply.is_error = true;
+    } else {
+        reply.text += "the local folder has these changes now\n";
+    }
+    reply
+}
+
+async fn save(cluster: &ToolContext, view: ResultView) -> Result<(), CliError> {
+    let (dir, _) = cluster.folders.find(".")?;
+    let client = cluster.client().await?;
+    let node = LocalNode::clone(&cluster.place);
+
+    // A saver stays on one thread.
+    let saved = tokio::task::spawn_blocking(move || {
+        let saver = FileSaver::new(&node, true).confined();
+        tokio::runtime::Handle::current().block_on(saver.save(client, &view, &dir))?;
+        saver.end().map(drop)
+    });
+    Ok(saved.await.map_err(|error| CliError::file("write", "the changes", &error.into()))??)
+}

@@ -1,0 +1,204 @@
+//! `setup`: takes a device from the installed program to a member that works. Puts `join`, `name`, `allow`,
+//! `service install`, `submit` and `invite` together, and decides nothing that they do not.
+
+mod proof;
+mod questions;
+mod start;
+mod undo;
+
+use super::allow::{self, PermissionChange};
+use super::config::StoredSettings;
+use super::{invite, join, name};
+use crate::args::JoinArgs;
+use crate::dialog::is_interactive;
+use crate::error::{CliError, ExitKind};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use clap::Args;
+use questions::SetupQuestions;
+use rc_node_autostart::host::AutostartHost;
+use rc_node_device::identity::{self, JoinError};
+use rc_node_model::routes::{CLUSTER, INVITATION};
+use std::time::{Duration, Instant};
+use undo::SetupRecord;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  rc-node setup                        on the first device; it shows three words
+  rc-node setup canal ozone lizard     on every other device
+  rc-node setup --yes --name attic --allow command,software,serve
+  rc-node setup --undo
+It joins the cluster, asks for a name and for what tasks may do here, starts the node now and at every boot, and runs a \
+task. Run it again to change your answers.";
+
+#[derive(Args, Debug)]
+#[command(mut_arg("ticket", |arg| arg.help("The three words or the ticket of the cluster to join; - reads them from standard input")))]
+#[command(mut_arg("force", |arg| arg.help("The --force of `join`, or with --undo that of `leave`")))]
+pub(crate) struct SetupArgs {
+    /// Ask nothing: keep earlier answers, or else allow command and software, and start at boot
+    #[arg(short, long)]
+    yes: bool,
+    /// The device's name in the cluster [default: its host name]
+    #[arg(long)]
+    name: Option<String>,
+    /// The permissions of tasks, as for `rc-node allow`, in place of the questions; '' allows nothing
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    allow: Option<Vec<String>>,
+    /// Start the node in the background, but not at boot
+    #[arg(long)]
+    no_boot: bool,
+    /// Take back what setup has done: leave the cluster, remove the service, and restore name and permissions
+    #[arg(long, conflicts_with_all = ["ticket", "name", "allow", "no_boot"])]
+    undo: bool,
+    #[command(flatten)]
+    join: JoinArgs,
+}
+
+fn say(text: &str) {
+    ProgressReporter::stderr().notice(text);
+}
+
+pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliError> {
+    let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
+    if host.sudo_user.is_some() {
+        return Err(CliError::usage("with sudo, this would set up a node for root", "run it without sudo"));
+    }
+    let questions = SetupQuestions { asks: is_interactive() && !args.yes };
+    if args.undo {
+        return undo::undo(paths, &host, questions, args.join.force).await;
+    }
+    if !questions.asks && !args.yes && args.allow.is_none() {
+        let hint = "add --yes to allow commands and software, or name the permissions with --allow";
+        return Err(CliError::usage("there is no terminal to ask what this device may run", hint));
+    }
+
+    let allowed = args.allow.as_deref().map(|names| allow::checked_words(paths, names)).transpose()?;
+    let mut record = SetupRecord::load_or_record(paths).await?;
+    let words = ask_words(paths, &args.join, questions).await?;
+    choose_name(paths, args.name, questions).await?;
+
+    let saved = allow::saved(paths, &StoredSettings::find(paths)?)?.allow;
+    let mut change = PermissionChange::default();
+    change.added.allow = match allowed {
+        Some(allowed) => allowed,
+        None => questions.permissions(&saved, record.starts_at_boot.is_none())?,
+    };
+    change.removed.allow = &(&saved | &questions::asked_words()) - &change.added.allow;
+    let at_boot =
+        !args.no_boot && questions.confirm("Start the node at every boot?", record.starts_at_boot != Some(false))?;
+
+    let has_joined = !words.is_empty() && join_cluster(paths, args.join, words, questions).await?;
+    let permissions = change.apply(paths).await?;
+    say(&format!("allowed here: {}; `rc-node allow` changes that", allow::in_words(&permissions)));
+    record.starts_at_boot = Some(at_boot);
+    record.save(paths)?;
+    start::start(paths, &host, &mut record).await?;
+    if has_joined {
+        say(&format!("this device is in a cluster with {}", join::meet_members(paths).await?));
+    }
+
+    let mut session = NodeSession::daemon(paths).await?;
+    proof::run_task(&mut session, permissions.allow.contains("command")).await?;
+    proof::check_downloader(&mut session).await;
+    if !has_joined {
+        invite_others(&mut session).await?;
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// Whether this device has met other members. Waits for a node that is starting or stopping.
+async fn has_members(paths: &NodePaths) -> Result<bool, CliError> {
+    let began = Instant::now();
+    loop {
+        if let Some(mut node) = NodeSession::if_running(paths).await? {
+            return Ok(node.client.call(CLUSTER.call()).await?.members > 1);
+        }
+        match identity::may_join(&paths.data_dir) {
+            Err(JoinError::InUse { .. }) if began.elapsed() < Duration::from_mins(1) => {
+                tokio::time::sleep(Duration::from_millis(100)).await
+            }
+            answer => return Ok(matches!(answer, Err(JoinError::AlreadyMember { .. }))),
+        }
+    }
+}
+
+/// The words or the ticket; empty if the device is not to join.
+async fn ask_words(paths: &NodePaths, args: &JoinArgs, questions: SetupQuestions) -> Result<String, CliError> {
+    let mut text = if args.ticket == ["-"] { join::from_stdin()? } else { args.ticket.join(" ") };
+    if args.ticket.is_empty() && !has_members(paths).await? {
+        text =
+            questions.line("Type the three words that another device shows, or press Enter if this is the first:")?;
+    }
+    if !text.is_empty() || !args.ticket.is_empty() {
+        join::read(&text)?;
+    }
+    Ok(text)
+}
+
+/// Returns whether the device has joined now.
+async fn join_cluster(
+    paths: &NodePaths,
+    mut args: JoinArgs,
+    mut text: String,
+    questions: SetupQuestions,
+) -> Result<bool, CliError> {
+    if has_members(paths).await? {
+        // When the same line is repeated, its words may have expired.
+        if let Ok(given) = join::credentials(paths, &args, join::read(&text)?).await
+            && !join::is_own(paths, &given.ticket)
+        {
+            return Err(join::refused(JoinError::AlreadyMember { members: 2 }));
+        }
+        say("this device stays in the cluster that it is in");
+        return Ok(false);
+    }
+
+    // Many phones drop multicast packets.
+    let mut needs_help =
+        rc_node_base::android::is_android() && args.peers.is_empty() && rc_p2p::read_words(&text).is_some();
+    loop {
+        if needs_help {
+            match questions.line("Type the address that the other device shows, its ticket, or its words:")? {
+                answer if answer.contains(':') => args.peers = vec![answer],
+                answer if answer.is_empty() => {}
+                answer => text = answer,
+            }
+        }
+        match async { join::enter(paths, &args, join::read(&text)?).await }.await {
+            Err(error) if questions.asks && (error.exit == ExitKind::Usage || error.what == join::NOT_FOUND) => {
+                error.print()
+            }
+            joined => return joined.map(|_| true),
+        }
+        needs_help = true;
+    }
+}
+
+async fn choose_name(paths: &NodePaths, given: Option<String>, questions: SetupQuestions) -> Result<(), CliError> {
+    let present = name::rename(paths, None).await?.name;
+    let wanted = given.map_or_else(|| questions.line(&format!("Name of this device [{present}]:")), Ok)?;
+    if !wanted.is_empty()
+        && let Some(setting) = name::rename(paths, Some(wanted)).await?.decided_by
+    {
+        say(&format!("{setting} names this device, too; remove the name there to keep the new one"));
+    }
+    Ok(())
+}
+
+/// Shows the words. A repeated setup opens no invitation to a cluster that has its devices.
+async fn invite_others(session: &mut NodeSession) -> Result<(), CliError> {
+    let is_open = session.client.call(INVITATION.call()).await?.is_some_and(|open| open.joined < open.devices);
+    if !is_open && session.client.call(CLUSTER.call()).await?.members > 1 {
+        say("to add a device, run: rc-node invite");
+        return Ok(());
+    }
+
+    let invitation = invite::for_household(session).await?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&invite::describe(&invitation, "setup"))?;
+    if let Some(address) = invite::own_address(session).await?.filter(|address| !address.ip().is_loopback()) {
+        say(&format!("if it asks for an address: {address}"));
+    }
+    say("if it lacks rc-node, here run: rc-node invite --serve");
+    Ok(())
+}

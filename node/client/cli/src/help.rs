@@ -1,0 +1,137 @@
+//! Lays out the help. `-h` has the examples first and then the options that people use; `--help` has everything.
+
+use crate::{grammar, manual};
+use clap::{Arg, Command};
+use rc_node_manual::ManualText;
+
+const EXAMPLES_MAX: usize = 6;
+/// Stands for the spaces of an example while clap wraps the text.
+const NO_BREAK: &str = "\u{a0}";
+
+/// The options in the `-h` of verbs that have too many.
+const USUAL_OPTIONS: [(&str, &str); 8] = [
+    ("exec", "here with in out env secret allow-network only-devices all detach tty timeout"),
+    ("map", "here with in recursive include to jobs keep-order resume detach dry-run timeout"),
+    ("watch", "with in existing recursive include exclude quiet jobs delete timeout"),
+    ("submit,plan", "param payload file wait name after priority only-devices required-tags timeout output"),
+    ("batch submit", "array csv each-line wait here with in out jobs name timeout output"),
+    ("serve add", "here with port replicas ready volume env secret allow-network only-devices detach"),
+    ("schedule add", "here with zone missed volume env secret allow-network only-devices timeout dry-run"),
+    ("run,service install", "name allow allowed-path tag listen peer max-concurrent-tasks policy page"),
+];
+
+/// The help that the arguments of this process ask for.
+pub(super) fn text(pages: &dyn ManualText) -> String {
+    let is_short = std::env::args_os().find(|arg| arg == "-h" || arg == "--help").is_some_and(|arg| arg == "-h");
+    let command = with_whole_examples(grammar());
+    let command = if is_short { short_overview(command) } else { manual::with_overview(command, pages) };
+    command.try_get_matches().err().map(|help| help.to_string().replace(NO_BREAK, " ")).unwrap_or_default()
+}
+
+fn with_whole_examples(command: Command) -> Command {
+    let command = command.mut_subcommands(with_whole_examples);
+    let Some(text) = command.get_after_help().map(ToString::to_string) else { return command };
+    let bind = |line: &str| {
+        // A comment follows after two spaces.
+        let example = line.strip_prefix("  ").and_then(|rest| rest.split("  ").next()).unwrap_or_default();
+        if example.is_empty() {
+            line.to_owned()
+        } else {
+            line.replacen(' ', NO_BREAK, 2 + example.matches(' ').count())
+        }
+    };
+    command.after_help(text.split_inclusive('\n').map(bind).collect::<String>())
+}
+
+/// The first examples of a verb, as a paragraph.
+fn examples(command: &Command) -> String {
+    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let lines = text.lines().skip_while(|line| !line.starts_with("Example")).skip(1);
+    let lines: Vec<_> = lines.take_while(|line| line.starts_with(char::is_whitespace)).take(EXAMPLES_MAX).collect();
+    if lines.is_empty() { String::new() } else { format!("\n\nExamples:\n{}", lines.join("\n")) }
+}
+
+fn about(command: &Command) -> String {
+    command.get_about().map(ToString::to_string).unwrap_or_default()
+}
+
+/// All verbs on one screen.
+fn short_overview(command: Command) -> Command {
+    let mut text = format!("{}\n\nUsage: rc-node [COMMAND]; without one, it runs a node until Ctrl-C", about(&command));
+    let groups = manual::verbs_by_purpose(&command);
+    text.extend(groups[0].1.iter().map(|verb| format!("\n  {:8}{}", verb.get_name(), about(verb))));
+    text += &(examples(&command) + "\n\n");
+    for (purpose, verbs) in &groups[1..] {
+        let names: Vec<_> = verbs.iter().map(|verb| verb.get_name()).collect();
+        text += &format!("{:11}{}\n", format!("{purpose}:"), names.join(" "));
+    }
+    text += "\n`rc-node COMMAND -h` explains one; `rc-node --help` lists all, and the manual.";
+
+    let command = command.about(text).help_template("{about}").mut_args(|arg| arg.hide(true));
+    command.mut_subcommands(|verb| shortened(verb, ""))
+}
+
+fn shortened(verb: Command, group: &str) -> Command {
+    let name = format!("{group}{}", verb.get_name());
+    let usual = USUAL_OPTIONS.iter().find(|(verbs, _)| verbs.split(',').any(|verb| verb == name));
+    let shorten = |arg: Arg| {
+        let Some((_, usual)) = usual.filter(|_| !arg.is_positional()) else { return arg };
+        let Some(place) = usual.split(' ').position(|long| arg.get_long() == Some(long)) else { return arg.hide(true) };
+        let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+        arg.help(help.split("; ").next().unwrap_or_default().to_owned()).help_heading(None).display_order(place)
+    };
+
+    let head = about(&verb) + &examples(&verb);
+    verb.before_help(head)
+        .help_template("{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}")
+        .after_help(format!("`rc-node {name} --help` has all options and details."))
+        .mut_args(shorten)
+        .mut_subcommands(|verb| shortened(verb, &format!("{name} ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all_verbs(command: &Command) -> Vec<Command> {
+        command.get_subcommands().flat_map(|verb| [vec![verb.clone()], all_verbs(verb)].concat()).collect()
+    }
+
+    #[test]
+    fn the_short_help_is_short() {
+        let top = short_overview(grammar());
+        let text = top.clone().render_help().to_string();
+        assert!(text.lines().count() < 24 && text.lines().all(|line| line.len() <= 80), "{text}");
+
+        for mut verb in all_verbs(&top).into_iter().filter(|verb| !verb.is_hide_set()) {
+            let options = verb.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_positional()).count();
+            let text = verb.render_help().to_string();
+            assert!(options <= 12 && text.lines().count() <= 50, "{text}");
+            assert!(text.find("Examples:") < text.find("Usage:"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_usual_options_exist() {
+        let top = grammar();
+        for (verbs, options) in USUAL_OPTIONS {
+            for name in verbs.split(',') {
+                let verb = name.split(' ').fold(&top, |group, word| group.find_subcommand(word).expect(word));
+                for long in options.split(' ') {
+                    assert!(verb.get_arguments().any(|arg| arg.get_long() == Some(long)), "{name} --{long}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn json_is_a_flag_wherever_it_is_a_format() {
+        for verb in all_verbs(&grammar()) {
+            let is_format = |arg: &Arg| {
+                arg.get_short() == Some('o') && arg.get_possible_values().iter().any(|it| it.get_name() == "json")
+            };
+            let has_flag = verb.get_arguments().any(|arg| arg.get_long() == Some("json"));
+            assert_eq!(verb.get_arguments().any(is_format), has_flag, "{}", verb.get_name());
+        }
+    }
+}

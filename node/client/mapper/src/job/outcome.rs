@@ -1,0 +1,66 @@
+//! The outcome of the command for one file or group.
+
+use crate::journal::JournalEntry;
+use crate::notices::PendingNotice;
+use crate::sent::SentCommand;
+use rc_node_model::request::TaskRequest;
+use rc_node_outcome::command_output::CommandOutput;
+use rc_node_outcome::task_end::TaskRun;
+
+/// Why the command did not succeed for a file.
+#[derive(Debug)]
+pub struct JobFailure {
+    /// The reason, in one line.
+    pub why: String,
+    /// The last lines that the command wrote about it.
+    pub lines: String,
+    /// A retry of its task may mend it.
+    pub has_failed_task: bool,
+}
+
+impl JobFailure {
+    pub(crate) const fn new(why: String) -> Self {
+        Self { why, lines: String::new(), has_failed_task: false }
+    }
+
+    /// The failure as text; `name` is the file.
+    pub fn of(&self, name: &str) -> String {
+        let lines = self.lines.lines().map(|line| format!("\n  {line}")).collect::<String>();
+        format!("rc-node: {name} failed: {}{lines}", self.why)
+    }
+}
+
+/// The outcome for a file.
+#[derive(Debug, Default)]
+pub struct JobOutcome {
+    /// The id of its task.
+    pub task: String,
+    /// The output, if the command has run.
+    pub output: Option<CommandOutput>,
+    /// `None` if the file is done.
+    pub failure: Option<JobFailure>,
+    /// The differences from a local loop.
+    pub notices: Vec<PendingNotice>,
+    /// The entry for the journal once the output is printed.
+    pub when_printed: Option<JournalEntry>,
+    /// Its results wait with its task, because their directory is away.
+    pub is_postponed: bool,
+    /// Its run, and the length of its results.
+    pub run: Option<(TaskRun, u64)>,
+    /// The name of the device that ran it.
+    pub device: Option<String>,
+    /// It was left to the cluster: with its task, or else with a `request` for the batch.
+    pub is_detached: bool,
+    /// See `is_detached`.
+    pub request: Option<TaskRequest>,
+    /// The command, if a later `attach` may have to write its results.
+    pub sent: Option<Box<SentCommand>>,
+    /// It was detached, and then cancelled.
+    pub is_cancelled: bool,
+}
+
+impl JobOutcome {
+    pub(crate) fn failed(why: String) -> Self {
+        Self { failure: Some(JobFailure::new(why)), ..Self::default() }
+    }
+}

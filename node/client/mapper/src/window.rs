@@ -1,0 +1,87 @@
+//! Decides when the next command of `map` may start.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The default for commands under way is within these bounds.
+pub const JOBS_MIN: usize = 4;
+/// See [`JOBS_MIN`].
+pub const JOBS_MAX: usize = 256;
+/// As many further commands may be under way as have ended within this time. For short commands, the way to a device and
+/// back takes longer than the work.
+const RESERVE_TIME: Duration = Duration::from_millis(200);
+
+/// The limits on commands under way.
+pub struct InFlightLimits {
+    /// `--jobs`.
+    chosen: Option<usize>,
+    /// The number that keeps all devices busy with long commands.
+    pub usual: usize,
+    /// The length of the files under way, and its limit.
+    pub bytes: u64,
+    /// See `bytes`.
+    pub bytes_max: u64,
+    /// The latest ends of commands.
+    ends: VecDeque<Instant>,
+    is_filling: bool,
+}
+
+impl InFlightLimits {
+    /// `chosen` is the value of `--jobs`.
+    pub fn new(chosen: Option<usize>, bytes_max: u64) -> Self {
+        Self { chosen, usual: JOBS_MIN, bytes: 0, bytes_max, ends: VecDeque::new(), is_filling: true }
+    }
+
+    /// Whether one more command, whose files have this length, starts now. A single one always does.
+    pub fn admits(&mut self, under_way: usize, bytes: u64) -> bool {
+        while self.ends.front().is_some_and(|end| end.elapsed() > RESERVE_TIME) {
+            self.ends.pop_front();
+        }
+        // The last end alone says nothing about the pace.
+        let reserve = self.ends.len().saturating_sub(1).min(JOBS_MAX.saturating_sub(self.usual));
+        // The reserve is filled when half of it is used, so that its tasks share a request and a sync.
+        let (low, high) = self.chosen.map_or((self.usual + reserve / 2, self.usual + reserve), |jobs| (jobs, jobs));
+        self.is_filling = under_way < if self.is_filling { high } else { low };
+        let admits = under_way == 0 || (self.is_filling && self.bytes.saturating_add(bytes) <= self.bytes_max);
+        self.bytes += if admits { bytes } else { 0 };
+        admits
+    }
+
+    /// A command whose files have this length has ended.
+    pub fn note_end(&mut self, bytes: u64) {
+        self.bytes -= bytes;
+        self.ends.push_back(Instant::now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ends one command after each pause. Returns the most commands under way, and the most that started together.
+    async fn run(chosen: Option<usize>, pause: Duration) -> (usize, usize) {
+        let (mut limits, mut under_way, mut most) = (InFlightLimits::new(chosen, u64::MAX), 0, (0, 0));
+        for round in 0..500 {
+            let before = under_way;
+            while limits.admits(under_way, 1) {
+                under_way += 1;
+            }
+            assert!(under_way >= chosen.unwrap_or(JOBS_MIN), "a device could be idle");
+            most = (most.0.max(under_way), most.1.max(if round == 0 { 0 } else { under_way - before }));
+            tokio::time::advance(pause).await;
+            limits.note_end(1);
+            under_way -= 1;
+        }
+        most
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_short_commands_start_in_groups() {
+        assert_eq!(run(None, Duration::from_secs(1)).await, (JOBS_MIN, 1));
+        assert_eq!(run(Some(7), Duration::from_millis(2)).await, (7, 1));
+        let (under_way, together) = run(None, Duration::from_millis(2)).await;
+        assert!((100..110).contains(&under_way) && together >= 50, "{under_way} {together}");
+        assert_eq!(run(None, Duration::ZERO).await.0, JOBS_MAX);
+    }
+}

@@ -1,0 +1,185 @@
+//! Builds the task handlers from the owner's permissions, at the start and after each change. The sandbox and the store of
+//! software are created when they are first needed, and then kept, because running attempts use them.
+
+use super::types::{self, OfferedTypes};
+use super::{NodeError, command, hardware, own_files};
+use crate::downloads::DownloadPermit;
+use crate::driver::{GrantedOffer, LatestSample, MemberAddresses, PublishedCapacity};
+use crate::software::LocalEnvironments;
+use rc_node_base::tunnel::TunnelHub;
+use rc_node_checkpoint::CheckpointRepository;
+use rc_node_config::NodeConfig;
+use rc_node_device::name::DeviceName;
+use rc_node_handler::TaskPermission;
+use rc_node_model::serve::OWN_NETWORK;
+use rc_node_runner::handlers::HandlerRegistry;
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, WarmPool};
+use rc_node_runner::warm_state::WarmState;
+use rc_node_sandbox::{Sandbox, SandboxReport, SandboxTier, work_roots};
+use rc_node_secrets::SecretVault;
+use rc_node_serve::ReplicaHub;
+use rc_node_terminal::TerminalHub;
+use rc_node_volumes::VolumeRegistry;
+use rc_node_workdirs::KeptDirs;
+use rc_scheduler::service::SERVE_PERMISSION;
+use rc_scheduler::{Capacity, WhyNot};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+/// The state that handlers share with the rest of the node.
+#[derive(Clone, Default)]
+pub(crate) struct HandlerHubs {
+    pub(crate) published: PublishedCapacity,
+    pub(crate) hosts: Arc<MemberAddresses>,
+    pub(crate) kept: KeptDirs,
+    pub(crate) terminals: TerminalHub,
+    pub(crate) tunnels: TunnelHub,
+    pub(crate) replicas: ReplicaHub,
+    pub(crate) warm: WarmState,
+    /// Filled when the network runs.
+    pub(crate) checkpoints: Arc<OnceLock<CheckpointRepository>>,
+    /// The same.
+    pub(crate) volumes: Arc<OnceLock<VolumeRegistry>>,
+}
+
+/// The parts of handlers that do not depend on permissions.
+#[derive(Clone)]
+pub(crate) struct HandlerParts {
+    pub(crate) name: DeviceName,
+    pub(crate) latest: LatestSample,
+    pub(crate) secrets: Arc<SecretVault>,
+    pub(crate) hubs: HandlerHubs,
+}
+
+/// All that follows from one set of permissions.
+pub(crate) struct GrantedHandlers {
+    /// The configuration without the permissions that do not work on this device.
+    pub(crate) config: NodeConfig,
+    pub(crate) registry: HandlerRegistry,
+    pub(crate) offer: GrantedOffer,
+    pub(crate) download_permit: Option<DownloadPermit>,
+    /// `None` unless the device runs commands with software.
+    pub(crate) environments: Option<LocalEnvironments>,
+}
+
+/// Builds handlers.
+pub(crate) struct HandlerFactory {
+    parts: HandlerParts,
+    /// Further files to keep from tasks.
+    private: Vec<PathBuf>,
+    /// Words that are allowed while this device is the only member.
+    alone: BTreeSet<String>,
+    /// Task types whose trial has failed at the start.
+    failing: BTreeMap<String, WhyNot>,
+    pool: Arc<WarmPool>,
+    /// The sandbox, and a handler without grants whose clones share their unpacked data.
+    commands: Option<(Arc<Sandbox>, CommandHandler)>,
+    environments: Option<LocalEnvironments>,
+    pub(super) sandbox: Arc<OnceLock<SandboxReport>>,
+}
+
+impl HandlerFactory {
+    pub(crate) fn new(
+        parts: HandlerParts,
+        private: Vec<PathBuf>,
+        alone: BTreeSet<String>,
+        failing: BTreeMap<String, WhyNot>,
+    ) -> Self {
+        let pool = WarmPool::new(parts.hubs.warm.clone());
+        Self { parts, private, alone, failing, pool, commands: None, environments: None, sandbox: Arc::default() }
+    }
+
+    pub(crate) async fn build(&mut self, mut config: NodeConfig) -> Result<GrantedHandlers, NodeError> {
+        let mut failing = self.failing.clone();
+        config.allow.extend(self.alone.iter().cloned());
+        config
+            .allow
+            .retain(|word| !failing.contains_key(word) && (cfg!(unix) || word != Capacity::SOFTWARE_PERMISSION));
+
+        if self.commands.is_none() {
+            let sandbox = command::shelter(&config).await?.map(Arc::new);
+            let sandbox = command::after_trial(&mut config, sandbox, &mut failing).await;
+            command::open_kept_dirs(&config, self.parts.hubs.kept.clone()).await?;
+            self.commands = sandbox.map(|sandbox| (Arc::clone(&sandbox), self.command_handler(&config, sandbox)));
+        }
+
+        let own_paths = Arc::new(own_files::find(&config, self.private.clone()));
+        let mut offer = GrantedOffer::default();
+        let (mut handler, mut scripts, mut environments, mut tier) = (None, Vec::new(), None, None);
+        if let Some((sandbox, ungranted)) = self.commands.clone() {
+            sandbox.protect(Arc::clone(&own_paths));
+            tier = self.sandbox.get_or_init(|| sandbox.report()).tier;
+            let hardware = Arc::new(hardware::grants(&config, &sandbox));
+            offer.gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
+            offer.enforces = ungranted.enforces().into_iter().map(str::to_owned).collect();
+            scripts = command::scripts(&config, &sandbox, &hardware, &self.pool);
+            environments = self.environments(&mut config, sandbox).await;
+
+            let granted = ungranted.with_grants(command::grants(&config)).with_hardware(hardware);
+            handler = Some(environments.iter().cloned().fold(granted, CommandHandler::with_environments));
+        }
+
+        let types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
+        let runs_programs = config.allow.contains("command") || !config.scripts.is_empty();
+        let download_permit = download_permit(&types, tier.filter(|_| runs_programs), &self.alone);
+        if tier == Some(SandboxTier::Namespaces) && types.permissions.contains(SERVE_PERMISSION) {
+            offer.enforces.insert(OWN_NETWORK.to_owned());
+        }
+        let offer = GrantedOffer {
+            sandbox_level: tier.map_or(0, |tier| tier as u8),
+            task_types: types.registry.task_types().map(str::to_owned).collect(),
+            lacks: types::lacks(&types.registry).into_iter().chain(failing).collect(),
+            paths: types::granted_paths(&config.allowed_paths, &types.permissions),
+            permissions: types.permissions,
+            ..offer
+        };
+        Ok(GrantedHandlers { config, registry: types.registry, offer, download_permit, environments })
+    }
+
+    fn command_handler(&self, config: &NodeConfig, sandbox: Arc<Sandbox>) -> CommandHandler {
+        let hubs = self.parts.hubs.clone();
+        #[cfg(unix)]
+        hubs.kept.caches().list_with({
+            let pool = Arc::clone(&self.pool);
+            move |key| Box::new(pool.list(key))
+        });
+
+        let work_root = sandbox.work_root().to_owned();
+        let data_base = work_roots::data_base(&config.data_dir, &work_root);
+        let handler = CommandHandler::new(sandbox, work_root, CommandGrants::default())
+            .with_software(&config.software)
+            .with_data_in(&data_base)
+            .with_secrets(Arc::clone(&self.parts.secrets));
+        #[cfg(unix)]
+        let handler = handler
+            .with_terminals(hubs.terminals)
+            .with_checkpoints(hubs.checkpoints)
+            .with_tunnels(hubs.tunnels)
+            .with_volumes(hubs.volumes);
+        handler.with_kept_dirs(hubs.kept).with_replicas(hubs.replicas).with_warm_pool(Arc::clone(&self.pool))
+    }
+
+    /// The installed software, if commands may have any.
+    async fn environments(&mut self, config: &mut NodeConfig, sandbox: Arc<Sandbox>) -> Option<LocalEnvironments> {
+        if !["command", Capacity::SOFTWARE_PERMISSION].iter().all(|word| config.allow.contains(*word)) {
+            return None;
+        }
+        if self.environments.is_none() {
+            self.environments = command::environments(config, sandbox).await;
+        }
+        self.environments.clone()
+    }
+}
+
+/// A device downloads if its owner lets tasks use the network. For its own tasks it also does if their commands could do
+/// the same anyway: without a sandbox, or because they are those of the device's own user.
+fn download_permit(
+    types: &OfferedTypes,
+    tier: Option<SandboxTier>,
+    alone: &BTreeSet<String>,
+) -> Option<DownloadPermit> {
+    let for_others = types.permissions.contains(TaskPermission::NetworkAccess.as_str());
+    let is_permitted = for_others || tier == Some(SandboxTier::Limits) || alone.contains("command");
+    types.url_opener.clone().filter(|_| is_permitted).map(|opener| DownloadPermit { opener, for_others })
+}

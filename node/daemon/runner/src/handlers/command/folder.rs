@@ -1,0 +1,299 @@
+//! Gives a command the folder of `--here`. The copy that an earlier command has used moves into the work directory, and
+//! only the files that differ are written. Unlike an overlay, that works at all sandbox levels, and directories can be
+//! renamed.
+
+mod copy;
+
+use std::ffi::OsStr;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use super::data::view::{OwnedDirectory, make_dir};
+use super::files::{WorkDirSnapshot, not_copied};
+use super::home::TaskDirs;
+use super::search::open_parent;
+use super::trees::{TaskBlobs, not_unpacked};
+use super::{CommandHandler, has_variable, system};
+use copy::{FolderChanges, FolderCopy};
+use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::locks::locked;
+use rc_node_handler::{GUEST_VARIABLE, TaskContext};
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_model::task_types::folder::CommandFolder;
+use rc_node_sandbox::directory::OpenDirectory;
+use rc_node_sandbox::{SandboxTier, can_alias};
+use rc_node_store::blobs::BlobRepository;
+use rc_node_tree::{TreeEntry, TreeListing, UnpackOptions};
+use rc_scheduler::BlobHash;
+
+/// Most copies that wait for a command, and most entries of all but the newest: each takes about 400 bytes of memory.
+const IDLE_MAX: usize = 32;
+const IDLE_ENTRIES_MAX: usize = 200_000;
+/// A copy that has waited longer is compared again, because a cleaner of temporary files may have been at it.
+const TRUSTED_TIME: Duration = Duration::from_secs(2);
+/// Most files that [`LentFolder::texts`] reads.
+const TEXTS_MAX: usize = 8;
+/// The name of an idle copy in its private directory.
+const IDLE_NAME: &str = "folder";
+
+/// The commands that share copies: the folder's path on the submitter's device, and whether that may be a guest.
+type CopyScope = (PathBuf, bool);
+
+struct IdleCopy {
+    scope: CopyScope,
+    root: BlobHash,
+    copy: FolderCopy,
+    /// It lies beside the views of `data`, so the store counts it, and removes it with the blob.
+    holder: OwnedDirectory,
+    since: Instant,
+}
+
+/// The copies that wait for a command, the newest last.
+#[derive(Default)]
+pub(super) struct IdleFolders(Mutex<Vec<IdleCopy>>);
+
+/// A copy in a work directory.
+pub(super) struct LentFolder {
+    scope: CopyScope,
+    root: BlobHash,
+    copy: FolderCopy,
+    /// Below the work directory.
+    pub(super) dir: PathBuf,
+    changes: OnceLock<Option<FolderChanges>>,
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+}
+
+fn disk_bytes<'a>(entries: impl Iterator<Item = &'a TreeEntry>) -> u64 {
+    entries.map(TreeEntry::disk_bytes).fold(0, u64::saturating_add)
+}
+
+/// Removes a file, a link or a directory.
+pub(super) fn remove_entry(path: &Path) -> io::Result<()> {
+    if path.symlink_metadata()?.is_dir() { crate::handlers::removal::remove_path(path) } else { fs::remove_file(path) }
+}
+
+/// Changes the entries of the read-only directory above a work directory.
+fn with_open_top(dirs: &TaskDirs, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let closed = fs::metadata(&dirs.top)?.permissions();
+    system::set_mode(&dirs.top, 0o700)?;
+    change().and(fs::set_permissions(&dirs.top, closed))
+}
+
+async fn empty_copy(ctx: &TaskContext, root: BlobHash) -> Result<FolderCopy, TaskError> {
+    let listing = TreeListing::fetch(&TaskBlobs(ctx), root).await.map_err(|failure| not_unpacked(ctx, failure))?;
+    FolderCopy::new(listing).ok_or_else(|| TaskError::invalid("the folder has a path that this device cannot create"))
+}
+
+impl IdleCopy {
+    /// Moves the copy to `to`, as one of the `newer` version if there is any. Blocks.
+    fn move_in(self, newer: Option<FolderCopy>, dirs: &TaskDirs, to: &Path) -> io::Result<FolderCopy> {
+        let top = self.holder.0.join(IDLE_NAME);
+        let mut copy = self.copy;
+        if self.since.elapsed() > TRUSTED_TIME {
+            copy.discard(&top, &copy.changes(&OpenDirectory::open(&top)?)?)?;
+        }
+        if let Some(newer) = newer {
+            let older = std::mem::replace(&mut copy, newer);
+            copy.adopt(&top, older)?;
+        }
+        with_open_top(dirs, || fs::rename(top, to)).map(|()| copy)
+    }
+
+    fn uncount(&self, store: &BlobRepository) {
+        store.release_unpacked(&self.root, disk_bytes(self.copy.listing.entries()));
+    }
+}
+
+impl IdleFolders {
+    /// Moves the best idle copy to `to`; `None` if there is none that can be used.
+    async fn take(
+        &self,
+        ctx: &TaskContext,
+        (scope, root): (&CopyScope, BlobHash),
+        dirs: TaskDirs,
+        to: PathBuf,
+    ) -> Option<FolderCopy> {
+        let store = ctx.blobs()?.repository()?;
+        let idle = {
+            let mut all = locked(&self.0);
+            let own = all.iter().enumerate().filter(|(_, idle)| idle.scope == *scope);
+            let (at, _) = own.max_by_key(|(_, idle)| idle.root == root)?;
+            all.remove(at)
+        };
+        let _pin = store.pin([idle.root]);
+        // Otherwise the store is removing the copy.
+        store.total_bytes(&idle.root)?;
+
+        let mut newer = None;
+        if idle.root != root {
+            idle.uncount(store);
+            newer = Some(empty_copy(ctx, root).await.ok()?);
+        }
+        blocking(move || idle.move_in(newer, &dirs, &to)).await.ok()
+    }
+
+    /// Puts a command's folder into its empty work directory, which only the node can enter.
+    pub(super) async fn lend(
+        &self,
+        ctx: &TaskContext,
+        folder: &CommandFolder,
+        mut inputs: WorkDirSnapshot,
+    ) -> Result<WorkDirSnapshot, TaskError> {
+        inputs.folder = Some(folder.clone());
+        let Some(tree) = folder.tree.clone() else { return Ok(inputs) };
+        ctx.check_readable(tree.root)?;
+        inputs.make_directories(&tree.path, None).map_err(not_copied)?;
+        let top = inputs.dirs.work.join(&tree.path);
+        let scope = (folder.origin.path.clone(), has_variable(ctx, GUEST_VARIABLE));
+        let mut copy = match self.take(ctx, (&scope, tree.root), inputs.dirs.clone(), top.clone()).await {
+            Some(copy) => copy,
+            None => empty_copy(ctx, tree.root).await?,
+        };
+
+        let missing = copy.missing();
+        let bytes = disk_bytes(copy.listing.entries().zip(&missing).filter_map(|(entry, is)| is.then_some(entry)));
+        if let Some(store) = ctx.blobs().and_then(|blobs| blobs.repository()) {
+            store.make_disk_room(bytes.saturating_add(COMMAND_SPARE_BYTES)).await;
+        }
+        inputs.make_room_for(ctx, bytes)?;
+        let mut options = UnpackOptions::default();
+        options.owner = inputs.user.map(|user| (user.uid, user.gid));
+        options.keeps_top = tree.path.as_os_str().is_empty();
+        let unpacked = copy.listing.unpack_some(&TaskBlobs(ctx), &top, options, &missing).await;
+        unpacked.map_err(|failure| not_unpacked(ctx, failure))?;
+
+        let note = move || {
+            copy.note_written(&top, &missing)?;
+            inputs.note_folder(copy.statuses().map(|(path, status)| (joined(&tree.path, path), status)));
+            let lent = LentFolder { scope, root: tree.root, copy, dir: tree.path, changes: OnceLock::new() };
+            inputs.lent_folder = Some(Arc::new(lent));
+            Ok(inputs)
+        };
+        blocking(note).await.map_err(not_copied)
+    }
+
+    /// Takes a copy out of its work directory after the command's end, if the store in `views` has room for it.
+    pub(super) async fn keep(&self, ctx: &TaskContext, lent: LentFolder, dirs: &TaskDirs, views: &Path) -> Option<()> {
+        let store = ctx.blobs()?.repository()?;
+        let _pin = store.pin([lent.root]);
+        let copies = locked(&self.0).iter().filter(|idle| idle.root == lent.root).count() as u64 + 1;
+        let bytes = disk_bytes(lent.copy.listing.entries()).saturating_mul(copies);
+        store.reserve_unpacked(views, lent.root, bytes).await.ok()?;
+
+        let parent = views.join(lent.root.to_string());
+        let dirs = dirs.clone();
+        let idle = blocking(move || lent.move_out(&dirs, &parent)).await.ok()?;
+
+        let mut all = locked(&self.0);
+        while all.len() >= IDLE_MAX || all.iter().map(|idle| idle.copy.entry_count()).sum::<usize>() > IDLE_ENTRIES_MAX
+        {
+            let oldest = all.remove(0);
+            oldest.uncount(store);
+            rc_node_base::blocking::after_starts(move || drop(oldest));
+        }
+        all.push(idle);
+        Some(())
+    }
+}
+
+/// `Path::join` would end with a slash for an empty path.
+fn joined(dir: &Path, below: &Path) -> PathBuf {
+    if below.as_os_str().is_empty() { dir.to_owned() } else { dir.join(below) }
+}
+
+impl LentFolder {
+    /// Whether the folder has brought this path below the work directory.
+    pub(super) fn has(&self, path: &Path) -> bool {
+        path.strip_prefix(&self.dir).is_ok_and(|below| self.copy.position(below).is_some())
+    }
+
+    /// The beginnings of the first files with one of these names, in any directory.
+    pub(super) fn texts(&self, dirs: &TaskDirs, names: &[&OsStr], bytes_max: u64) -> String {
+        let read = |(path, _): (&Path, _)| {
+            let name = path.file_name().filter(|name| names.contains(name))?;
+            let work = OpenDirectory::open(&dirs.work).ok()?;
+            let file = open_parent(&work, &self.dir.join(path)).ok()?.unwrap_or(work).file(name).ok()?;
+            file.metadata().ok().filter(fs::Metadata::is_file)?;
+            io::read_to_string(file.take(bytes_max)).ok()
+        };
+        Vec::from_iter(self.copy.statuses().filter_map(read).take(TEXTS_MAX)).join("\n")
+    }
+
+    /// All that differs from the stored folder at the command's end; `None` if a part cannot be read. Blocks.
+    pub(super) fn changes(&self, dirs: &TaskDirs) -> Option<&FolderChanges> {
+        let compare = || {
+            let work = OpenDirectory::open(&dirs.work)?;
+            self.copy.changes(&open_parent(&work, &self.dir.join(IDLE_NAME))?.unwrap_or(work))
+        };
+        self.changes.get_or_init(|| compare().ok()).as_ref()
+    }
+
+    fn move_out(mut self, dirs: &TaskDirs, parent: &Path) -> io::Result<IdleCopy> {
+        self.changes(dirs);
+        let changes = self.changes.take().flatten().ok_or(io::ErrorKind::InvalidData)?;
+        let holder = make_dir(parent)?;
+        let top = holder.0.join(IDLE_NAME);
+        with_open_top(dirs, || {
+            // No other user can swap a directory for a link now.
+            open_parent(&OpenDirectory::open(&dirs.work)?, &self.dir.join(IDLE_NAME))?;
+            fs::rename(joined(&dirs.work, &self.dir), &top)?;
+            fs::create_dir_all(&dirs.work)
+        })?;
+
+        OpenDirectory::open(&top)?;
+        system::take_back(&top)?;
+        system::set_mode(&top, 0o700)?;
+        self.copy.discard(&top, &changes)?;
+        Ok(IdleCopy { scope: self.scope, root: self.root, copy: self.copy, holder, since: Instant::now() })
+    }
+}
+
+/// A second, absolute path of a directory below the work directory.
+#[derive(Clone)]
+pub(super) struct FolderAlias {
+    pub(super) below: PathBuf,
+    pub(super) path: PathBuf,
+    /// The command starts there. Otherwise only its absolute paths lead there.
+    is_entered: bool,
+}
+
+impl FolderAlias {
+    /// The path under which the command works on a path below its work directory, if that is one of the alias.
+    pub(super) fn seen(&self, path: &Path) -> Option<PathBuf> {
+        Some(joined(&self.path, path.strip_prefix(&self.below).ok().filter(|_| self.is_entered)?))
+    }
+}
+
+impl CommandHandler {
+    /// The mount that gives a command's folder the path that it has on the submitter's device.
+    pub(super) fn alias(&self, ctx: &TaskContext, payload: &CheckedCommand) -> Option<FolderAlias> {
+        let folder = payload.folder.as_ref().filter(|_| self.shelter.tier() == SandboxTier::Namespaces)?;
+        let mut granted = self.granted_paths(ctx, payload).ok()?;
+        granted.extend(self.software.present());
+
+        let own = FolderAlias { below: folder.dir().to_owned(), path: folder.origin.path.clone(), is_entered: false };
+        // Paths with `..` need the directories above the folder, too.
+        let mut whole = own.clone();
+        while whole.below.file_name().is_some() && whole.below.file_name() == whole.path.file_name() {
+            whole.below.pop();
+            whole.path.pop();
+        }
+        // A checkpoint looks for open files below one path for the whole work directory.
+        whole.is_entered = payload.checkpoint.is_none() || whole.below.as_os_str().is_empty();
+        [whole, own].into_iter().find(|alias| can_alias(&alias.path, &granted))
+    }
+
+    /// The path under which a command works on its work directory.
+    #[cfg(unix)]
+    pub(super) fn work_seen(&self, inputs: &WorkDirSnapshot) -> PathBuf {
+        let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(Path::new("")));
+        aliased.unwrap_or_else(|| self.dirs_seen(&inputs.dirs).work)
+    }
+}

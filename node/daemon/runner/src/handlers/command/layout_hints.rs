@@ -1,0 +1,45 @@
+//! Recognises that a command has failed because one of its files is not where, or what, it expects. Each hint names the
+//! spelling that gives the command the layout that it had in 0.2.0.
+
+use std::path::Path;
+
+use super::files::WorkDirSnapshot;
+use super::surroundings::LAST_LINES;
+use rc_node_base::shell::paths::mentions;
+use rc_node_model::task_types::checkpoint::CheckpointOptions;
+
+/// Most inputs that are searched for in the errors.
+const INPUTS_MAX: usize = 256;
+const MISSING: &[&str] = &["No such file", "Directory nonexistent"];
+const READ_ONLY: &[&str] = &["Read-only file system", "resource busy", "Permission denied", "not permitted"];
+
+/// The hint for a failed command whose standard error names one of its paths.
+pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptions>, stderr: &str) -> Option<String> {
+    let reports = |errors: &[&str], path: &Path| {
+        let mut lines = stderr.lines().rev().take(LAST_LINES).filter(|line| errors.iter().any(|it| line.contains(it)));
+        lines.any(|line| mentions(line, &path.to_string_lossy()).next().is_some())
+    };
+
+    if let Some(path) = checkpoint.filter(|it| it.is_file && reports(MISSING, &it.dir)).map(|it| it.dir.display()) {
+        return Some(format!("--checkpoint {path} is a single file; for a directory, write --checkpoint {path}/"));
+    }
+    let mut data = inputs.data_paths.iter().filter(|_| inputs.volume.is_none());
+    if let Some(path) = data.find(|path| reports(READ_ONLY, path)) {
+        return Some(format!("{} of --data cannot be changed, moved or removed; --in gives a copy", path.display()));
+    }
+
+    let mut paths = inputs.data_paths.iter().chain(inputs.files.keys()).take(INPUTS_MAX);
+    paths.find_map(|path| {
+        let (name, shown) = (Path::new(path.file_name()?), path.display());
+        let tmp_dirs = [Path::new("/tmp"), Path::new("/rc-node/tmp"), &inputs.dirs.tmp];
+        if tmp_dirs.iter().any(|dir| reports(MISSING, &dir.join(path))) || reports(&["symbolic link"], path) {
+            let spelling = "use its relative path, or begin with `export HOME=$PWD TMPDIR=$PWD`";
+            Some(format!("{shown} is in the work directory, which is neither ~ nor /tmp; {spelling}"))
+        } else if name != path && reports(MISSING, name) && inputs.files.get(path).is_none_or(|it| it.in_tree.is_none())
+        {
+            Some(format!("the input is at {shown}; for its short name, send it as {shown}:{}", name.display()))
+        } else {
+            None
+        }
+    })
+}

@@ -1,0 +1,71 @@
+//! Reads the field `here` of a command, which runs in a copy of the submitter's current directory.
+
+use super::command::{CheckedCommand, InputTree};
+use crate::payload_fields::PayloadFields;
+use crate::task_error::TaskError;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+
+/// The pattern of `out` for all changes.
+pub const ALL_CHANGES: &str = "**";
+/// Most entries of [`FolderOrigin::left_out`].
+pub const LEFT_OUT_MAX: usize = 256;
+
+/// The value of `here`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FolderOrigin {
+    /// The caches and virtual environments in the folder that were not sent. Files at these paths are no results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<PathBuf>,
+    /// The folder's absolute path on the submitter's device.
+    pub path: PathBuf,
+}
+
+/// The folder of a checked command.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct CommandFolder {
+    /// The folder on the submitter's device.
+    pub origin: FolderOrigin,
+    /// The first directory of `in`. Without one, the work directory stands for the folder.
+    pub tree: Option<InputTree>,
+}
+
+/// The `.git` that a path is or lies in. Some file systems ignore case.
+pub fn repository_of(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|above| above.file_name().is_some_and(|name| name.eq_ignore_ascii_case(".git")))
+}
+
+impl CommandFolder {
+    /// The folder's path below the work directory.
+    pub fn dir(&self) -> &Path {
+        self.tree.as_ref().map_or(Path::new(""), |tree| &tree.path)
+    }
+
+    /// The directory in the folder because of which a change at this path below the work directory is no result.
+    pub fn withholds<'a>(&'a self, path: &'a Path) -> Option<&'a Path> {
+        let path = path.strip_prefix(self.dir()).ok()?;
+        let mut left_out = self.origin.left_out.iter().map(PathBuf::as_path);
+        repository_of(path).or_else(|| left_out.find(|dir| path.starts_with(dir)))
+    }
+}
+
+pub(super) fn folder_of(
+    fields: &PayloadFields<'_>,
+    command: &CheckedCommand,
+) -> Result<Option<CommandFolder>, TaskError> {
+    let Some(value) = fields.value("here") else { return Ok(None) };
+    let origin = FolderOrigin::deserialize(value).ok().filter(|origin| origin.left_out.len() <= LEFT_OUT_MAX);
+    let origin = origin.ok_or_else(|| TaskError::invalid("`here` must be {path, left_out}; --here sets it"))?;
+    if command.warm.is_some() {
+        return Err(TaskError::invalid("a warm process cannot have `here` (--here)"));
+    }
+
+    let mut entries = fields.value("in").and_then(|list| list.as_array()).into_iter().flatten();
+    let first = entries.find(|entry| entry["directory"] == true).and_then(|entry| entry["path"].as_str());
+    let dir = first.map(|path| Path::new(if path == "." { "" } else { path }));
+    let tree = command.input_trees.iter().find(|tree| Some(&*tree.path) == dir).cloned();
+    Ok(Some(CommandFolder { origin, tree }))
+}

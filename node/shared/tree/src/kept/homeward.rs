@@ -1,0 +1,107 @@
+//! Brings the program's changes of a kept folder to a directory of the user.
+
+use super::disk::{self, obstacle, read_json, unwritten, version_at};
+use super::{EntryVersion, FILES_DIR, FetchedFiles, FolderPath, FolderRecord, RECORD_FILE};
+use crate::error::TreeError;
+use crate::{BACKUP_DIR, TreeEntry, marks_itself, system};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The changes of the user's directory.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct HomewardReport {
+    /// The files and links that are new or replaced.
+    pub written: Vec<PathBuf>,
+    /// The files that the program has removed, which are among the backups now.
+    pub removed: Vec<PathBuf>,
+    /// The files that the user had changed, too, each with its backup.
+    pub displaced: Vec<(PathBuf, PathBuf)>,
+    /// The places whose changes were not brought: repositories, caches, and directories that are something else here.
+    pub withheld: BTreeSet<PathBuf>,
+    /// For the next update and the next call.
+    pub fetched: FetchedFiles,
+}
+
+/// Moves the program's files from `copy`, a snapshot with these entries, to `home`, and removes `copy`. Without `earlier`,
+/// `home` is new and gets all files. `back_up` moves a file with a hash away, and returns its new path. Blocks.
+///
+/// # Errors
+/// A file cannot be read or written. Another call does the rest.
+pub fn bring_home(
+    copy: &Path,
+    entries: &[TreeEntry],
+    home: &Path,
+    earlier: Option<FetchedFiles>,
+    back_up: fn(&Path, &str) -> io::Result<PathBuf>,
+) -> Result<HomewardReport, TreeError> {
+    let record: FolderRecord = read_json(&copy.join(RECORD_FILE))?.unwrap_or_default();
+    let top = copy.join(FILES_DIR);
+    if !disk::is_directory(&top) {
+        return Err(TreeError::damaged("its folder is gone"));
+    }
+    let is_new = earlier.is_none();
+    let earlier = earlier.unwrap_or_default();
+
+    let listed = entries
+        .iter()
+        .filter_map(|it| Some(FolderPath(system::path_of(&it.path).strip_prefix(FILES_DIR).ok()?.into())));
+    let mut paths = BTreeSet::from_iter(listed.chain(record.sent.keys().chain(earlier.0.keys()).cloned()));
+    paths.retain(|path| path.0 != Path::new("") && !(record.links.contains(path) && top.join(&path.0).is_symlink()));
+
+    let mut changes = BTreeMap::new();
+    for path in paths {
+        let version = version_at(&top, &path.0)?;
+        let is_lacking = version != *record.sent(&path) && home.join(&path.0).symlink_metadata().is_err();
+        if is_new || is_lacking || version != *record.shared(&path, &earlier) {
+            changes.insert(path.partner(), version_at(&top, &path.partner().0)?);
+            changes.insert(path, version);
+        }
+    }
+
+    let mut report = HomewardReport { fetched: earlier.clone(), ..HomewardReport::default() };
+    let mut moved = Vec::new();
+    for (key @ FolderPath(path), version) in &changes {
+        let local = version_at(home, path)?;
+        if local != *version {
+            if let Some(place) = withholding(&top, home, key).filter(|_| !is_new) {
+                report.withheld.insert(place.to_owned());
+                continue;
+            }
+
+            let is_edited = local != *record.shared(key, &earlier) && local != *record.sent(key);
+            let set_aside = |hash: &str| back_up(&home.join(path), hash).map_err(unwritten(path));
+            match (&local, version) {
+                (EntryVersion::Missing, _) | (EntryVersion::Directory, EntryVersion::Missing) => {}
+                (EntryVersion::File(..), EntryVersion::File(..)) | (EntryVersion::Link(_), EntryVersion::Link(_))
+                    if !is_edited => {}
+                (EntryVersion::File(hash, _), _) if is_edited => {
+                    report.displaced.push((path.clone(), set_aside(hash)?))
+                }
+                (EntryVersion::File(hash, _), _) => report.removed.push(set_aside(hash).map(|_| path.clone())?),
+                _ => report
+                    .removed
+                    .push(set_aside(&rc_node_base::clock::now().wall_ms.to_string()).map(|_| path.clone())?),
+            }
+            report
+                .written
+                .extend(matches!(version, EntryVersion::File(..) | EntryVersion::Link(_)).then(|| path.clone()));
+            moved.push(path.as_path());
+        }
+        report.fetched.0.insert(key.clone(), (record.sent(key).clone(), version.clone()));
+    }
+    report.fetched.0.retain(|path, (sent, fetched)| sent != fetched && sent == record.sent(path));
+
+    disk::transfer(&top, home, &moved, None)?;
+    disk::remove_all(copy).map_err(unwritten(copy))?;
+    Ok(report)
+}
+
+/// The directory because of which a change stays in the volume.
+fn withholding<'a>(top: &Path, home: &Path, path: &'a FolderPath) -> Option<&'a Path> {
+    let is_left_out =
+        |dir: &&Path| dir.ends_with(BACKUP_DIR) || [top, home].iter().any(|side| marks_itself(&side.join(dir)));
+    let mut dirs = path.0.ancestors().filter(|dir| *dir != Path::new(""));
+    path.repository().or_else(|| obstacle(home, &path.0)).or_else(|| dirs.find(is_left_out))
+}

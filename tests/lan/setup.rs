@@ -1,0 +1,105 @@
+//! The ways from bare devices to a cluster: plain `rc-node`, `setup`, and `invite --serve`.
+
+use crate::lan::PATIENCE;
+use crate::net::Link;
+use crate::newcomer::Newcomers;
+use rc_rig::wait::until;
+use serde_json::json;
+
+#[test]
+fn plain_nodes_show_each_other_and_join_with_typed_words() {
+    let Some(users) = Newcomers::new(3) else { return };
+    let (lan, cellar) = (&users.lan, &users.lan.hosts[2]);
+    users.screens[0].enter("rc-node");
+    users.screens[1].enter("rc-node");
+    users.screens[2].enter("rc-node &");
+
+    users.shown_after(0, "this device is alone in its cluster; nodes nearby: ");
+    users.shown_after(0, "or type the three words");
+    let text = users.text(0);
+    let words = text.lines().rev().find_map(|line| line.strip_prefix("  rc-node join ")).expect("words");
+    for verb in ["rc-node peers", "rc-node status"] {
+        until(verb, PATIENCE, || {
+            let said = cellar.say(verb).err;
+            if said.contains(&lan.net.address(0)) && said.contains("rc-node join WORDS") { Ok(()) } else { Err(said) }
+        });
+    }
+
+    users.screens[1].enter("hello there");
+    users.screens[1].shows("an invitation has three words, not 2");
+    users.screens[1].enter(words);
+    users.screens[1].shows("this device is in a cluster with attic");
+
+    // The node in the background leaves the terminal to the shell, and takes all that it has along.
+    let task = cellar.run("rc-node submit echo -p message=kept");
+    cellar.run("rc-node allow command && rc-node schedule add log @yearly -- true");
+    let refused = cellar.say(&format!("rc-node join {words}"));
+    assert!(refused.code == 1 && refused.err.contains("schedule log"), "{refused:?}");
+    users.screens[2].enter(&format!("rc-node join --force {words}; echo joined: $?"));
+    users.screens[2].shows("joined: 0");
+    lan.all_see_all();
+    assert!(lan.hosts[0].run(&format!("rc-node wait {task}")).contains("kept"));
+    assert_eq!(lan.hosts[0].run("rc-node exec -- printenv RC_DEVICE"), "cellar");
+    cellar.run("rc-node schedule ls | grep log");
+    assert!(cellar.say("rc-node join zoo zoo zoo").err.contains("already belongs to another cluster"));
+}
+
+#[test]
+fn setup_asks_a_phone_for_the_address_and_can_be_repeated_and_undone() {
+    let Some(mut users) = Newcomers::new(2) else { return };
+    users.lan.net.shape(1, Link { delay_ms: 20, jitter_ms: 5, loss_percent: 1, mbit: Some(20) });
+    let (attic, phone) = (&users.lan.hosts[0], &users.lan.hosts[1]);
+    attic.hide("micromamba");
+    assert_eq!(attic.say("rc-node setup").code, 2, "nothing is allowed unasked");
+
+    let shown = users.type_line(0, "RC_NODE_NO_MDNS=true rc-node setup", &[]);
+    assert!(shown.contains("does not start at boot") && shown.contains("| crontab -"), "{shown}");
+    assert!(shown.contains("no member has it") && shown.contains("&& chmod +x ~/.local/bin/micromamba"), "{shown}");
+    let line = format!("rc-node setup {}", users.shown_after(0, "  rc-node setup "));
+    let address = users.shown_after(0, "if it asks for an address: ");
+    users.type_line(1, &format!("ANDROID_ROOT=/system {line}"), &["pixel", "y", "n", "y", "", "", &address]);
+
+    let allowed = || phone.say("rc-node allow --json").json()["allow"].clone();
+    let started = phone.say("rc-node status --json").json()["incarnation"].clone();
+    phone.run(&format!("{line} --yes --peer {address}"));
+    assert_eq!(allowed(), json!(["command", "network_access"]));
+    phone.run("rc-node setup --allow command");
+    assert_eq!(allowed(), json!(["command"]));
+    assert_eq!(phone.say("rc-node status --json").json()["incarnation"], started);
+    attic.run("rc-node exec --only-device pixel -- true");
+
+    phone.run("rc-node setup --undo && rc-node setup --undo");
+    assert_eq!((allowed(), phone.run("rc-node name"), phone.say("rc-node status").code), (json!([]), "barn".into(), 5));
+    users.lan.see_each_other(&[0], PATIENCE);
+    attic.run("rc-node setup --undo");
+    assert_eq!(attic.say("rc-node status").code, 5);
+}
+
+#[test]
+fn the_first_device_supplies_one_that_lacks_the_program() {
+    rc_rig::needs!(Program("wget"));
+    let Some(users) = Newcomers::new(2) else { return };
+    let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
+    barn.run_as_root("umount /usr/local/bin/rc-node");
+    attic.run("rc-node setup --yes && mkdir packages && echo a >packages/rc-node-1-armv6-musl.tar.gz && echo a >packages/diary");
+    users.screens[0].enter("rc-node invite --devices 1 --serve packages");
+    users.shown_after(0, "serving for");
+    let line = format!("(wget {}", users.shown_after(0, "(wget "));
+    let url = line.split('\'').nth(1).expect("an address");
+
+    attic.run("echo changed >packages/rc-node-1-armv6-musl.tar.gz");
+    for (before, cause) in [
+        ("wget() { echo 'touch ran'; }", "FAILED"),
+        ("export RC_KIND=armv6-musl", "the checksum of rc-node-1-armv6-musl.tar.gz"),
+        ("export RC_KIND=riscv64", "is for another processor"),
+    ] {
+        let said = barn.say(&format!("exec 2>&1; {before}; {line}"));
+        assert!(said.code == 1 && said.out.contains(cause), "{said:?}");
+    }
+    barn.run(&format!("test ! -e ran && test ! -e .local/bin/rc-node && ! wget -qO- '{url}/diary'"));
+
+    users.type_line(1, &line, &[]);
+    attic.run("rc-node exec --only-device barn -- true");
+    users.screens[0].shows("nothing is served any more");
+    barn.run(&format!("! wget -qO- '{url}'"));
+}
