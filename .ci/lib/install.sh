@@ -35,7 +35,9 @@ install_tools() {
         ip:iproute2 nft:nftables ping:iputils-ping vde_switch:vde-switch wirefilter:vde-wirefilter
         wg-quick:wireguard-tools wireguard-go
         # The oracles of `map` and of unit files, the terminal for `exec -t`, and a share for `watch`.
-        parallel systemd-analyze:systemd tmux bindfs
+        parallel systemd-analyze:systemd tmux bindfs rsync
+        # The disks of libraries.
+        setfacl:acl mkfs.exfat:exfatprogs mount.exfat-fuse:exfat-fuse
         # `install.sh` works with these, too.
         busybox wget curl openssl faketime
         # An example takes readings from a broker and stores them.
@@ -49,7 +51,7 @@ install_tools() {
         pytest-3:python3-pytest espeak-ng jq /usr/share/fonts/truetype/dejavu:fonts-dejavu-core
         /usr/lib/python3/dist-packages/{ipykernel:python3-ipykernel,psutil:python3-psutil}
         # Lints, and the peers of the benchmarks. Parts that run side by side cannot both call apt.
-        shellcheck haproxy rsync '/usr/lib/python3/dist-packages/libtorrent*:python3-libtorrent'
+        shellcheck haproxy '/usr/lib/python3/dist-packages/libtorrent*:python3-libtorrent'
     )
     command -v npx >/dev/null || needs+=(npx:npm)
     from_debian "${needs[@]}"
