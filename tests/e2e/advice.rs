@@ -83,7 +83,8 @@ fn an_ended_task_needs_no_advice_and_a_cancelled_one_is_not_cancelling() {
     stored on 1 device; no other device that stores tasks is online
     no suitable device now: closest match is attic: task type nosuch is unknown to the device
     the task starts when a device becomes available; see: rc-node explain [ID]
-    if the type is misspelt: rc-node cancel [ID]; for the types: rc-node task types
+    if the type is wrong: rc-node cancel [ID]; for the types: rc-node task types
+    for a program, run: rc-node exec -- nosuch
     ");
     // The answer may come before the end, but the end is no more than a write to disk away.
     let said = node.say(&["cancel", &id]);

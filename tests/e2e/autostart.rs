@@ -117,7 +117,7 @@ fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
     exit code 0
     --- stderr
     installed [TMP]/home of ana/.config/systemd/user/rc-node.service
-    it runs only while you are logged in; to change that, run: loginctl enable-linger
+    it runs only while you are logged in; to change that, run: sudo loginctl enable-linger $USER
     ");
     let calls = user.calls();
     let expected = ["daemon-reload", "enable rc-node.service", "restart rc-node.service"];

@@ -100,13 +100,13 @@ fn lines_and_numbers_become_commands() {
 fn submitting_tasks_that_no_device_may_run_warns_at_once() {
     let trio = Trio::start(&[]);
     let said = trio.nodes[0].say(&["batch", "submit", "--array", "1-3", "--", "true"]);
-    assert_snapshot!(said.masking("stored on .*", "stored on [DEVICES]").masking(r"match is \w+", "match is [DEVICE]"), @"
+    assert_snapshot!(said.masking("stored on .*", "stored on [DEVICES]").masking("attic|barn|cellar", "[DEVICE]"), @"
     exit code 7
     --- stdout
     [ID]
     --- stderr
     3 tasks, stored on [DEVICES]
-    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner
+    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner; on [DEVICE], run: rc-node allow command
     the task starts when a device becomes available; see: rc-node explain [ID]
     ");
     // Also if only some tasks fit no device, and the first one does.

@@ -238,7 +238,7 @@ fn only_a_device_whose_owner_allows_it_downloads() {
     };
     if require(Prerequisite::SandboxLevel(1, trio.nodes[0].sandbox_level())) {
         let said = refusal(&trio, "/a");
-        assert!(said.contains("--allow command,network_access"), "{said}");
+        assert!(said.contains("rc-node allow command,network_access"), "{said}");
     }
     restart(&mut trio, &["--allow", "http_request"]);
     let said = refusal(&trio, "/a");

@@ -125,14 +125,14 @@ fn a_limit_that_no_device_can_enforce_keeps_a_task_waiting_and_explain_says_whic
     assert_snapshot!(said, @"
     exit code 0
     --- stdout
-    [ID] (command) is pending: closest match is attic: its owner has not granted network_access
+    [ID] (command) is pending: closest match is attic: its owner has not granted network_access; on attic, run: rc-node allow network_access
     No device is suitable now:
 
     DEVICE  SCORE  TASKS  VERDICT
     attic   -      0/5    its owner has not granted network_access
 
     What would make it run:
-      on attic  once its node is restarted with `network_access` added to --allow
+      on attic  after `rc-node allow network_access` there
     ");
 }
 

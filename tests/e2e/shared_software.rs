@@ -244,7 +244,7 @@ fn the_user_is_told_what_the_cluster_lacks() {
         assert!(![0, 2].contains(&said.code) && said.err.contains(words), "{said:?}");
     };
     restart(&mut node, &["--allow", "command"]);
-    fails_with(&node, "hello", "--allow command,software");
+    fails_with(&node, "hello", "on attic, run: rc-node allow command,software");
     restart(&mut node, &WITHOUT_MICROMAMBA);
     fails_with(&node, "hello", "has micromamba; attic: micromamba is not at /nowhere/micromamba; install it");
     assert!(node.say(&["doctor"]).out.contains("no device that is online can download software"));

@@ -41,7 +41,7 @@ fn a_command_sees_the_hardware_that_it_asks_for_and_the_owner_allows() {
     // Only a task with a key can get to the other device.
     let closed = &lan.devices[0].name;
     let said = user.say(&format!("rc-node exec --gpu --only-device {closed} --idempotency-key k --in look -- sh look"));
-    assert!(said.out.is_empty() && said.err.contains("--allow gpu"), "{said:?}");
+    assert!(said.out.is_empty() && said.err.contains("rc-node allow gpu"), "{said:?}");
 
     let each =
         "echo $(date +%s%N) $RC_GPU_NODE begins $RC_DEVICE; sleep 0.3; echo $(date +%s%N) $RC_GPU_NODE ends $RC_DEVICE";
