@@ -123,6 +123,7 @@ fn every_way_to_run_a_command_takes_software() {
     let said = desk.say("exec --with hello -- sh -c 'sleep 0.7; hello'");
     assert_eq!((said.code, &*said.out, &*said.err), (0, "hello 2.0\n", ""));
     assert_eq!(desk.run("exec --all --with hello -- hello"), "attic | hello 2.0\n");
+    assert_eq!(desk.run("exec --with server -- ls"), "serves\n");
     assert_eq!(desk.run("submit command -p command=hello --with hello --wait"), "hello 2.0\n");
 
     desk.run("batch submit --array 1-2 --with hello=1 --out '*.txt' --wait -- sh -c 'hello > {}.txt'");

@@ -47,7 +47,7 @@ def tar_zst(members):
     with tarfile.open(fileobj=out, mode="w") as archive:
         for name, data in members.items():
             entry = tarfile.TarInfo(name)
-            entry.mode = 0o755 if name.startswith("bin/") else 0o644
+            entry.mode = 0o755 if name.startswith(("bin/", "sbin/")) else 0o644
             if data.startswith(b"->"):
                 entry.type, entry.linkname = tarfile.SYMTYPE, data[2:].decode()
             else:
@@ -159,6 +159,7 @@ def build_channel():
     conda("scripted", "1.0", program("scripted", f"cat {PREFIX}/linked") | {"bin/.scripted-post-link.sh": post_link})
     conda("badscript", "1.0", {"bin/.badscript-post-link.sh": "echo no luck >&2\nexit 1\n"})
     conda("activated", "1.0", {"etc/conda/activate.d/a.sh": 'export ACTIVATED="$CONDA_PREFIX/share"\n'})
+    conda("server", "1.0", {"sbin/ls": "#!/bin/sh\necho serves\n"})
     conda("nativeonly", "1.0", program("nativeonly", "echo native"), subdirs=[NATIVE])
     conda("modern", "1.0", program("modern", "echo 1.0"), ["__glibc >=2.17"])
     conda("modern", "2.0", program("modern", "echo 2.0"), ["__glibc >=2.28"])

@@ -7,6 +7,7 @@
 //! | `whereami` | a program that prints its prefix, which its file holds |
 //! | `scripted`, `badscript` | a post-link script, after which the program prints `linked`; one that fails |
 //! | `activated` | an activation script that sets `ACTIVATED` |
+//! | `server` | an `ls` in `sbin` that prints `serves` |
 //! | `nativeonly`, `modern`, `large` | no build for the other processor; a version 2.0 that needs glibc 2.28; 4 MiB |
 //! | `python` | `/usr/bin/python3`, under its own version and under the next |
 //! | `py-arrays` 1.0, 2.0 | the Python project `arrays`, whose `SOURCE` is `conda` |

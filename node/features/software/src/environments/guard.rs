@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use super::directory::{PROJECTS_DIR, StoredEnvironment};
+use super::directory::{PREFIX, PROJECTS_DIR, StoredEnvironment};
 use super::{EnvironmentStore, blocking};
 
 /// The time of use is saved at most this often, to spare the flash memory.
@@ -34,7 +34,11 @@ impl EnvironmentGuard {
 
     /// The variables for a command that has this `PATH` and `HOME` without software.
     pub fn variables(&self, path: &OsStr, home: &Path) -> Vec<(OsString, OsString)> {
-        self.0.as_ref().map(|stored| stored.record.variables.for_command(path, home)).unwrap_or_default()
+        let Some(stored) = &self.0 else { return Vec::new() };
+        // No activation adds `sbin`, although servers such as mosquitto are there.
+        let sbin = stored.dir.path().join(PREFIX).join("sbin").is_dir().then(|| stored.record.prefix.join("sbin"));
+        let dirs: Vec<_> = sbin.iter().map(|dir| dir.as_os_str()).chain([path]).collect();
+        stored.record.variables.for_command(&dirs.join(OsStr::new(":")), home)
     }
 }
 
