@@ -273,7 +273,9 @@ impl<'a> ResultCommit<'a> {
         let cleared = removed.iter().try_for_each(|removed| self.keep_aside(removed, true));
         let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.place_of(&arrival), arrival)).collect();
         if has_folder {
-            decided.retain_mut(|(place, arrival)| folder::merge(place, arrival));
+            let mut repeated = Vec::new();
+            decided.retain_mut(|(place, arrival)| folder::merge(place, arrival, &mut repeated));
+            self.tell_repeated(&repeated);
         }
         let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
         if let Some((_, arrival)) = stale.filter(|_| !has_folder && self.work.command.tasks.may_repeat()) {

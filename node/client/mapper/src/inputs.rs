@@ -151,7 +151,9 @@ impl InputCache {
         let opened = inputs.iter().map(|input| open(input, place, self.options));
         for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
             if let (true, LocalSource::Directory(tree)) = (input.selection.is_folder(), &opened) {
-                place.user.notice(&folder_summary(&input.source, tree));
+                let has_inputs = matches!(&input.selection, TreeSelection::Folder(at_home) if at_home.len() > 1);
+                let inputs = if has_inputs { "; each command gets only its own inputs, and those of --in" } else { "" };
+                place.user.notice(&(folder_summary(&input.source, tree) + inputs));
             }
             let stored = self.store(place, input, &opened, None).await?;
             self.known.lock().await.push_back(stored);

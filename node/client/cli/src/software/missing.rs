@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// Most directory entries that the search for a module looks at.
 const ENTRIES_MAX: usize = 5_000;
+const UNSENT: &str = "send it with --in, to where Python looks for it, or this folder with --here";
 
 /// The message of a command's error. For a module of the user, it says which file to send.
 pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
@@ -20,17 +21,18 @@ pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
         return format!("{}; restart it with this version of rc-node", crate::error::NO_SOFTWARE);
     }
     let has_folder = OutputFiles::of(view.result.as_deref()).withheld.is_some();
-    with_own_module(message, missing(view), Vec::new(), |_| has_folder)
+    // In `map`, the input of another command has stayed at home.
+    let unsure = "Python does not look there, or it has not gone along; --in sends it to every command";
+    with_own_module(message, missing(view), Vec::new(), |_| if has_folder { unsure } else { UNSENT })
 }
 
 /// The advice for a command of `exec` that has lacked something. Its output has only the words of the shell or of Python.
 pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> Option<String> {
     let message = &view.error.as_ref()?.message;
     let sent = args.files.ins.iter().filter_map(|flag| Some(input_name(flag, "--in").ok()?.0.parent()?.to_owned()));
-    Some(format!(
-        "rc-node: {}",
-        with_own_module(message, Some(missing(view)?), sent.collect(), |path| stager.sends(path))
-    ))
+    let advice =
+        |path: &Path| if stager.sends(path) { "it went along, but Python does not look there" } else { UNSENT };
+    Some(format!("rc-node: {}", with_own_module(message, Some(missing(view)?), sent.collect(), advice)))
 }
 
 fn missing(view: &ResultView) -> Option<MissingSoftware> {
@@ -42,17 +44,13 @@ fn with_own_module(
     message: &str,
     missing: Option<MissingSoftware>,
     dirs: Vec<PathBuf>,
-    is_sent: impl Fn(&Path) -> bool,
+    advice: impl Fn(&Path) -> &'static str,
 ) -> String {
     let Some(MissingSoftware::Module(name)) = missing else { return message.to_owned() };
     let module = MissingModule::new(&name);
     let Some(path) = find(module.name(), dirs) else { return message.to_owned() };
     let path = path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned();
-    let advice = match is_sent(path.as_ref()) {
-        true => "it went along, but Python does not look there",
-        false => "send it with --in, to where Python looks for it, or this folder with --here",
-    };
-    module.message_with(&format!("it is your {}; {advice}", shell_word(&path)))
+    module.message_with(&format!("it is your {}; {}", shell_word(&path), advice(path.as_ref())))
 }
 
 /// The file or directory of a module in one of `dirs`, or below the current directory, the nearest first.

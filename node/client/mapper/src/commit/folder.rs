@@ -14,19 +14,34 @@ use rc_node_model::task_types::folder::repository_of;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Reconciles a result with another command's change of the same file. Returns `false` if it brings nothing new.
-pub(super) fn merge(place: &mut ResultPlace<'_>, arrival: &mut FetchedFile) -> bool {
+/// Reconciles a result with another command's change of the same file. Returns `false` if it brings nothing new. `repeated`
+/// gets the path if both have made the same change, as two that count up do.
+pub(super) fn merge(place: &mut ResultPlace<'_>, arrival: &mut FetchedFile, repeated: &mut Vec<PathBuf>) -> bool {
     let (LocalContent::Stale, OverwriteBasis::Seen(sent)) = (place.content, place.basis) else { return true };
     if arrival.keep_added_lines(sent) {
         *place = ResultPlace { content: LocalContent::Unsent, basis: OverwriteBasis::Appended };
         return true;
     }
-    arrival.content.blob != sent.blob && !hash_of(&arrival.path).is_ok_and(|here| here == arrival.content.blob)
+
+    let is_changed = arrival.content.blob != sent.blob;
+    let is_repeated = is_changed && hash_of(&arrival.path).is_ok_and(|here| here == arrival.content.blob);
+    repeated.extend(is_repeated.then(|| arrival.path.clone()));
+    is_changed && !is_repeated
 }
 
 impl ResultCommit<'_> {
     pub(super) fn is_in_repository(&self, path: &Path) -> bool {
         self.layout.has_folder() && repository_of(&self.layout.shown(path)).is_some()
+    }
+
+    pub(super) fn tell_repeated(&mut self, paths: &[PathBuf]) {
+        for path in paths {
+            let shown = self.layout.shown(path).display().to_string();
+            let text = format!(
+                "several commands have made the same change to {shown}, because each has seen it as it was at the start"
+            );
+            self.tell(NoticeKind::Differs, &text);
+        }
     }
 
     /// The paths that the command has removed. `None` without `--here`, and with `--to`, which leaves the folder alone.

@@ -28,7 +28,9 @@ pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptio
         return Some(format!("{} of --data cannot be changed, moved or removed; --in gives a copy", path.display()));
     }
 
-    let mut paths = inputs.data_paths.iter().chain(inputs.files.keys()).take(INPUTS_MAX);
+    // In a folder, every file is where the user has it.
+    let mut paths =
+        inputs.data_paths.iter().chain(inputs.files.keys()).take(INPUTS_MAX).filter(|_| inputs.folder.is_none());
     paths.find_map(|path| {
         let (name, shown) = (Path::new(path.file_name()?), path.display());
         let tmp_dirs = [Path::new("/tmp"), Path::new("/rc-node/tmp"), &inputs.dirs.tmp];
