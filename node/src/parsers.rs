@@ -51,6 +51,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("batch_part", |bytes| drop(rc_node_engine::batches::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
+    ("past_time", rc_node_base::past_time::fuzz_parse),
     ("configuration", configuration),
     ("flow_file", flow_file),
     ("holes", placeholders),

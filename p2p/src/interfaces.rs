@@ -145,6 +145,19 @@ pub(crate) fn announced(all: &[LocalAddress]) -> Vec<IpAddr> {
     all.iter().filter(is_useful).map(|own| own.ip).collect()
 }
 
+/// The IPv4 addresses of this device in local networks, in order: without those of VPNs and containers.
+#[doc(hidden)]
+#[must_use]
+pub fn lan_addresses() -> Vec<Ipv4Addr> {
+    let in_lan = |own: LocalAddress| match own.ip {
+        IpAddr::V4(ip) if own.is_running && own.kind >= InterfaceKind::Wireless && !ip.is_loopback() => Some(ip),
+        _ => None,
+    };
+    let mut all: Vec<_> = list(&[]).into_iter().filter_map(in_lan).collect();
+    all.sort_unstable();
+    all
+}
+
 /// Orders a node's listen addresses for a ticket, which takes only the first few: one of each interface before a second
 /// of any, and container bridges last. Loopback addresses remain only if there are no others.
 #[doc(hidden)]

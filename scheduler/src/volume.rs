@@ -1,11 +1,13 @@
-//! Volumes: directories that follow a service or a schedule (rules 35 to 35h). Knows nothing of files and streams.
+//! Volumes: directories that follow a service or a schedule (rules 35 to 35k). Knows nothing of files and streams.
 //!
 //! Each device has a [`VolumeState`] for each volume, and devices exchange its [`VolumeLedger`]. A [`VolumeKeeper`] says
 //! what the device does next. To the rules for tasks, a volume is a permission that only its home lists.
 
 mod keeper;
 mod ledger;
+mod removal;
 mod situation;
+mod split;
 mod state;
 
 pub use keeper::{VolumeKeeper, VolumePlan, VolumeStep, VolumeWish};
@@ -14,7 +16,8 @@ pub use situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser};
 pub use state::{DirectoryStage, LocalDirectory, StoredContent, VolumeState};
 
 use crate::device::Capacity;
-use crate::service::ReplicaId;
+use crate::reservation::is_crowded_out;
+use crate::service::{ReplicaId, listed_replicas};
 use crate::task::TaskSpec;
 use alloc::string::{String, ToString};
 
@@ -34,6 +37,12 @@ pub fn without_volume(spec: &TaskSpec) -> TaskSpec {
     let mut spec = spec.clone();
     spec.required_permissions.retain(|name| !name.starts_with(VOLUME_PREFIX));
     spec
+}
+
+/// Whether the services on a device, and `coming` more of them, leave no room for a command. Tasks end, so they do not count.
+#[must_use]
+pub fn is_full_for(spec: &TaskSpec, has: &Capacity, coming: usize) -> bool {
+    listed_replicas(has).count() + coming >= has.max_concurrent_tasks.max(1) as usize || is_crowded_out(spec, has)
 }
 
 /// The volumes that a device lists, each with its user.

@@ -82,7 +82,7 @@ fn invalid_file_arguments_are_refused_before_anything_runs() {
     assert_snapshot!(said, @"
     exit code 2
     --- stderr
-    error: --in, --data, --out, --stdin, --env and --with only work with tasks of type `command`
+    error: --here, --in, --data, --out, --stdin, --env and --with only work with tasks of type `command`
     ");
     // A pattern without a match does not make the command fail.
     let said = node.say(&["exec", "--out", "*.png", "--", "true"]);

@@ -233,9 +233,7 @@ fn files_arrive_as_they_were_at_every_sandbox_level() {
     }
     assert_eq!(place.ok(&format!("rc-node volume get notes data; {DESCRIBE}")), expected);
 
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/volumes.md")).unwrap();
-    let restore = page.lines().find(|line| line.starts_with("tar "));
-    place.ok(&format!("mv data before; {}", restore.expect("the manual says how")));
+    place.ok("rc-node exec --volume notes:data -- touch data/later; rc-node volume put notes data");
     assert_eq!(place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")), expected);
 
     for name in NAMES {
@@ -331,6 +329,12 @@ fn a_guest_neither_reads_nor_stores_a_volume() {
     for line in ["exec --volume notes:data -- cat data/log", "volume ls", "volume get notes saved", "volume rm notes"] {
         place.fails(&format!("rc-node {line}"), "guest");
     }
+    place.fails("rc-node exec --snapshot notes:data -- cat data/log", "guest");
+    place.fails("rc-node volume restore notes --snapshot 1", "guest");
+    Workplace::new(&attic).ok("rc-node serve add reader --only-device attic --volume notes:data -- sleep 999");
+    place.fails("rc-node serve exec reader -- cat data/log", "guest");
+    Workplace::new(&attic).ok("rc-node serve rm reader");
+
     let blob = attic.get("/v1/volumes/notes").unwrap()["snapshots"][0]["blob"].as_str().unwrap().to_owned();
     assert_eq!(place.run(&format!("rc-node blob get {blob} -f saved")).code, 3);
     // A node does not find an escaped field when it lists the blobs of a payload.

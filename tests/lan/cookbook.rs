@@ -277,5 +277,6 @@ recipes! {
         before_kill: Some("rc-node volume ls notes -o json | jq -e '.[0].devices | length == 3'"),
         flags: ["--forward notes", "--allow serve"]
     }
+    dask: "recipe-dask" { flags: ["--allow command,serve", "--allow serve"] }
     snakemake: "recipe-snakemake" { part: "magick photos/" }
 }

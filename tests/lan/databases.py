@@ -106,4 +106,5 @@ def rows(kind: str, directory: str) -> None:
         print(*re.findall(r'key = "(.*?)"', single_user(directory, "select key from rows")), sep="\n")
 
 
-{"serve": serve, "insert": insert, "rows": rows}[sys.argv[1]](*sys.argv[2:])
+if __name__ == "__main__":
+    {"serve": serve, "insert": insert, "rows": rows}[sys.argv[1]](*sys.argv[2:])

@@ -23,6 +23,7 @@ mod here;
 mod home;
 mod host;
 mod hosts;
+mod household;
 mod lan;
 mod logs;
 mod movement;

@@ -1,4 +1,4 @@
-//! Decides what one device does next for a volume, and when (rules 35c to 35h). Carries nothing out.
+//! Decides what one device does next for a volume, and when (rules 35c to 35k). Carries nothing out.
 
 use super::ledger::{HOLDERS_WANTED, HomeNote, VolumeSnapshot};
 use super::situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser};
@@ -44,6 +44,12 @@ pub enum VolumeStep {
     SetAside(u64, u64),
     /// Delete the directory.
     Discard,
+    /// Bring this directory here, and see [`VolumeState::restore`].
+    Restore(BlobRef),
+    /// See [`VolumeState::note_stay`].
+    NoteStay,
+    /// See [`VolumeState::note_reunion`]. Its wait begins anew in another network.
+    NoteReunion(u64),
 }
 
 /// A user's request to this device.
@@ -57,6 +63,8 @@ pub enum VolumeWish {
     MoveTo(DeviceId),
     /// A takeover.
     TakeOver,
+    /// This directory in place of the volume's files.
+    Restore(BlobRef),
 }
 
 impl VolumeWish {
@@ -64,6 +72,8 @@ impl VolumeWish {
     fn is_possible(self, state: &VolumeState, here: &VolumeSituation) -> bool {
         match self {
             Self::Snapshot => state.needs_snapshot(),
+            Self::Restore(_) => state.current().is_some(),
+            Self::MoveTo(to) if to == here.me.device => state.current().is_some_and(|it| it.note.is_automatic),
             Self::MoveTo(to) => {
                 state.current().is_some() && here.online().any(|peer| peer.device == to && peer.takes_copies())
             }
@@ -93,7 +103,9 @@ pub struct VolumeKeeper {
     pub wish: Option<VolumeWish>,
     /// The least time between two snapshots of a running command, because they hold it still for long.
     pub every_min_ms: u64,
-    /// The device for which the command is stopped.
+    /// The device that is to get the volume. Scores change, and a transfer should not begin again for that.
+    successor: Option<DeviceId>,
+    /// The device for which the command is stopped; this one for a restore.
     closing_for: Option<DeviceId>,
     /// Since when each step has been wanted.
     wanted: BTreeMap<VolumeStep, u64>,
@@ -110,11 +122,14 @@ impl VolumeKeeper {
         self.failed.retain(|_, (at, _)| now_ms < *at + 2 * PAUSE_MAX_MS);
         let (mut plan, mut steps) = (VolumePlan::default(), WantedSteps::new());
         let closing_for = self.closing_for.take();
+        let successor = self.successor.take();
         self.wish.take_if(|wish| !wish.is_possible(state, here));
 
+        note_splits(state, here, &mut steps);
         match (&state.directory, &state.ledger.note) {
             (Some(directory), Some(note)) if directory.stage == DirectoryStage::Current => {
-                self.hand_over(state, here, closing_for, now_ms, &mut steps);
+                self.successor = self.successor(state, note, here, successor, now_ms);
+                self.hand_over(state, here, closing_for, &mut steps);
                 self.keep_current(state, note, here, &mut steps);
                 let is_readable = state.is_readable_on(&here.me);
                 plan.serves = is_readable && (self.closing_for.is_none() || here.user == Some(VolumeUser::Task));
@@ -150,8 +165,9 @@ impl VolumeKeeper {
                 true
             }
             (Some(VolumeWish::MoveTo(wished)), VolumeStep::Copy(_, to)) => wished == to && !has_worked,
-            (Some(VolumeWish::MoveTo(_)), VolumeStep::HandOver(_)) => true,
-            (Some(VolumeWish::MoveTo(_)), VolumeStep::Snapshot) | (_, VolumeStep::Fetch(_)) => !has_worked,
+            (Some(VolumeWish::MoveTo(_)), VolumeStep::HandOver(_)) | (_, VolumeStep::Restore(_)) => true,
+            (Some(VolumeWish::MoveTo(_) | VolumeWish::Restore(_)), VolumeStep::Snapshot | VolumeStep::Renew)
+            | (_, VolumeStep::Fetch(_)) => !has_worked,
             _ => false,
         };
         self.wish.take_if(|_| is_wished);
@@ -192,17 +208,20 @@ impl VolumeKeeper {
     fn successor(
         &self,
         state: &VolumeState,
+        note: &HomeNote,
         here: &VolumeSituation,
         earlier: Option<DeviceId>,
         now_ms: u64,
     ) -> Option<DeviceId> {
         let mut targets = self.targets(state, here, now_ms);
-        targets.sort_by_key(|peer| Some(peer.device) != earlier);
+        targets.sort_by_key(|peer| (peer.is_full, peer.travels, Some(peer.device) != earlier, Reverse(peer.score)));
         let first = |fits: &dyn Fn(&VolumePeer) -> bool| targets.iter().find(|peer| fits(peer)).map(|peer| peer.device);
-        let runner = first(&|peer| state.suits(peer) && peer.condition == DeviceCondition::Working);
+        let has_room = |peer: &VolumePeer| is_able(state, peer) && !peer.is_full;
+        let runner = first(&|peer| is_able(state, peer));
 
         match (self.wish, here.me.condition) {
             (_, DeviceCondition::Stopping) => None,
+            (Some(VolumeWish::Restore(_)), _) => None,
             (Some(VolumeWish::MoveTo(to)), _) => first(&|peer| peer.device == to),
             (_, DeviceCondition::Leaving) => {
                 runner.or_else(|| first(&|peer| peer.condition != DeviceCondition::Draining))
@@ -210,28 +229,33 @@ impl VolumeKeeper {
             (_, DeviceCondition::Draining) => runner,
             _ if !state.suits(&here.me) => runner,
             (_, DeviceCondition::Blocked | DeviceCondition::Failing) if here.user.is_none() => runner,
+            _ if here.me.is_full && here.user.is_none() => first(&has_room),
+            _ if here.me.travels && note.is_automatic => first(&|peer| has_room(peer) && !peer.travels),
             _ => None,
         }
     }
 
-    /// Rule 35c. The successor gets the newest snapshot before the command is stopped, so that little is left to send.
+    /// Rules 35c and 35k. The successor gets the newest snapshot before the command is stopped, so that little is left to send.
     fn hand_over(
         &mut self,
         state: &VolumeState,
         here: &VolumeSituation,
         closing_for: Option<DeviceId>,
-        now_ms: u64,
         steps: &mut WantedSteps,
     ) {
+        let is_at_rest = here.user.is_none() && !state.needs_snapshot();
+        if let Some(VolumeWish::Restore(root)) = self.wish {
+            self.closing_for = Some(here.me.device);
+            return steps.extend(is_at_rest.then_some((VolumeStep::Restore(root), 0)));
+        }
+
         let can_store = !(state.needs_snapshot() && self.failed.contains_key(&VolumeStep::Snapshot));
-        let successor = self.successor(state, here, closing_for, now_ms).filter(|_| can_store && here.is_informed());
-        let Some(to) = successor else { return };
+        let Some(to) = self.successor.filter(|_| can_store && here.is_informed()) else { return };
         let unsent = state.ledger.history().next().filter(|newest| !newest.is_on(to));
 
         if closing_for == Some(to) || unsent.is_none() {
             self.closing_for = Some(to);
         }
-        let is_at_rest = here.user.is_none() && !state.needs_snapshot();
         match unsent {
             Some(newest) if is_at_rest || self.closing_for.is_none() => {
                 steps.push((VolumeStep::Copy(newest.root, to), 0))
@@ -262,7 +286,9 @@ impl VolumeKeeper {
         }
 
         let has_grown = |for_ms| here.company(for_ms).len() > note.company.len();
-        if let Some(failover_ms) = settings.failover_ms.filter(|_| note.takeovers > 0)
+        if self.wish == Some(VolumeWish::MoveTo(here.me.device)) {
+            steps.push((VolumeStep::Renew, 0));
+        } else if let Some(failover_ms) = settings.failover_ms.filter(|_| note.takeovers > 0)
             && has_grown(0)
         {
             steps.push((VolumeStep::Renew, if has_grown(failover_ms) { 0 } else { failover_ms }));
@@ -294,17 +320,20 @@ impl VolumeKeeper {
         steps.push((VolumeStep::TakeOver, if start.is_some() && lacking.is_none() { wait_ms } else { NOT_YET }));
     }
 
-    /// Brings the newest snapshot, and those that were set aside, to enough devices (rule 35g).
+    /// Brings the newest snapshot, and those that were set aside, to enough devices. A device that leaves also passes on
+    /// the older ones that only it has (rule 35g).
     fn copy(&self, state: &VolumeState, here: &VolumeSituation, now_ms: u64, steps: &mut WantedSteps) {
         let is_leaving = here.me.condition == DeviceCondition::Leaving;
         let online_holders =
             |it: &VolumeSnapshot| Vec::from_iter(it.holders().filter(|holder| here.reachable(*holder).is_some()));
         let newest = state.ledger.history().next().filter(|_| is_leaving || state.current().is_some());
+        let is_safe = |it: &VolumeSnapshot| here.online().any(|peer| peer.takes_copies() && it.is_on(peer.device));
+        let older = state.ledger.history().skip(1).filter(|it| is_leaving && !is_safe(it));
         let aside =
             state.ledger.set_aside().filter(|it| is_leaving || online_holders(it).first() == Some(&here.me.device));
 
         let targets = self.targets(state, here, now_ms);
-        for snapshot in newest.into_iter().chain(aside).filter(|it| it.is_on(here.me.device)) {
+        for snapshot in newest.into_iter().chain(aside).chain(older).filter(|it| it.is_on(here.me.device)) {
             let next = targets.iter().find(|peer| !snapshot.is_on(peer.device));
             let online = online_holders(snapshot).len();
             if let Some(peer) = next.filter(|_| online < HOLDERS_WANTED) {
@@ -316,16 +345,28 @@ impl VolumeKeeper {
     }
 }
 
-/// Devices with a newer snapshot come first, because they lack least.
-fn place_in_line(state: &VolumeState, peer: &VolumePeer) -> impl Ord + use<> {
-    let held = state.ledger.history().find(|it| it.is_on(peer.device)).map(|it| it.number);
-    (Reverse(held), rendezvous(peer.device, TaskId::default()))
+/// Rule 35i. A step waits for the first device that it is about.
+fn note_splits(state: &VolumeState, here: &VolumeSituation, steps: &mut WantedSteps) {
+    let Some(failover_ms) = state.ledger.settings.failover_ms.filter(|_| state.ledger.note.is_some()) else { return };
+    let reunion_ms = state.returned(here).map(|(_, wait_ms)| wait_ms).min();
+    steps.extend(reunion_ms.map(|wait_ms| (VolumeStep::NoteReunion(here.network), wait_ms)));
+    steps.extend(state.departed(here).next().map(|_| (VolumeStep::NoteStay, failover_ms.max(SETTLE_MS))));
 }
 
-/// The number of devices that would take over before this one; `None` if it does not.
+fn is_able(state: &VolumeState, peer: &VolumePeer) -> bool {
+    state.suits(peer) && peer.condition == DeviceCondition::Working
+}
+
+/// Devices that stay at home come first; then those with a newer snapshot, because they lack least.
+fn place_in_line(state: &VolumeState, peer: &VolumePeer) -> impl Ord + use<> {
+    let held = state.ledger.history().find(|it| it.is_on(peer.device)).map(|it| it.number);
+    (peer.travels, Reverse(held), rendezvous(peer.device, TaskId::default()))
+}
+
+/// The number of devices that would take over before this one; `None` if it does not. Devices do not agree on scores,
+/// so those do not count.
 fn takeover_turn(state: &VolumeState, here: &VolumeSituation) -> Option<u64> {
-    let is_able = |peer: &VolumePeer| state.suits(peer) && peer.condition == DeviceCondition::Working;
-    let own = place_in_line(state, &here.me);
-    let before = here.online().filter(|peer| is_able(peer) && place_in_line(state, peer) < own).count();
-    is_able(&here.me).then_some(before.min(TURN_MAX) as u64)
+    let place = |peer: &VolumePeer| (peer.is_full, place_in_line(state, peer));
+    let before = here.online().filter(|peer| is_able(state, peer) && place(peer) < place(&here.me)).count();
+    is_able(state, &here.me).then_some(before.min(TURN_MAX) as u64)
 }

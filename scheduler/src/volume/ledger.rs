@@ -1,6 +1,8 @@
 //! The ledger that devices exchange about a volume: its home, its snapshots and its settings. Merging is a union, followed by
 //! dropping what is no longer kept (rules 35b, 35f and 35g).
 
+use super::removal::RemovalNote;
+use super::split::SplitFacts;
 use crate::blob::BlobRef;
 use crate::id::DeviceId;
 use crate::task::TaskSpec;
@@ -12,15 +14,20 @@ use serde::{Deserialize, Serialize};
 
 /// The terms that a note remembers.
 const ANCESTORS_MAX: usize = 100;
-/// The snapshots that are kept: the newest ones, the first ones of days, and those from before updates.
+/// The snapshots that are kept: the newest ones, the last ones of hours and of days, and those from before updates and
+/// restores. The present hour and day count, too.
 const NEWEST_KEPT: usize = 2;
-const DAYS_KEPT: usize = 7;
+const HOURS_KEPT: usize = 25;
+const DAYS_KEPT: usize = 8;
 const UPDATES_KEPT: usize = 3;
+/// The most that the files of the hourly snapshots add up to: they must leave room for new ones.
+const HOURS_BYTES_MAX: u64 = 8 << 30;
 /// The removals that are remembered, of snapshots and of the volume.
 const REMOVALS_MAX: usize = 32;
 /// The devices that should have a snapshot: the home and two others.
 pub(super) const HOLDERS_WANTED: usize = 3;
-const DAY_MS: u64 = 86_400_000;
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Names the home of a volume for one *term*, and the history from which it continues.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -36,8 +43,14 @@ pub struct HomeNote {
     pub takeovers: u64,
     /// See `takeovers`.
     pub forced: u64,
+    /// The device that has taken over last.
+    #[serde(default)]
+    pub(super) taker: Option<DeviceId>,
     /// The device that has the directory.
     pub home: DeviceId,
+    /// The rules have chosen that device, and no user.
+    #[serde(default)]
+    pub is_automatic: bool,
     /// The other devices that the note's author had been hearing for the failover time.
     pub company: BTreeSet<DeviceId>,
     /// The architecture for which the files were written.
@@ -127,10 +140,16 @@ pub struct VolumeSnapshot {
     pub bytes: u64,
     /// How often each device has stored it or lost it; only that device counts on.
     pub(super) holdings: BTreeMap<DeviceId, u32>,
-    /// A new revision of a service has started from it.
+    /// A new command of a service has started from it.
     pub is_before_update: bool,
+    /// A user has replaced its files.
+    #[serde(default)]
+    pub is_before_restore: bool,
     /// See [`SnapshotFate`].
     pub fate: SnapshotFate,
+    /// When it was set aside, the volume had the writes of its term up to the snapshot with this number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) kept_up_to: Option<u64>,
 }
 
 impl VolumeSnapshot {
@@ -181,21 +200,53 @@ pub struct VolumeLedger {
     pub settings: VolumeSettings,
     /// The highest revision of a service that has used it.
     pub revision: u64,
+    /// A hash of that revision's command.
+    pub(super) command: u64,
     /// The volumes of this name that were removed, by [`HomeNote::born`].
     pub(super) removed: BTreeSet<u64>,
+    /// See [`RemovalNote`]; 0.3.0 writes none.
+    pub(super) removal_notes: BTreeMap<u64, RemovalNote>,
+    /// The facts of each device that has been the home, after a count of their changes.
+    pub(super) split_facts: BTreeMap<DeviceId, (u64, SplitFacts)>,
 }
 
 impl VolumeLedger {
     /// Adds what another device knows, without dropping any snapshot yet.
     pub(super) fn unite(&mut self, other: Self) {
         self.removed.extend(other.removed);
-        let notes = self.note.take().into_iter().chain(other.note);
+        self.removal_notes.extend(other.removal_notes);
+        // The own note stays if both are equal: 0.3.0 passes on only the fields that it knows.
+        let notes = other.note.into_iter().chain(self.note.take());
         self.note = notes.filter(|note| !self.removed.contains(&note.born)).max_by_key(HomeNote::rank);
         if other.settings.stamp > self.settings.stamp {
             self.settings = other.settings;
         }
-        self.revision = self.revision.max(other.revision);
+        (self.revision, self.command) = (self.revision, self.command).max((other.revision, other.command));
+        for (device, facts) in other.split_facts {
+            if self.split_facts.get(&device).is_none_or(|known| known.0 < facts.0) {
+                self.split_facts.insert(device, facts);
+            }
+        }
         other.snapshots.into_iter().for_each(|snapshot| self.add(snapshot));
+    }
+
+    /// The parts that all devices must hear of. Those with copies get the rest with them.
+    #[must_use]
+    pub fn news(&self) -> impl PartialEq + use<> {
+        let decided = self.snapshots.iter().filter(|it| it.fate != SnapshotFate::Usual);
+        let facts = self.split_facts.iter().map(|(device, (stamp, _))| (*device, *stamp));
+        (
+            self.note.as_ref().map(|note| note.term),
+            self.settings.stamp,
+            Vec::from_iter(decided.map(|it| (it.number, it.fate))),
+            Vec::from_iter(facts),
+        )
+    }
+
+    /// The [creation](HomeNote::born) of a volume that begins now.
+    pub(super) fn next_born(&self, wall_ms: u64) -> u64 {
+        let known = self.removed.last().copied().max(self.note.as_ref().map(|note| note.born));
+        wall_ms.max(known.map_or(0, |born| born.saturating_add(1)))
     }
 
     pub(super) fn add(&mut self, snapshot: VolumeSnapshot) {
@@ -206,11 +257,20 @@ impl VolumeLedger {
                     let own = known.holdings.entry(device).or_default();
                     *own = count.max(*own);
                 }
+                known.born = known.born.max(snapshot.born);
                 known.is_before_update |= snapshot.is_before_update;
+                known.is_before_restore |= snapshot.is_before_restore;
                 known.fate = known.fate.max(snapshot.fate);
+                known.kept_up_to = known.kept_up_to.into_iter().chain(snapshot.kept_up_to).min();
             }
             Err(at) => self.snapshots.insert(at, snapshot),
         }
+    }
+
+    /// Adds a snapshot that the volume has left behind.
+    pub(super) fn add_left_behind(&mut self, snapshot: VolumeSnapshot, fate: SnapshotFate) {
+        let kept_up_to = self.note.as_ref().map(|note| note.reach(snapshot.term)).filter(|it| *it < snapshot.number);
+        self.add(VolumeSnapshot { fate, kept_up_to, ..snapshot });
     }
 
     /// The snapshots of the history that counts, the newest first.
@@ -242,7 +302,7 @@ impl VolumeLedger {
     /// Whether one note continues writes that were set aside, and another one does not.
     pub(super) fn revives(&self, note: &HomeNote, other: &HomeNote) -> bool {
         let mut decided = self.snapshots.iter().filter(|it| it.fate != SnapshotFate::Usual);
-        decided.any(|it| note.reach(it.term).min(it.number) > other.reach(it.term))
+        decided.any(|it| note.reach(it.term).min(it.number) > other.reach(it.term).max(it.kept_up_to.unwrap_or(0)))
     }
 
     /// Drops the snapshots that are no longer kept.
@@ -251,14 +311,23 @@ impl VolumeLedger {
         while self.removed.len() > REMOVALS_MAX {
             self.removed.pop_first();
         }
+        self.removal_notes.retain(|born, _| self.removed.contains(born));
 
         let history: Vec<_> = self.history().collect();
-        let days = history.chunk_by(|one, other| one.made_ms / DAY_MS == other.made_ms / DAY_MS);
+        let last_of_each = |span_ms: u64| {
+            history.chunk_by(move |one, other| one.made_ms / span_ms == other.made_ms / span_ms).map(|span| &span[0])
+        };
+        let hours = last_of_each(HOUR_MS).take(HOURS_KEPT).scan(HOURS_BYTES_MAX, |left, it| {
+            *left = left.checked_sub(it.bytes)?;
+            Some(it)
+        });
         let best_copied =
             (2..=HOLDERS_WANTED).filter_map(|count| history.iter().find(|it| it.holders().count() >= count));
         let kept: BTreeSet<_> = (history.iter().take(NEWEST_KEPT))
             .chain(best_copied)
-            .chain(days.filter_map(<[_]>::last).take(DAYS_KEPT))
+            .chain(hours)
+            .chain(last_of_each(DAY_MS).take(DAYS_KEPT))
+            .chain(history.iter().filter(|it| it.is_before_restore).take(UPDATES_KEPT))
             .chain(history.iter().filter(|it| it.is_before_update).take(UPDATES_KEPT))
             .copied()
             .chain(self.stranded())
@@ -267,5 +336,43 @@ impl VolumeLedger {
             .map(VolumeSnapshot::key)
             .collect();
         self.snapshots.retain(|it| kept.contains(&it.key()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ages in hours of the snapshots that stay, of one every 20 minutes for ten days.
+    fn kept_hours(bytes: u64) -> Vec<u64> {
+        let mut ledger = VolumeLedger { note: Some(HomeNote::default()), ..VolumeLedger::default() };
+        let last = 10 * 72 - 36;
+        for number in 1..=last {
+            ledger.add(VolumeSnapshot {
+                number,
+                term: 0,
+                born: 0,
+                by: DeviceId::default(),
+                made_ms: number * HOUR_MS / 3,
+                root: BlobRef { hash: crate::BlobHash([0; 32]), bytes: 1 },
+                bytes,
+                holdings: BTreeMap::new(),
+                is_before_update: false,
+                is_before_restore: false,
+                fate: SnapshotFate::Usual,
+                kept_up_to: None,
+            });
+            ledger.prune();
+        }
+
+        assert!(ledger.history().skip(1).all(|it| it.number % 3 == 2), "each is the last of its hour");
+        ledger.history().map(|it| last / 3 - it.number / 3).collect()
+    }
+
+    #[test]
+    fn the_last_snapshots_of_hours_and_days_stay() {
+        let days = [37, 61, 85, 109, 133, 157];
+        assert_eq!(kept_hours(1), Vec::from_iter((0..=24).chain(days)));
+        assert_eq!(kept_hours(2 << 30), Vec::from_iter([0, 1, 2, 3, 13].into_iter().chain(days)));
     }
 }

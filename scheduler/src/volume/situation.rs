@@ -38,6 +38,12 @@ pub struct VolumePeer {
     pub is_asked: bool,
     /// It meets the requirements of the volume's command.
     pub could_run: bool,
+    /// Services leave no room for that command.
+    pub is_full: bool,
+    /// Its score for that command.
+    pub score: u32,
+    /// It has a battery, so its owner may carry it away.
+    pub travels: bool,
     /// Its architecture.
     pub arch: String,
     /// See [`DeviceCondition`].
@@ -58,8 +64,8 @@ impl VolumePeer {
 pub enum VolumeUser {
     /// One that ends by itself.
     Task,
-    /// The replica of a service, with its revision.
-    Replica(u64),
+    /// The replica of a service, with its revision and a hash of its command.
+    Replica(u64, u64),
 }
 
 /// The inputs of the rules, besides the state of the volume.
@@ -72,6 +78,8 @@ pub struct VolumeSituation {
     pub peers: Vec<VolumePeer>,
     /// The command that has the volume here.
     pub user: Option<VolumeUser>,
+    /// A hash of this device's addresses.
+    pub network: u64,
     /// The time, in milliseconds since 1970.
     pub wall_ms: u64,
 }
@@ -79,6 +87,10 @@ pub struct VolumeSituation {
 impl VolumeSituation {
     pub(super) fn online(&self) -> impl Iterator<Item = &VolumePeer> {
         self.peers.iter().filter(|peer| peer.online_ms.is_some())
+    }
+
+    pub(super) fn offline(&self) -> impl Iterator<Item = DeviceId> {
+        self.peers.iter().filter(|peer| peer.online_ms.is_none()).map(|peer| peer.device)
     }
 
     /// This device, or another one that is online.

@@ -2,9 +2,11 @@
 
 use super::ledger::{HomeNote, SnapshotFate, VolumeLedger, VolumeSettings, VolumeSnapshot};
 use super::situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser};
+use super::split::SplitFacts;
 use crate::blob::BlobRef;
 use crate::id::DeviceId;
 use crate::task::TaskSpec;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +32,7 @@ pub struct LocalDirectory {
     /// See [`DirectoryStage`].
     pub stage: DirectoryStage,
     /// The last term in which it was the volume.
-    note: HomeNote,
+    pub(super) note: HomeNote,
     /// The snapshot that it was filled from, or last copied to.
     pub last: Option<VolumeSnapshot>,
     /// A command has had it since.
@@ -55,6 +57,12 @@ pub struct VolumeState {
     pub(super) used_in: Option<u64>,
     /// The number of the snapshot that had all of a directory which is gone.
     pub(super) whole_in: Option<u64>,
+    /// The id of the directory that this device has deleted last. The next one gets it, and so has the same path.
+    pub spent_id: Option<u64>,
+    /// See [`SplitFacts`].
+    pub(super) own_facts: SplitFacts,
+    /// The [network](VolumeSituation::network) in which this device has last heard each other one.
+    pub(super) networks: BTreeMap<DeviceId, u64>,
 }
 
 impl VolumeState {
@@ -64,8 +72,9 @@ impl VolumeState {
         let is_new = ledger.note.is_none();
         if is_new {
             let mut note = HomeNote::default().next(None, here.me.device, here.wall_ms);
-            note.born = here.wall_ms.max(ledger.removed.last().map_or(0, |born| born.saturating_add(1)));
+            note.born = ledger.next_born(here.wall_ms);
             note.home = first_home.device;
+            note.is_automatic = true;
             note.arch.clone_from(&first_home.arch);
             ledger.note = Some(note);
         }
@@ -82,14 +91,6 @@ impl VolumeState {
         let settings = &mut self.ledger.settings;
         settings.needs = TaskSpec { task_type: core::mem::take(&mut settings.needs.task_type), ..TaskSpec::default() };
         (settings.is_standing, settings.stamp) = (false, here.wall_ms.max(settings.stamp.saturating_add(1)));
-    }
-
-    /// Removes the volume with all its snapshots.
-    pub fn remove(&mut self, here: &VolumeSituation) {
-        let mut removal = VolumeLedger::default();
-        removal.removed.extend(self.ledger.note.iter().map(|note| note.born));
-        removal.removed.extend(self.ledger.snapshots.iter().map(|snapshot| snapshot.born));
-        self.merge(removal, here);
     }
 
     /// Removes the snapshots of this number that were set aside.
@@ -116,7 +117,7 @@ impl VolumeState {
                         }
                     }
                 }
-                _ => directory.stage = DirectoryStage::Spent,
+                _ => self.meet_removal(&mut directory, here),
             }
             self.directory = Some(directory);
         }
@@ -129,7 +130,7 @@ impl VolumeState {
         self.ledger.snapshots.iter().any(|it| it.term == directory.note.term && it.number > last)
     }
 
-    /// Whether a home overrules a term that began without its consent (rule 35e).
+    /// Whether a home overrules a term that began without its consent (rules 35e and 35i).
     fn keeps(&self, directory: &LocalDirectory, rival: &HomeNote, here: &VolumeSituation) -> bool {
         let own = &directory.note;
         let Some(failover_ms) = self.ledger.settings.failover_ms else { return false };
@@ -147,11 +148,13 @@ impl VolumeState {
         let has_written = directory.last.as_ref().is_some_and(|last| !rival.continues(last));
         let wins_tie = has_written && own.takeovers < rival.takeovers;
         let has_stayed = with_me.len() > rival_company || with_me.len() == rival_company && wins_tie;
-        self.ledger.revives(rival, own) || here.awake_ms() >= failover_ms && has_stayed
+        let claims = self.claim(own, rival).cmp(&self.claim(rival, own));
+        let wins = if claims.is_eq() { here.awake_ms() >= failover_ms && has_stayed } else { claims.is_gt() };
+        self.ledger.revives(rival, own) || wins
     }
 
     /// Begins a further term with the directory as it is.
-    fn renew_above(&mut self, directory: &mut LocalDirectory, generation: u64, here: &VolumeSituation) {
+    pub(super) fn renew_above(&mut self, directory: &mut LocalDirectory, generation: u64, here: &VolumeSituation) {
         directory.note.generation = generation;
         directory.note = self.next_note(&directory.note, directory.last.as_ref(), here);
         self.ledger.note = Some(directory.note.clone());
@@ -210,12 +213,13 @@ impl VolumeState {
 
     /// A command is about to get the current directory.
     pub fn begin_use(&mut self, user: VolumeUser) {
-        if let VolumeUser::Replica(revision) = user
+        if let VolumeUser::Replica(revision, command) = user
             && revision > self.ledger.revision
         {
-            self.ledger.revision = revision;
-            let newest = self.ledger.history().next().cloned();
+            // A restart is a new revision, too, and must not push out the snapshot from before an update.
+            let newest = self.ledger.history().next().filter(|_| command != self.ledger.command).cloned();
             newest.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_update: true, ..it }));
+            (self.ledger.revision, self.ledger.command) = (revision, command);
         }
         if let Some(directory) = &mut self.directory {
             directory.is_dirty = true;
@@ -261,7 +265,9 @@ impl VolumeState {
             bytes,
             holdings: [(here.me.device, 1)].into(),
             is_before_update: false,
+            is_before_restore: false,
             fate: SnapshotFate::Usual,
+            kept_up_to: None,
         }
     }
 
@@ -275,16 +281,16 @@ impl VolumeState {
 
         if let Some(last) = directory.last.as_ref().filter(|last| !is_in_volume(last)) {
             let mut kept = self.new_snapshot(&directory, (last.root, last.bytes), here);
-            (kept.fate, kept.made_ms) = (SnapshotFate::SetAside, last.made_ms);
+            kept.made_ms = last.made_ms;
             // It stands for the earlier terms of this directory, too.
             let earlier: Vec<_> = self.ledger.stranded().filter(|it| directory.note.continues(it)).cloned().collect();
             let is_reported =
                 self.ledger.snapshots.iter().any(|it| it.root == kept.root && it.fate != SnapshotFate::Usual);
             for snapshot in earlier.into_iter().filter(|it| it.term != kept.term) {
-                self.ledger.add(VolumeSnapshot { fate: SnapshotFate::Removed, ..snapshot });
+                self.ledger.add_left_behind(snapshot, SnapshotFate::Removed);
             }
             if !is_reported {
-                self.ledger.add(kept);
+                self.ledger.add_left_behind(kept, SnapshotFate::SetAside);
             }
         }
         directory.stage = DirectoryStage::Spent;
@@ -295,13 +301,14 @@ impl VolumeState {
     /// Sets aside the stranded snapshot with this number and term, whose maker has not done so.
     pub fn set_aside(&mut self, number: u64, term: u64) {
         let stranded = self.ledger.stranded().find(|it| (it.number, it.term) == (number, term)).cloned();
-        stranded.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { fate: SnapshotFate::SetAside, ..it }));
+        stranded.into_iter().for_each(|it| self.ledger.add_left_behind(it, SnapshotFate::SetAside));
         self.ledger.prune();
     }
 
     /// The directory is no longer on the disk.
     pub fn directory_gone(&mut self) {
-        let gone = self.directory.take().filter(|it| it.stage != DirectoryStage::Spent);
+        self.spent_id = self.directory.take_if(|it| it.stage == DirectoryStage::Spent).map(|it| it.id);
+        let gone = self.directory.take();
         let at_rest = gone.as_ref().filter(|it| it.stage == DirectoryStage::Current && !it.is_dirty);
         self.whole_in = at_rest.and_then(|it| Some(it.last.as_ref()?.number));
         self.missing = gone.filter(|it| it.is_dirty).or(self.missing.take());
@@ -310,7 +317,7 @@ impl VolumeState {
     /// The missing directory is on the disk again. It has counted as offline, so it contests no later term (rule 35h).
     pub fn directory_back(&mut self, here: &VolumeSituation) {
         let Some(mut directory) = self.missing.take_if(|_| self.directory.is_none()) else { return };
-        if self.ledger.note.as_ref() != Some(&directory.note) {
+        if !self.is_current_term(&directory.note) {
             directory.stage = DirectoryStage::Lost;
         }
         self.directory = Some(directory);
@@ -319,10 +326,26 @@ impl VolumeState {
 
     /// A directory with this id was filled from this snapshot, for this term.
     pub fn filled(&mut self, id: u64, note: HomeNote, last: Option<VolumeSnapshot>) {
-        let stage =
-            if self.ledger.note.as_ref() == Some(&note) { DirectoryStage::Current } else { DirectoryStage::Spent };
+        let stage = if self.is_current_term(&note) { DirectoryStage::Current } else { DirectoryStage::Spent };
         self.whole_in = None;
+        self.inherit_uses(last.as_ref().map(|last| last.by), note.home);
         self.directory = Some(LocalDirectory { id, stage, note, last, is_dirty: false });
+    }
+
+    fn is_current_term(&self, note: &HomeNote) -> bool {
+        self.ledger.note.as_ref().is_some_and(|current| current.term == note.term)
+    }
+
+    /// Begins a term with other files, which are in the store. The directory must be in the newest snapshot (rule 35k).
+    pub fn restore(&mut self, content: StoredContent, here: &VolumeSituation) {
+        let Some(directory) = self.current().cloned() else { return };
+        let start = self.new_snapshot(&directory, content, here);
+        self.ledger.note = Some(self.next_note(&directory.note, Some(&start), here));
+        self.ledger.add(start);
+        directory.last.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_restore: true, ..it }));
+
+        self.directory.iter_mut().for_each(|directory| directory.stage = DirectoryStage::Spent);
+        self.ledger.prune();
     }
 
     /// Gives the volume to a device that has its last snapshot (rule 35c). `is_told`: a user has named that device.
@@ -330,6 +353,7 @@ impl VolumeState {
         let Some(directory) = self.current() else { return };
         let mut note = self.next_note(&directory.note, directory.last.as_ref(), here);
         note.home = to.device;
+        note.is_automatic = !is_told;
         if is_told || self.is_readable_on(to) {
             note.arch.clone_from(&to.arch);
         }
@@ -352,12 +376,16 @@ impl VolumeState {
         note.arch.clone_from(&here.me.arch);
         note.takeovers = note.takeovers.saturating_add(1);
         note.forced = note.forced.saturating_add(is_forced.into());
+        note.taker = Some(here.me.device);
+        note.is_automatic = !is_forced;
         self.ledger.note = Some(note);
+        self.tell_facts(here.me.device);
     }
 
-    /// Notes that the home has more company than when it took over (rule 35e).
-    pub fn renew(&mut self, here: &VolumeSituation) {
+    /// Notes that the home has more company than when it took over (rule 35e), or that a user has chosen it (`is_told`).
+    pub fn renew(&mut self, is_told: bool, here: &VolumeSituation) {
         let Some(mut directory) = self.current().cloned() else { return };
+        directory.note.is_automatic &= !is_told;
         let generation = directory.note.generation;
         self.renew_above(&mut directory, generation, here);
         self.directory = Some(directory);

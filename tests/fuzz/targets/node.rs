@@ -372,6 +372,9 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 "tasks: {a: &a {task_type: echo, each: [1, ~]}, b: *a}\ngroups: {g: [a, b]}\nchains: [[g, c]]\n",
             ])
         },
+        "past_time" => {
+            || texts(&["yesterday 6pm", "2026-05-01T18:00", "9999-12-31 24:00", "2h ago", "2026-05-01T18:00:05Z"])
+        }
         "holes" => || {
             texts(&[
                 r#"{"a": "{{tasks.a.result.a[1]}} {{{{", "b": ["{{tasks.a.stdout}}", 1.50]}"#,

@@ -20,6 +20,7 @@ pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_reported_success_stays;
+pub mod a_restore_can_be_undone;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_result_names_its_attempt;
 pub mod a_retry_waits_as_long_as_asked;
@@ -108,6 +109,11 @@ macro_rules! require {
 /// Checks before a command gets a volume.
 pub(crate) fn volume_used(world: &mut VolumeWorld, device: usize) {
     require!(world, a_command_never_starts_on_an_older_volume, device);
+}
+
+/// Checks when a restore has begun a term.
+pub(crate) fn volume_restored(world: &mut VolumeWorld, device: usize) {
+    require!(world, a_restore_can_be_undone, device);
 }
 
 /// Checks a volume after healing.

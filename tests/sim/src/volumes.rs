@@ -27,6 +27,8 @@ pub(crate) type Rows = BTreeSet<usize>;
 pub struct VolumeWorld {
     pub(crate) script: VolumeScript,
     pub(crate) now_ms: u64,
+    /// When all faults end.
+    healed_ms: u64,
     pub(crate) devices: Vec<VolumeDevice>,
     /// The content of each snapshot.
     pub(crate) contents: BTreeMap<BlobRef, Rows>,
@@ -51,7 +53,7 @@ pub struct VolumeWorld {
 pub fn run(scene: &str, seed: u64) -> Option<RunReport> {
     let mut rng = SimRng::new(seed);
     let mut world = VolumeWorld::new(scenes::draw(scene, &mut rng)?, rng);
-    let healed_ms = world.script.faults.iter().map(|(at_ms, _)| *at_ms).max().unwrap_or(0) + 60_000;
+    let healed_ms = world.healed_ms;
     while world.now_ms < healed_ms + SETTLE_MS && world.failure.is_none() {
         world.now_ms += TICK_MS;
         if world.now_ms.abs_diff(healed_ms) < TICK_MS {
@@ -78,12 +80,15 @@ pub fn run(scene: &str, seed: u64) -> Option<RunReport> {
 }
 
 impl VolumeWorld {
-    fn new(script: VolumeScript, rng: SimRng) -> Self {
+    fn new(mut script: VolumeScript, rng: SimRng) -> Self {
+        script.faults.sort_by_key(|(at_ms, _)| *at_ms);
+        let healed_ms = script.faults.last().map_or(0, |(at_ms, _)| *at_ms) + 60_000;
         let devices = (0..script.devices).map(|_| VolumeDevice::new(script.devices)).collect();
         let (contents, writers, reported, reports, takeovers, unsent, backups, failure, trace) = Default::default();
         let mut world = Self {
             script,
             now_ms: 0,
+            healed_ms,
             devices,
             contents,
             writers,
@@ -125,8 +130,8 @@ impl VolumeWorld {
     }
 
     fn tick(&mut self) {
-        let is_due = |(at_ms, _): &&(u64, VolumeFault)| (self.now_ms - TICK_MS..self.now_ms).contains(at_ms);
-        for (_, fault) in Vec::from_iter(self.script.faults.iter().filter(is_due).copied()) {
+        let due = self.script.faults.partition_point(|(at_ms, _)| *at_ms < self.now_ms);
+        for (_, fault) in Vec::from_iter(self.script.faults.drain(..due)) {
             self.inject(fault);
         }
 
@@ -162,8 +167,8 @@ impl VolumeWorld {
 
     fn note_reports(&mut self, device: usize) {
         let ledger = &self.devices[device].state.ledger;
-        let kept: Rows = ledger.history().flat_map(|it| &self.contents[&it.root]).copied().collect();
         for snapshot in ledger.set_aside().filter(|it| self.reports.insert(it.root)) {
+            let kept: Rows = ledger.history().flat_map(|it| &self.contents[&it.root]).copied().collect();
             self.reported.extend(self.contents[&snapshot.root].difference(&kept));
         }
     }
@@ -181,6 +186,10 @@ impl VolumeWorld {
         | VolumeFault::On(at)
         | VolumeFault::Sleep(at)
         | VolumeFault::Side(at, _)
+        | VolumeFault::Network(at, _)
+        | VolumeFault::Remove(at)
+        | VolumeFault::GoBack(at)
+        | VolumeFault::Tidy(at)
         | VolumeFault::Becomes(at, _)
         | VolumeFault::FullDisk(at, _)
         | VolumeFault::MoveTo(at)
@@ -196,6 +205,13 @@ impl VolumeWorld {
             VolumeFault::Sleep(_) => device.sleep(),
             VolumeFault::On(_) => device.awake_since = device.awake_since.or(Some(now_ms)),
             VolumeFault::Side(_, side) => (device.side, device.noticed_ms) = (side, now_ms + NOTICE_MS),
+            VolumeFault::Network(_, network) => device.network = network,
+            VolumeFault::Remove(_) => self.change(at, VolumeState::remove),
+            VolumeFault::GoBack(_) => {
+                let older = device.state.ledger.history().last().map(|it| it.root);
+                older.into_iter().for_each(|root| device.keeper.ask(VolumeWish::Restore(root)));
+            }
+            VolumeFault::Tidy(_) => self.remove_set_aside(at),
             VolumeFault::Becomes(_, condition) => device.condition = condition,
             VolumeFault::FullDisk(_, is_full) => device.is_full = is_full,
             VolumeFault::Force(_) => device.keeper.ask(VolumeWish::TakeOver),
@@ -222,6 +238,16 @@ impl VolumeWorld {
                 let copied: Rows = copies.copied().collect();
                 lost.difference(&copied).for_each(|row| self.writers[*row] = None);
             }
+        }
+    }
+
+    /// The user does without the laptop's writes that were set aside.
+    fn remove_set_aside(&mut self, device: usize) {
+        let ledger = self.devices[device].state.ledger.clone();
+        for snapshot in ledger.set_aside() {
+            let rows = self.contents[&snapshot.root].intersection(&self.reported);
+            rows.for_each(|row| _ = self.writers[*row].take_if(|(by, _)| Some(*by) == self.script.laptop));
+            self.change(device, |state, _| state.remove_set_aside(snapshot.number));
         }
     }
 

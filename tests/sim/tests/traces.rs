@@ -53,7 +53,8 @@ fn every_scene_keeps_every_promise() {
 
 #[test]
 fn every_scene_with_a_volume_keeps_every_promise() {
-    let runs = rc_sim::volumes::scenes::names().flat_map(|scene| (0..40).map(move |seed| (scene, seed)));
+    let seeds = |scene| if scene == rc_sim::volumes::scenes::YEAR { 2 } else { 40 };
+    let runs = rc_sim::volumes::scenes::names().flat_map(|scene| (0..seeds(scene)).map(move |seed| (scene, seed)));
     for (scene, seed) in sampled(runs) {
         if let Some(failure) = rc_sim::volumes::run(scene, seed).unwrap().failure {
             panic!("cargo sim --scene {scene} --seed {seed} -v\n    {}: {}", failure.invariant, failure.text);

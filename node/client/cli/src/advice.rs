@@ -113,6 +113,9 @@ fn lookalike(error: &clap::Error, args: &[String]) -> Option<CliError> {
         (None, Some(word)) if refusal.is_none() => format!("unexpected \"{word}\" after `{typed}`"),
         _ => return None,
     };
+    if typed == "run" && at == 0 && args.get(1).is_some_and(|word| Path::new(word).is_file()) {
+        return Some(CliError::new(ExitKind::Usage, what, difference, as_command(&args[1..])));
+    }
     let hint: Vec<_> = meant.into_iter().map(shell_word).collect();
     Some(CliError::new(ExitKind::Usage, what, difference, hint.join(" ")))
 }

@@ -88,7 +88,8 @@ impl CommandFlags {
 
     /// Whether a path here is an input, a result, or in a directory that the device provides.
     pub(crate) fn knows(&self, stager: &InputStager, path: &Path) -> bool {
-        let mut kept = self.caches.iter().chain(&self.volume).filter_map(|entry| entry.split_once(':'));
+        let mut kept =
+            self.caches.iter().chain(&self.volume).chain(&self.snapshot).filter_map(|entry| entry.split_once(':'));
         stager.sends(path)
             || kept.any(|(_, dir)| path.starts_with(dir))
             || patterns(&self.outs).iter().any(|out| out_matches(out.as_bytes(), &crate::system::path_bytes(path)))
@@ -120,6 +121,8 @@ impl CommandFlags {
             secrets: self.secrets.clone(),
             checkpoint: self.checkpoint.clone(),
             volume: self.volume.clone(),
+            snapshot: self.snapshot.clone(),
+            services: self.services.clone(),
             checkpoint_every: self.checkpoint_every.map(|every| every.as_secs_f64()),
             failover: self.failover.map(|time| time.as_secs_f64()),
             is_portable: self.portable,

@@ -11,11 +11,11 @@ const NO_BREAK: &str = "\u{a0}";
 /// The options in the `-h` of verbs that have too many.
 const USUAL_OPTIONS: [(&str, &str); 8] = [
     ("exec", "here with in out env secret allow-network only-devices all detach tty timeout"),
-    ("map", "here with in recursive include to jobs keep-order resume detach dry-run timeout"),
+    ("map", "here with in recursive include to jobs resume detach dry-run"),
     ("watch", "with in existing recursive include exclude quiet jobs delete timeout"),
     ("submit,plan", "param payload file wait name after priority only-devices required-tags timeout output"),
-    ("batch submit", "array csv each-line wait here with in out jobs name timeout output"),
-    ("serve add", "here with port replicas ready volume env secret allow-network only-devices detach"),
+    ("batch submit", "array csv each-line wait here with in out jobs timeout"),
+    ("serve add", "here with port publish connect replicas ready volume env secret allow-network detach"),
     ("schedule add", "here with zone missed volume env secret allow-network only-devices timeout dry-run"),
     ("run,service install", "name allow allowed-path tag listen peer max-concurrent-tasks policy page"),
 ];

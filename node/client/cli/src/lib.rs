@@ -118,7 +118,9 @@ const ONLY_THESE: &str = "Fetch only files whose paths match, e.g. '{.}.xml' or 
 
 /// Hides the flags of volumes from a verb that runs many commands at once. The verb refuses them.
 fn without_volume(verb: Command) -> Command {
-    ["volume", "failover", "portable"].iter().fold(verb, |verb, flag| verb.mut_arg(flag, |arg| arg.hide(true)))
+    ["volume", "failover", "portable", "snapshot"]
+        .iter()
+        .fold(verb, |verb, flag| verb.mut_arg(flag, |arg| arg.hide(true)))
 }
 
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.

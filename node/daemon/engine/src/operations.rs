@@ -76,6 +76,7 @@ pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve
     runners.spawn(handle.notifier().clone().deliver(handle.detached()));
     runners.spawn(crate::services::keep_services(cluster.clone()));
     runners.spawn(crate::services::publish_replicas(handle.detached()));
+    runners.spawn(crate::services::connect_commands(handle.detached()));
     for rule in ports {
         runners.spawn(crate::services::keep_port(handle.detached(), rule));
     }

@@ -80,9 +80,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             added_by: Some(self.node().status().await?.name),
             before_0_3: false,
         };
-        if let Some(node) = self.node().driver_handle() {
-            node.declare_volumes(&tasks, true).await?;
-        }
+        self.declare_standing(crate::volumes::StandingUser::Schedule(request.name.clone()), &tasks).await?;
         let stored = store(self, &request.name, (&spec, stamps), &work, &blobs, older).await?;
         let mut view = view(self, &request.name, &spec, None).await;
         view.ack_devices = stored.ack_devices;

@@ -1,12 +1,15 @@
 //! Stores, lists, scales, restarts and removes services, and opens ports that lead to them.
 
+mod connect;
 pub(crate) mod driver;
 mod keeper;
 mod ports;
+mod publish;
 mod replica_failures;
 mod template;
 mod view;
 
+pub(crate) use connect::connect_commands;
 pub(crate) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
 
@@ -14,6 +17,7 @@ use crate::catalog::take_entry;
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
+use crate::volumes::StandingUser;
 use rc_node_base::clock;
 use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
 use rc_node_model::catalog::{CatalogEntry, NewEntry};
@@ -61,7 +65,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let replicas = replicas.or(before.as_ref().map(|before| before.metadata.replicas)).unwrap_or(1);
         check_replicas(&template, replicas)?;
         let task = template.task(ReplicaId { service: &name, revision: 0, number: 0 });
-        self.serving_node()?.declare_volumes(task.as_slice(), true).await?;
+        task.iter().try_for_each(|task| connect::check_ports(task, &name, options.port, &all))?;
+        self.declare_standing(StandingUser::Service(name.clone()), task.as_slice()).await?;
 
         if let Some(before) = &before
             && self.catalog().payload(before).await.is_ok_and(|stored| stored == template)

@@ -3,20 +3,23 @@
 
 mod operations;
 
+pub(crate) use operations::StandingUser;
+
 use crate::driver::NodeHandle;
+use crate::software::driver::record_of;
 use crate::software::peers::trust;
 use async_trait::async_trait;
 use rc_node_base::network::PeerStream;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_set_aside;
 use rc_node_model::reports::DriverError;
-use rc_node_model::task_types::volume::{VolumeUse, volume_settings};
+use rc_node_model::task_types::volume::{VolumeUse, short_hash, volume_settings};
 use rc_node_notify::TroubleReport;
-use rc_node_volumes::{ClusterPicture, VolumeEvent, VolumeHost, VolumeRegistry};
+use rc_node_volumes::{ClusterPicture, VolumeDemand, VolumeEvent, VolumeHost, VolumeRegistry};
 use rc_scheduler::schedule::RUN_KEY_PREFIX;
-use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
-use rc_scheduler::{CommandRefusal, DeviceId, NewTask, TaskSpec};
-use std::collections::{BTreeMap, BTreeSet};
+use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, is_full_for, volume_permission, without_volume};
+use rc_scheduler::{CommandRefusal, DeviceId, ExplanationRow, NewTask, Reason, SchedulerView, TaskSpec};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -35,11 +38,19 @@ fn trouble_key(volume: &str, snapshot: Option<u64>) -> String {
     snapshot.map_or_else(|| format!("volume/{volume}"), |number| format!("volume/{volume}/{number}"))
 }
 
+/// Stays the same for as long as this device is in the same network. Blocks.
+fn network_hash() -> u64 {
+    let addresses = rc_p2p::lan_addresses().into_iter().flat_map(|ip| ip.octets());
+    short_hash(&Vec::from_iter(addresses))
+}
+
 #[async_trait]
 impl VolumeHost for VolumeNode {
-    async fn picture(&self, needs: BTreeMap<String, TaskSpec>) -> Option<ClusterPicture> {
+    async fn picture(&self, demands: BTreeMap<String, VolumeDemand>) -> Option<ClusterPicture> {
+        let has_volumes = !demands.is_empty();
+        let network = if has_volumes { tokio::task::spawn_blocking(network_hash).await.ok()? } else { 0 };
         loop {
-            let mut needs = needs.clone();
+            let mut demands = demands.clone();
             let picture = self.node.query(move |driver| {
                 // The scheduler notices a sleep only at its next input.
                 driver.catch_up(rc_node_base::clock::now().mono);
@@ -47,9 +58,13 @@ impl VolumeHost for VolumeNode {
                 // After a failed update, the replica that counts is not that of the latest command.
                 for spec in driver.tasks.services.wanted_replicas(view) {
                     let name = volume_permission(spec).and_then(|name| name.strip_prefix(VOLUME_PREFIX));
-                    needs.extend(name.map(|name| (name.to_owned(), without_volume(spec))));
+                    if let Some(demand) = name.and_then(|name| demands.get_mut(name)) {
+                        (demand.needs, demand.is_service) = (without_volume(spec), true);
+                    }
                 }
-                ClusterPicture::of(view, &needs, driver.membership.is_leaving())
+                let mut picture = ClusterPicture::of(view, &demands, driver.membership.is_leaving());
+                picture.network = network;
+                picture
             });
             match picture.await {
                 Err(DriverError::Busy) => tokio::time::sleep(BUSY_PAUSE).await,
@@ -123,31 +138,53 @@ impl NodeHandle {
         VolumeNode { node: self.detached(), changes: Mutex::new(self.forwarder().changes().subscribe()) }
     }
 
-    /// Creates the volumes that tasks name, and stores their settings. `is_standing`: they are those of a service or a
-    /// schedule that a user adds.
-    pub(crate) async fn declare_volumes(&self, tasks: &[NewTask], is_standing: bool) -> Result<(), DriverError> {
-        let is_run =
-            |task: &NewTask| task.spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
-        let mut seen = BTreeSet::new();
-        for task in tasks
-            .iter()
-            .filter(|task| volume_permission(&task.spec).is_some_and(|name| !is_run(task) && seen.insert(name)))
-        {
-            let payload = CommandPayload::decode(&task.payload);
-            let Some(VolumeUse { name, .. }) = VolumeUse::of(&payload) else { continue };
-            let settings = volume_settings(&task.spec, &payload, is_standing);
-
-            let needs = without_volume(&task.spec);
-            let rows = self.query(move |driver| driver.core.view().plan(&needs).rows).await?;
-            let can_run = |row: &&rc_scheduler::ExplanationRow| {
-                row.unmet.iter().all(|unmet| unmet.reason() == rc_scheduler::Reason::Resources)
-            };
-            let best: Vec<_> = rows.iter().filter(can_run).map(|row| row.device).collect();
-            if let Err(cause) = self.volumes().declare(&self.volume_host(), &name, settings, &best).await {
-                tracing::warn!(volume = name, cause, "cannot create a volume");
-                return Err(DriverError::Refused(CommandRefusal::Storage));
-            }
+    /// Creates the volumes that single tasks name, and stores their settings.
+    pub(crate) async fn declare_volumes(&self, tasks: &[NewTask]) -> Result<(), DriverError> {
+        for (name, task) in named_volumes(tasks) {
+            self.declare_volume(&name, task, VolumeAuthor::Task).await?;
         }
         Ok(())
     }
+
+    async fn declare_volume(&self, name: &str, task: &NewTask, author: VolumeAuthor) -> Result<(), DriverError> {
+        let needs = without_volume(&task.spec);
+        let best = self.query(move |driver| best_homes(driver.core.view(), &needs)).await?;
+        let settings = |earlier: Option<&VolumeSettings>| {
+            let earlier = earlier.filter(|_| author != VolumeAuthor::OnlyUser);
+            let mut settings = volume_settings(&task.spec, &CommandPayload::decode(&task.payload), earlier);
+            settings.is_standing = author != VolumeAuthor::Task;
+            settings
+        };
+
+        self.volumes().declare(&self.volume_host(), name, settings, &best).await.map_err(|cause| {
+            tracing::warn!(volume = name, cause, "cannot create a volume");
+            DriverError::Refused(CommandRefusal::Storage)
+        })
+    }
+}
+
+/// The kind of command that gives a volume its settings.
+#[derive(Clone, Copy, PartialEq)]
+enum VolumeAuthor {
+    Task,
+    /// A service or a schedule.
+    Standing,
+    /// The only service or schedule that names the volume is added again. Its line is complete, so it can also drop a setting.
+    OnlyUser,
+}
+
+/// Each volume with the first of these tasks that names it. The run of a schedule creates none.
+fn named_volumes(tasks: &[NewTask]) -> BTreeMap<String, &NewTask> {
+    let is_run = |task: &NewTask| task.spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+    let users = tasks.iter().rev().filter(|task| volume_permission(&task.spec).is_some() && !is_run(task));
+    users.filter_map(|task| Some((VolumeUse::of(&CommandPayload::decode(&task.payload))?.name, task))).collect()
+}
+
+/// The devices that have room for a command, or will when their tasks end; the best first.
+fn best_homes(view: SchedulerView<'_>, needs: &TaskSpec) -> Vec<DeviceId> {
+    let has_room = |row: &ExplanationRow| {
+        row.unmet.iter().all(|unmet| unmet.reason() == Reason::Resources)
+            && record_of(view, row.device).is_some_and(|record| !is_full_for(needs, &record.capacity, 0))
+    };
+    view.plan(needs).rows.into_iter().filter(has_room).map(|row| row.device).collect()
 }

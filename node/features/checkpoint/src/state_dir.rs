@@ -6,7 +6,9 @@ use crate::spool::{BlobSpool, SpooledSnapshot};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_sandbox::removal::remove_path;
 use rc_node_store::blobs::{BlobError, BlobRepository};
-use rc_node_tree::{BlobSource, LocalTree, TreeError, TreeFailure, UnpackOptions, WalkOptions, unpack};
+use rc_node_tree::{
+    BlobSource, EntryKind, LocalTree, TreeError, TreeFailure, UnpackOptions, WalkOptions, find_entries, unpack,
+};
 use rc_scheduler::BlobHash;
 use std::collections::BTreeSet;
 use std::fs;
@@ -136,6 +138,17 @@ impl StateDirectory {
         options.keeps_top = !self.options.only.is_empty();
         let unpacked = unpack(&StoredBlobs(blobs), root, &self.path(), options).await;
         unpacked.map_err(|failure| io::Error::other(SnapshotError::from(failure)))
+    }
+
+    /// The number of entries of a stored directory, and the length of its files.
+    ///
+    /// # Errors
+    /// The blob is missing, or is no directory.
+    pub async fn measure(blobs: &BlobRepository, root: BlobHash) -> Result<(u64, u64), SnapshotError> {
+        let entries = find_entries(&StoredBlobs(blobs), root, |_| true).await?;
+        let lengths =
+            entries.iter().map(|entry| if let EntryKind::File(file) = &entry.kind { file.blob.bytes } else { 0 });
+        Ok((entries.len() as u64, lengths.fold(0, u64::saturating_add)))
     }
 
     /// Lists the directory. Blocks.

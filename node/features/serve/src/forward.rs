@@ -191,9 +191,23 @@ impl ServiceForwarder {
 
     /// Carries the connections of a port to a service. Dropping the future closes the port and these connections.
     pub async fn forward(self, listener: TcpListener, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
+        self.forward_until(listener, service, directory, std::future::pending()).await;
+    }
+
+    /// The same until the program that uses the port has `ended`. What it has sent by then is still delivered.
+    pub async fn forward_until(
+        self,
+        listener: TcpListener,
+        service: Arc<str>,
+        directory: Arc<dyn ServiceDirectory>,
+        ended: impl Future<Output = ()>,
+    ) {
         let (mut tasks, open) = (JoinSet::new(), ConnectionSet::new(CONNECTIONS_MAX));
+        // Its last connection may still be in the system's queue.
+        let mut closing = std::pin::pin!(ended.then(|()| sleep(RETRY_PAUSE)));
         loop {
             tokio::select! {
+                () = &mut closing => break,
                 Some(_) = tasks.join_next() => {}
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => {
@@ -206,6 +220,9 @@ impl ServiceForwarder {
                 },
             }
         }
+
+        drop(listener);
+        drop(timeout(WAIT_MAX, tasks.join_all()).await);
     }
 
     async fn carry(

@@ -2,13 +2,17 @@
 
 use rc_node_base::locks::locked;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
-use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions, UNSAVED_NOTE_PREFIX};
+use async_trait::async_trait;
+use rc_node_model::serve::{
+    KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, ReplicaNote, ReplicaPhase, ServeOptions, UNSAVED_NOTE_PREFIX,
+};
 use rc_scheduler::Capacity;
 use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId, ReplicaStage};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio_util::sync::CancellationToken;
 
 use crate::connections::{ConnectionPlace, ConnectionSet, WatchedConnection};
 use crate::crashes::CrashHistory;
@@ -34,7 +38,7 @@ pub(crate) struct SlotState {
 /// A replica in the hub.
 #[derive(Debug)]
 pub(crate) struct ReplicaSlot {
-    key: String,
+    pub(crate) key: String,
     task: String,
     pub(crate) options: ServeOptions,
     pub(crate) state: watch::Sender<SlotState>,
@@ -44,9 +48,22 @@ pub(crate) struct ReplicaSlot {
     pub(crate) refused: Notify,
 }
 
+/// The services of the cluster, as commands reach them.
+#[async_trait]
+pub trait ServiceConnector: Send + Sync {
+    /// The port of a service; `None` if there is no such service, or it has none.
+    async fn port(&self, service: &str) -> Option<u16>;
+    /// See [`ServiceForwarder::forward_until`](crate::ServiceForwarder::forward_until).
+    async fn forward(&self, listener: TcpListener, service: &str, ended: CancellationToken);
+}
+
 #[derive(Debug, Default)]
 struct SharedHub {
     slots: Mutex<Vec<Arc<ReplicaSlot>>>,
+    /// The notes about services that outlast a replica.
+    notes: Mutex<BTreeMap<String, String>>,
+    /// The node has the hub, and must not be kept by it.
+    connector: OnceLock<Weak<dyn ServiceConnector>>,
     changed: Notify,
 }
 
@@ -86,6 +103,26 @@ impl ReplicaHub {
         LocalReplica { hub: self.clone(), slot }
     }
 
+    /// Lets commands reach services, for as long as the caller keeps the connector.
+    pub fn set_connector(&self, connector: &Arc<dyn ServiceConnector>) {
+        self.0.connector.get_or_init(|| Arc::downgrade(connector));
+    }
+
+    /// `None` while the node starts or stops.
+    pub fn connector(&self) -> Option<Arc<dyn ServiceConnector>> {
+        self.0.connector.get()?.upgrade()
+    }
+
+    /// Sets or removes a note in this device's record.
+    pub(crate) fn set_note(&self, key: String, text: Option<String>) {
+        let mut notes = locked(&self.0.notes);
+        if notes.get(&key) != text.as_ref() {
+            notes.remove(&key);
+            notes.extend(text.map(|text| (key, text)));
+            self.announce();
+        }
+    }
+
     pub(crate) fn remove(&self, slot: &Arc<ReplicaSlot>) {
         locked(&self.0.slots).retain(|other| !Arc::ptr_eq(other, slot));
         self.announce();
@@ -112,7 +149,10 @@ impl ReplicaHub {
             Some((format!("{UNSAVED_NOTE_PREFIX}{}", slot.key), slot.state.borrow().unsaved_file.clone()?))
         };
         notes.extend(locked(&self.0.slots).iter().filter_map(unsaved));
-        capacity.notes.retain(|key, _| !key.starts_with(REPLICA_PREFIX) && !key.starts_with(UNSAVED_NOTE_PREFIX));
+        notes.extend(locked(&self.0.notes).clone());
+
+        let prefixes = [REPLICA_PREFIX, UNSAVED_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX];
+        capacity.notes.retain(|key, _| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
         capacity.notes.append(&mut notes);
     }
 

@@ -9,13 +9,15 @@ mod forward;
 mod hub;
 mod link_window;
 mod port;
+mod publish;
 mod replica;
 #[cfg(test)]
 mod tests;
 mod tunnel;
 
 pub use forward::{ListedReplica, ServiceDirectory, ServiceForwarder, listen};
-pub use hub::ReplicaHub;
+pub use hub::{ReplicaHub, ServiceConnector};
 pub use port::ProgramPort;
-pub use replica::{CONNECTIONS_GRACE, LocalReplica, PROGRAM_GRACE, ReplicaStop};
+pub use publish::ServicePublication;
+pub use replica::{CONNECTIONS_GRACE, LocalReplica, ReplicaStop};
 pub use tunnel::fuzz_frames;

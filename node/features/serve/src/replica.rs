@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
-use rc_node_model::serve::ReplicaPhase;
-use rc_scheduler::service::{ReplicaStage, TRIAL_MS};
+use rc_node_model::serve::{KILLED_NOTE_PREFIX, ReplicaPhase};
+use rc_scheduler::service::{ReplicaId, ReplicaStage, TRIAL_MS};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::crashes::CrashHistory;
@@ -15,8 +15,8 @@ use crate::port::{ANSWER_TIME_MAX, ProgramPort};
 
 /// Time for the open connections of a replica that is cancelled.
 pub const CONNECTIONS_GRACE: Duration = Duration::from_secs(30);
-/// Time for the processes of a replica to end, whatever stops them.
-pub const PROGRAM_GRACE: Duration = Duration::from_secs(10);
+/// The time for which a device tells that it has killed a program.
+const KILL_NOTE_TIME: Duration = Duration::from_mins(60);
 
 /// A program without a port is ready when it has run for this long.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
@@ -88,6 +88,26 @@ impl LocalReplica {
         self.publish(|state| state.unsaved_file = Some(file));
     }
 
+    /// The program was stopped; `killed_after` is the time after which it had not ended.
+    pub fn note_stop(&self, killed_after: Option<Duration>) {
+        let Some(replica) = ReplicaId::parse(&self.slot.key) else { return };
+        let (hub, key) = (self.hub.clone(), format!("{KILLED_NOTE_PREFIX}{}", replica.service));
+        hub.set_note(key.clone(), killed_after.map(show_duration));
+        if killed_after.is_some() {
+            tokio::spawn(async move {
+                sleep(KILL_NOTE_TIME).await;
+                hub.set_note(key, None);
+            });
+        }
+    }
+
+    /// Waits until a client is connected, or has been since the count of connections was `seen`. Returns that count.
+    pub async fn until_used(&self, seen: u64) -> u64 {
+        let mut states = self.slot.state.subscribe();
+        let used = states.wait_for(|state| state.connections > 0 || state.uses != seen).await;
+        used.map_or(seen, |state| state.uses)
+    }
+
     /// Waits until a connection has begun or ended, or the phase has changed.
     pub async fn until_active(&self) {
         // The slot owns the sender, so the wait cannot fail.
@@ -116,7 +136,7 @@ impl LocalReplica {
 
         // The time shrinks if the device is needed meanwhile.
         let (begun, mut states) = (Instant::now(), self.slot.state.subscribe());
-        while begun.elapsed() + PROGRAM_GRACE < ctx.stop_grace() && !ctx.suspension().is_wanted() {
+        while begun.elapsed() + self.slot.options.stop_timeout() < ctx.stop_grace() && !ctx.suspension().is_wanted() {
             if timeout(STOP_PAUSE, states.wait_for(|state| state.connections == 0)).await.is_ok() {
                 break;
             }

@@ -1,9 +1,9 @@
 //! The other devices as volumes see them, and the interface to the rest of the node.
 
 use async_trait::async_trait;
-use rc_node_model::capabilities::VOLUME_CAPABILITY;
+use rc_node_model::capabilities::{RESTORE_CAPABILITY, VOLUME_CAPABILITY};
 use rc_scheduler::service::could_run;
-use rc_scheduler::volume::{DeviceCondition, VolumePeer, VolumeSituation};
+use rc_scheduler::volume::{DeviceCondition, VOLUME_PREFIX, VolumePeer, VolumeSituation, is_full_for};
 use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Incarnation, Liveness, SchedulerView, TaskSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,12 +18,23 @@ const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
 /// The node, as its volumes see it.
 #[async_trait]
 pub trait VolumeHost: Send + Sync {
-    /// The devices, for volumes whose commands have these `needs`; `None` while the node stops.
-    async fn picture(&self, needs: BTreeMap<String, TaskSpec>) -> Option<ClusterPicture>;
+    /// The devices, for these volumes; `None` while the node stops.
+    async fn picture(&self, demands: BTreeMap<String, VolumeDemand>) -> Option<ClusterPicture>;
     /// Waits until a device may have changed.
     async fn devices_changed(&self);
     /// Tells the user about a volume.
     fn report(&self, volume: &str, event: VolumeEvent);
+}
+
+/// The command for which a volume needs a device.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct VolumeDemand {
+    /// Its requirements, without the volume.
+    pub needs: TaskSpec,
+    /// It is a service that should run now.
+    pub is_service: bool,
+    pub(crate) home: Option<DeviceId>,
 }
 
 /// News for the user.
@@ -41,8 +52,35 @@ struct PicturedDevice {
     online_as: Option<Incarnation>,
     arch: String,
     condition: DeviceCondition,
+    travels: bool,
+    can_restore: bool,
     /// The volumes whose commands it could run.
-    runs: BTreeSet<String>,
+    runs: BTreeMap<String, CommandFit>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct CommandFit {
+    is_full: bool,
+    score: u32,
+}
+
+/// The volumes whose commands a device could run, without scores.
+fn fits(record: &DeviceRecord, demands: &BTreeMap<String, VolumeDemand>) -> BTreeMap<String, CommandFit> {
+    let has = &record.capacity;
+    let is_coming = |(name, demand): &(&String, &VolumeDemand)| {
+        demand.is_service
+            && demand.home == Some(record.device)
+            && !has.notes.contains_key(&format!("{VOLUME_PREFIX}{name}"))
+    };
+    let coming = demands.iter().filter(is_coming).count();
+
+    let possible = demands.iter().filter(|(_, demand)| could_run(&demand.needs, record));
+    let fit = |demand: &VolumeDemand| {
+        // One volume must stay if several wait for the last slot.
+        let coming = if demand.home == Some(record.device) { 0 } else { coming };
+        CommandFit { is_full: is_full_for(&demand.needs, has, coming), score: 0 }
+    };
+    possible.map(|(name, demand)| (name.clone(), fit(demand))).collect()
 }
 
 /// This device and the others that may store volumes, at one moment.
@@ -52,19 +90,23 @@ pub struct ClusterPicture {
     peers: BTreeMap<DeviceId, PicturedDevice>,
     sleeps: u32,
     is_guest: bool,
+    /// See [`VolumeSituation::network`].
+    pub network: u64,
 }
 
 impl ClusterPicture {
     /// Reads it from the scheduler.
     #[must_use]
-    pub fn of(view: SchedulerView<'_>, needs: &BTreeMap<String, TaskSpec>, is_leaving: bool) -> Self {
+    pub fn of(view: SchedulerView<'_>, demands: &BTreeMap<String, VolumeDemand>, is_leaving: bool) -> Self {
         let members = view.members();
         let hosts: BTreeSet<_> = members.replica_hosts().collect();
         let pictured = |record: &DeviceRecord, online_as, is_leaving| PicturedDevice {
             online_as,
             arch: record.capacity.arch.clone(),
             condition: condition(&record.capacity.blocked, is_leaving),
-            runs: needs.iter().filter(|(_, spec)| could_run(spec, record)).map(|(name, _)| name.clone()).collect(),
+            travels: record.capacity.battery_ppm.is_some(),
+            can_restore: record.capacity.permissions.contains(RESTORE_CAPABILITY),
+            runs: fits(record, demands),
         };
 
         let is_guest = !members.may_serve(view.me());
@@ -81,8 +123,16 @@ impl ClusterPicture {
                 None => drop(peers.insert(peer.device, PicturedDevice::default())),
             }
         }
+
+        // Only the home chooses by scores.
+        for (name, demand) in demands.iter().filter(|(_, demand)| demand.home == Some(view.me())) {
+            for row in view.plan(&demand.needs).rows {
+                let fit = peers.get_mut(&row.device).and_then(|peer| peer.runs.get_mut(name));
+                fit.into_iter().for_each(|fit| fit.score = row.total);
+            }
+        }
         let me = pictured(view.own(), Some(view.incarnation()), is_leaving);
-        Self { me, peers, sleeps: view.sleeps(), is_guest }
+        Self { me, peers, sleeps: view.sleeps(), is_guest, network: 0 }
     }
 }
 
@@ -154,6 +204,11 @@ impl ClusterMemory {
         self.links.keys().copied().collect()
     }
 
+    /// Whether another device has a version that cannot replace the files of a volume.
+    pub(crate) fn cannot_restore(&self, device: DeviceId) -> bool {
+        self.picture.peers.get(&device).is_some_and(|peer| !peer.can_restore)
+    }
+
     /// Makes these devices due for an exchange.
     pub(crate) fn owe_news(&mut self, is_meant: impl Fn(DeviceId) -> bool) {
         let links = self.links.iter_mut().filter(|(device, _)| is_meant(**device));
@@ -185,7 +240,10 @@ impl ClusterMemory {
             peer.device = device;
             peer.online_ms = since.map(|since| since.elapsed().as_millis() as u64);
             peer.is_asked = self.links.get(&device).is_some_and(|link| link.is_asked);
-            peer.could_run = pictured.runs.contains(volume);
+            if let Some(fit) = pictured.runs.get(volume) {
+                (peer.could_run, peer.is_full, peer.score) = (true, fit.is_full, fit.score);
+            }
+            peer.travels = pictured.travels;
             peer.arch.clone_from(&pictured.arch);
             peer.condition = pictured.condition;
             peer
@@ -195,6 +253,7 @@ impl ClusterMemory {
         let mut here = VolumeSituation::default();
         here.me = peer(me, &self.picture.me, self.awake_since);
         here.peers = self.picture.peers.iter().map(|(device, it)| peer(*device, it, since(device))).collect();
+        here.network = self.picture.network;
         here.wall_ms = rc_node_base::clock::now().wall_ms;
         here
     }

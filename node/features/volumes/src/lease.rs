@@ -8,7 +8,8 @@ use crate::volume::{ActiveUser, ChangeOrigin, Volume};
 use rc_node_base::locks::locked;
 use rc_node_sandbox::{TaskProcesses, TaskUser};
 use rc_scheduler::service::ReplicaId;
-use rc_scheduler::volume::{DeviceCondition, VolumePlan, VolumeStep, VolumeUser};
+use rc_scheduler::volume::{DeviceCondition, VolumePlan, VolumeState, VolumeStep, VolumeUser};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,18 +25,26 @@ pub struct VolumeLease {
     dir: PathBuf,
     /// The subdirectory that the command works in; empty for the whole volume.
     pub part: PathBuf,
-    /// Keeps snapshots away while processes start or end.
-    pause: Mutex<Option<OwnedMutexGuard<()>>>,
+    /// Keeps snapshots away while the processes of a task start or end.
+    pauses: Mutex<BTreeMap<String, OwnedMutexGuard<()>>>,
 }
 
 impl VolumeRegistry {
-    /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task.
+    /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task;
+    /// `command` is a hash of its payload.
     ///
     /// # Errors
     /// The volume is unknown, or the disk fails.
-    pub async fn lend(&self, name: &str, label: &str, owner: Option<TaskUser>) -> Result<VolumeLease, String> {
+    pub async fn lend(
+        &self,
+        name: &str,
+        label: &str,
+        command: u64,
+        owner: Option<TaskUser>,
+    ) -> Result<VolumeLease, String> {
         let volume = self.get(name).ok_or("it was removed")?;
-        let kind = ReplicaId::parse(label).map_or(VolumeUser::Task, |replica| VolumeUser::Replica(replica.revision));
+        let kind =
+            ReplicaId::parse(label).map_or(VolumeUser::Task, |replica| VolumeUser::Replica(replica.revision, command));
         // The last command's snapshot comes first: this one may be an update that changes the files for good.
         let is_free = |plan: &VolumePlan| {
             plan.may_start && !plan.due.contains(&VolumeStep::Snapshot) && volume.data().user.is_none()
@@ -54,9 +63,9 @@ impl VolumeRegistry {
             dir: volume.path(id).await?,
             part: PathBuf::new(),
             volume: Arc::clone(&volume),
-            pause: Mutex::default(),
+            pauses: Mutex::default(),
         };
-        volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: None });
+        volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: BTreeMap::new() });
         volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
         volume.node.offer_changed.notify_one();
         volume.change(ChangeOrigin::Own, move |state, _| state.begin_use(kind)).await?;
@@ -77,20 +86,31 @@ impl VolumeLease {
         &self.dir
     }
 
-    /// Waits for a snapshot under way, and lets none begin: processes are about to start, or to be stopped.
-    pub async fn pause_snapshots(&self) {
-        if locked(&self.pause).is_none() {
+    /// Waits for a snapshot under way, and lets none begin: a task's processes are about to start, or to be stopped.
+    pub async fn pause_snapshots(&self, task: &str) {
+        if !locked(&self.pauses).contains_key(task) {
             let guard = Arc::clone(&self.volume.files).lock_owned().await;
-            *locked(&self.pause) = Some(guard);
+            locked(&self.pauses).insert(task.to_owned(), guard);
         }
     }
 
     /// Lets snapshots go on. `running` has the processes, if there are any, and the path under which they see the directory.
-    pub fn resume_snapshots(&self, running: Option<(TaskProcesses, PathBuf)>) {
+    pub fn resume_snapshots(&self, task: &str, running: Option<(TaskProcesses, PathBuf)>) {
         if let Some(user) = &mut self.volume.data().user {
-            user.running = running.map(|(processes, seen)| RunningCommand { processes, seen, part: self.part.clone() });
+            let running = running.map(|(processes, seen)| RunningCommand { processes, seen, part: self.part.clone() });
+            user.running.remove(task);
+            user.running.extend(running.map(|running| (task.to_owned(), running)));
         }
-        *locked(&self.pause) = None;
+        locked(&self.pauses).remove(task);
+    }
+
+    /// Notes that a client is connected to the command.
+    pub async fn note_use(&self) {
+        let here = self.volume.situation();
+        let is_news = self.volume.data().state.is_use_news(&here);
+        if is_news {
+            drop(self.volume.change(ChangeOrigin::Learned, VolumeState::note_use).await);
+        }
     }
 
     /// Gives the directory back after the last process has ended, and waits until another device has what they wrote.

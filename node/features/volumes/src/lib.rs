@@ -15,6 +15,7 @@ mod exchange;
 mod lease;
 mod registry;
 mod requests;
+mod restore;
 mod shelf;
 #[cfg(unix)]
 mod snapshot;
@@ -23,10 +24,11 @@ mod steps;
 mod view;
 mod volume;
 
-pub use cluster::{ClusterPicture, VolumeEvent, VolumeHost};
+pub use cluster::{ClusterPicture, VolumeDemand, VolumeEvent, VolumeHost};
 pub use exchange::fuzz_decode;
 #[cfg(unix)]
 pub use lease::VolumeLease;
 pub use registry::VolumeRegistry;
 pub use requests::VOLUMES_MAX;
+pub use restore::VolumeCopy;
 pub use shelf::VolumeShelf;

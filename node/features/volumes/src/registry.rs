@@ -1,6 +1,6 @@
 //! All volumes that this device knows. Keeps their picture of the cluster current, sends their news, and runs their steps.
 
-use crate::cluster::{ClusterMemory, VolumeHost};
+use crate::cluster::{ClusterMemory, VolumeDemand, VolumeHost};
 use crate::shelf::VolumeShelf;
 use crate::volume::Volume;
 use rc_node_base::locks::locked;
@@ -10,7 +10,7 @@ use rc_scheduler::volume::{VOLUME_PREFIX, VolumeKeeper, VolumeState};
 use rc_scheduler::{Capacity, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -50,6 +50,8 @@ pub struct VolumeRegistry {
     volumes: Arc<Mutex<BTreeMap<String, Arc<Volume>>>>,
     /// Held while a picture is taken, so that an older one never replaces a newer one.
     looking: Arc<tokio::sync::Mutex<()>>,
+    /// For commands, which do not know the node. Set by [`Self::run`].
+    pub(crate) host: Arc<OnceLock<Weak<dyn VolumeHost>>>,
 }
 
 impl VolumeRegistry {
@@ -61,7 +63,7 @@ impl VolumeRegistry {
         let node = Arc::new(NodeContext { me, dir: shelf.dir, blobs, network, cluster, wake, offer_changed, began });
         let open = |(name, state): (String, _)| (name.clone(), Arc::new(Volume::new(name, state, Arc::clone(&node))));
         let volumes = Arc::new(Mutex::new(shelf.states.into_iter().map(open).collect()));
-        Self { node, volumes, looking: Arc::default() }
+        Self { node, volumes, looking: Arc::default(), host: Arc::default() }
     }
 
     /// All volumes, also those that were removed.
@@ -116,9 +118,11 @@ impl VolumeRegistry {
     pub(crate) async fn look(&self, host: &dyn VolumeHost) {
         let _looking = self.looking.lock().await;
         let volumes = self.all();
-        let needs =
-            volumes.iter().map(|volume| (volume.name.clone(), volume.data().state.ledger.settings.needs.clone()));
-        let picture = host.picture(needs.collect()).await;
+        let demand = |volume: &Arc<Volume>| {
+            let needs = volume.data().state.ledger.settings.needs.clone();
+            (volume.name.clone(), VolumeDemand { needs, is_service: false, home: volume.home() })
+        };
+        let picture = host.picture(volumes.iter().map(demand).collect()).await;
 
         let has_slept = locked(&self.node.cluster).update(picture);
         for volume in volumes {
@@ -131,6 +135,7 @@ impl VolumeRegistry {
 
     /// Works for the volumes until it is dropped. Without any, it sleeps.
     pub async fn run(self, host: Arc<dyn VolumeHost>) {
+        self.host.get_or_init(|| Arc::downgrade(&host));
         let (mut tasks, mut started) = (JoinSet::new(), BTreeSet::new());
         while self.all().is_empty() {
             self.node.wake.notified().await;

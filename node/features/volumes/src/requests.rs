@@ -2,13 +2,15 @@
 
 use crate::cluster::VolumeHost;
 use crate::registry::VolumeRegistry;
+use crate::view::is_cut_off;
 use crate::volume::{ChangeOrigin, LocalStatus, Volume};
 use rc_node_base::locks::locked;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, VolumeView};
+use rc_node_model::health::CUT_OFF;
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::DeviceId;
-use rc_scheduler::volume::{VolumeSettings, VolumeWish};
+use rc_scheduler::volume::{VolumeSettings, VolumeSnapshot, VolumeWish};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,9 +20,9 @@ pub const VOLUMES_MAX: usize = 64;
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(10);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(500);
 
-type Names<'a> = &'a (dyn DeviceNames + Sync);
+pub(crate) type Names<'a> = &'a (dyn DeviceNames + Sync);
 
-fn refused(why: String, hint: &str) -> ApiProblem {
+pub(crate) fn refused(why: String, hint: &str) -> ApiProblem {
     ApiProblem::volume_refused(why).hint(hint)
 }
 
@@ -33,6 +35,7 @@ impl VolumeRegistry {
     }
 
     /// Stores the settings of a command, and creates its volume on the first of the `best` devices that can have it.
+    /// `settings` gets those that the volume has.
     ///
     /// # Errors
     /// No device can have the volume, or the disk fails.
@@ -40,7 +43,7 @@ impl VolumeRegistry {
         &self,
         host: &dyn VolumeHost,
         name: &str,
-        settings: VolumeSettings,
+        settings: impl FnOnce(Option<&VolumeSettings>) -> VolumeSettings,
         best: &[DeviceId],
     ) -> Result<(), String> {
         if self.get(name).is_none() {
@@ -53,11 +56,15 @@ impl VolumeRegistry {
         let here = volume.situation();
         let online = here.peers.iter().filter(|peer| peer.online_ms.is_some() && peer.takes_copies());
         let mut homes: Vec<_> = cfg!(unix).then_some(&here.me).into_iter().chain(online).collect();
-        homes.sort_by_key(|home| best.iter().position(|device| *device == home.device).unwrap_or(usize::MAX));
+        homes.sort_by_key(|home| {
+            let place = best.iter().position(|device| *device == home.device);
+            (place.is_none(), home.travels, place)
+        });
         let first = homes.first().copied().or((!is_new).then_some(&here.me)).cloned();
         let first = first.ok_or("no device that can have it is online")?;
 
         let home = first.device;
+        let settings = settings((!is_new).then_some(&volume.data().state.ledger.settings));
         volume.change(ChangeOrigin::Own, move |state, here| state.declare(settings, &first, here)).await?;
         if is_new {
             // The command would seem to fit no device at first. If this fails, `volume ls` says why.
@@ -67,7 +74,7 @@ impl VolumeRegistry {
     }
 
     /// Asks a device until it has come far enough.
-    async fn follow(
+    pub(crate) async fn follow(
         &self,
         host: &dyn VolumeHost,
         volume: &Arc<Volume>,
@@ -114,7 +121,7 @@ impl VolumeRegistry {
     }
 
     /// The volume with its home, after asking every device.
-    async fn find(&self, host: &dyn VolumeHost, name: &str) -> Result<(Arc<Volume>, DeviceId), ApiProblem> {
+    pub(crate) async fn find(&self, host: &dyn VolumeHost, name: &str) -> Result<(Arc<Volume>, DeviceId), ApiProblem> {
         self.survey(host, |_| true).await;
         self.get(name)
             .and_then(|volume| Some((Arc::clone(&volume), volume.home()?)))
@@ -165,7 +172,6 @@ impl VolumeRegistry {
 
         let at_home = self.follow(host, &volume, home, None, |status| status.has_directory || !status.is_busy).await;
         let (device, wish) = match at_home {
-            Ok(status) if status.has_directory && home == to && status.serves => return Ok(()),
             Ok(status) if status.has_directory => (home, VolumeWish::MoveTo(to)),
             _ if force => (to, VolumeWish::TakeOver),
             _ => {
@@ -230,9 +236,13 @@ impl VolumeRegistry {
             };
             volumes.retain(|volume| {
                 let is_needed = is_filling(volume) || volume.home() == Some(me);
+                let peers = volume.situation().peers;
                 let state = &volume.data().state;
-                let mut snapshots = state.ledger.history().take(1).chain(state.ledger.set_aside());
-                is_needed || state.directory.is_some() || snapshots.any(|it| it.holders().eq([me]))
+                let is_only_here =
+                    |it: &VolumeSnapshot| it.is_on(me) && !peers.iter().any(|peer| it.is_on(peer.device));
+                is_needed
+                    || state.directory.is_some()
+                    || state.ledger.history().chain(state.ledger.set_aside()).any(is_only_here)
             });
         }
 
@@ -261,6 +271,7 @@ impl Volume {
             Some(peer) if peer.online_ms.is_none() => "is offline",
             Some(peer) if peer.condition != rc_scheduler::volume::DeviceCondition::Working => "takes no work now",
             Some(peer) if !peer.could_run => "cannot run the command that uses the volume",
+            Some(peer) if peer.is_full && self.home() != Some(to) => "has no room beside its services",
             Some(_) => return Ok(()),
         };
         Err(refused(format!("{name} {why}"), "`rc-node peers` shows the devices"))
@@ -271,6 +282,11 @@ impl Volume {
         let Some(made_ms) = self.data().state.best_copy(&here).map(|copy| copy.made_ms) else {
             return "no online device has a snapshot of it; start one that has".to_owned();
         };
+        if is_cut_off(&here) {
+            return format!(
+                "{CUT_OFF}; if it is not, --force continues here and sets aside what others write meanwhile"
+            );
+        }
         let age = rc_node_base::units::show_estimate(Duration::from_millis(here.wall_ms.saturating_sub(made_ms)));
         format!(
             "with --force, {to} continues from a snapshot that is {age} old; later writes are set aside if they turn up"

@@ -83,21 +83,19 @@ impl Volume {
         let (dir, hashes) = (StateDirectory::of_volume(&self.path(id).await?), self.hashes_dir());
         let (is_final, running) = {
             let user = &self.data().user;
-            (user.is_none(), user.as_ref().and_then(|user| user.running.clone()))
+            (user.is_none(), Vec::from_iter(user.iter().flat_map(|user| user.running.values().cloned())))
         };
         if mapped.is_none() {
             drop(tokio::fs::remove_dir_all(&hashes).await);
         }
 
-        let frozen = match running {
-            Some(running) => Some(on_disk("hold the command still", move || running.freeze()).await?),
-            None => None,
-        };
-        let mapped_now = frozen.as_ref().map_or(Some(BTreeSet::new()), |frozen| frozen.mapped.clone());
+        let freeze = move || running.iter().map(RunningCommand::freeze).collect::<io::Result<Vec<_>>>();
+        let frozen = on_disk("hold the command still", freeze).await?;
+        let mapped_now = frozen.iter().try_fold(BTreeSet::new(), |all, it| Some(&all | it.mapped.as_ref()?));
         let unsure = mapped.iter().chain(&mapped_now).flatten().cloned().collect();
         let read = dir.read(&self.node.blobs, self.claims(), &hashes, &unsure).await;
-        if let Some(frozen) = frozen {
-            self.note_pause(frozen.since.elapsed());
+        if let Some(since) = frozen.into_iter().map(|it| it.since).min() {
+            self.note_pause(since.elapsed());
         }
 
         let failed = |error: SnapshotError| format!("no snapshot is made: {error}");

@@ -3,7 +3,9 @@
 use crate::cluster::{VolumeEvent, VolumeHost};
 use crate::registry::VolumeRegistry;
 use crate::volume::{ChangeOrigin, StepKind, Volume};
+use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
 use rc_node_base::units::show_size;
+use rc_node_checkpoint::StateDirectory;
 use rc_node_store::blobs::copy_time;
 use rc_scheduler::volume::{VolumePlan, VolumeSituation, VolumeState, VolumeStep, VolumeWish};
 use rc_scheduler::{BlobRef, DeviceId};
@@ -108,7 +110,10 @@ impl StepRunner {
         match step {
             VolumeStep::Copy(root, to) => return self.copy(root, to).await.map(|()| true),
             VolumeStep::Fetch(root) => return self.fetch(root).await.map(|()| true),
+            VolumeStep::Restore(root) => return self.restore(root).await,
             VolumeStep::TakeOver => drop(self.registry.survey(&*self.host, |_| true).await),
+            // The network may have changed, of which nothing else tells.
+            VolumeStep::NoteStay | VolumeStep::NoteReunion(_) => self.registry.look(&*self.host).await,
             // The successor may have lost the snapshot since it was sent.
             VolumeStep::HandOver(to) => self.registry.announce_handover(&*self.host, to, &volume).await?,
             _ => {}
@@ -158,7 +163,9 @@ impl StepRunner {
                     state.take_over(is_told, here);
                     tracing::warn!(volume = volume.name, "taking a volume over from its newest snapshot");
                 }
-                VolumeStep::Renew => state.renew(here),
+                VolumeStep::Renew => state.renew(is_told, here),
+                VolumeStep::NoteStay => state.note_stay(here),
+                VolumeStep::NoteReunion(_) => state.note_reunion(here),
                 VolumeStep::GiveUp => state.give_up(here),
                 VolumeStep::SetAside(number, term) => state.set_aside(number, term),
                 _ => {}
@@ -204,11 +211,32 @@ impl StepRunner {
         self.volume.change(ChangeOrigin::Own, |_, _| {}).await
     }
 
+    /// Checks all that it can while the directory is still there.
+    async fn restore(&self, root: BlobRef) -> Result<bool, String> {
+        let (volume, blobs) = (&self.volume, &self.volume.node.blobs);
+        let _pin = blobs.pin([root.hash]);
+        let fetched = blobs.ensure_with_members(root.hash, Some(root.bytes)).await;
+        fetched.map_err(|failed| format!("cannot fetch the files: {}", failed.error))?;
+        let (_, bytes) = StateDirectory::measure(blobs, root.hash).await.map_err(|error| error.to_string())?;
+        if !blobs.make_disk_room(bytes.saturating_add(COMMAND_SPARE_BYTES)).await {
+            return Err(format!("it has no room for {}", show_size(bytes)));
+        }
+
+        let _files = volume.files.lock().await;
+        let is_due = volume.replan().due.contains(&VolumeStep::Restore(root));
+        if is_due {
+            volume.change(ChangeOrigin::Own, move |state, here| state.restore((root, bytes), here)).await?;
+        }
+        Ok(is_due)
+    }
+
     async fn fill(&mut self) -> Result<(), String> {
         let ledger = self.volume.data().state.ledger.clone();
         let start = ledger.history().next().cloned();
         let Some(note) = ledger.note else { return Ok(()) };
-        let id = note.term ^ rc_node_base::clock::system_ms();
+        let spent_id = self.volume.data().state.spent_id;
+        let is_free = self.volume.has_directory(spent_id).await? == Some(false);
+        let id = spent_id.filter(|_| is_free).unwrap_or(note.term ^ rc_node_base::clock::system_ms());
 
         self.mapped = None;
         if let Err(cause) = self.volume.fill(id, start.as_ref()).await {
@@ -224,6 +252,13 @@ impl StepRunner {
     fn step_ended(&self, step: VolumeStep, done: Result<bool, String>) {
         let kind = match step {
             _ if done == Ok(false) => return,
+            // The user hears of this failure at once, and the volume is well.
+            VolumeStep::Restore(_) => {
+                let mut data = self.volume.data();
+                data.keeper.step_ended(step, true, self.volume.node.now_ms());
+                data.restore_failure = done.err();
+                return;
+            }
             VolumeStep::Snapshot => StepKind::Snapshot,
             VolumeStep::Copy(..) => StepKind::Copy,
             _ => StepKind::Move,

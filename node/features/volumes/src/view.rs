@@ -27,7 +27,13 @@ fn snapshot_view(snapshot: &VolumeSnapshot, here: &VolumeSituation, names: &dyn 
     view.devices.sort();
     view.set_aside = snapshot.fate == SnapshotFate::SetAside;
     view.before_update = snapshot.is_before_update;
+    view.before_restore = snapshot.is_before_restore;
     view
+}
+
+/// Whether this device hears none of the others, and so cannot tell who has left.
+pub(crate) fn is_cut_off(here: &VolumeSituation) -> bool {
+    here.peers.iter().all(|peer| peer.online_ms.is_none())
 }
 
 /// Why the latest writes to a volume whose home answers are on one disk only.
@@ -37,11 +43,10 @@ fn lack_of_copies(state: &VolumeState, status: &LocalStatus, here: &VolumeSituat
         return status.problem.clone().filter(|_| status.lacks_snapshot);
     }
 
-    let is_alone = here.peers.iter().all(|peer| peer.online_ms.is_none());
     let is_late = newest.is_some_and(|newest| here.wall_ms.saturating_sub(newest.made_ms) > COPY_TIME_MS);
     match &status.problem {
         Some(problem) => Some(problem.clone()),
-        None if is_alone => Some("no other device that stores volumes is online".to_owned()),
+        None if is_cut_off(here) => Some("no other device that stores volumes is online".to_owned()),
         None => is_late.then(|| "its newest snapshot is still being copied".to_owned()),
     }
 }
@@ -68,6 +73,7 @@ impl Volume {
             Some(status) if status.is_busy || status.has_wish => VolumeStatus::Moving,
             Some(_) => VolumeStatus::Unavailable,
         };
+        view.cut_off = status.is_none() && is_cut_off(&here);
         view.problem = status.and_then(|status| match view.status {
             VolumeStatus::Unavailable if status.has_directory && status.problem.is_none() => {
                 Some("its files were written on another architecture".to_owned())

@@ -5,9 +5,7 @@ use crate::shelf;
 use rc_node_base::locks::locked;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_checkpoint::SnapshotClaims;
-use rc_scheduler::volume::{
-    SnapshotFate, VolumeKeeper, VolumeLedger, VolumePlan, VolumeSituation, VolumeState, VolumeUser,
-};
+use rc_scheduler::volume::{VolumeKeeper, VolumePlan, VolumeSituation, VolumeState, VolumeUser};
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,9 +19,9 @@ pub(crate) struct ActiveUser {
     pub(crate) kind: VolumeUser,
     /// The key of the replica, or the id of the task.
     pub(crate) label: String,
-    /// Its processes, while any may run.
+    /// Its processes while any may run, and those of the commands beside it, by their tasks.
     #[cfg(unix)]
-    pub(crate) running: Option<crate::snapshot::RunningCommand>,
+    pub(crate) running: BTreeMap<String, crate::snapshot::RunningCommand>,
 }
 
 /// A device's report on its own part in a volume.
@@ -44,6 +42,8 @@ pub(crate) struct LocalStatus {
     pub(crate) problem: Option<String>,
     /// Its last try to make a snapshot has failed.
     pub(crate) lacks_snapshot: bool,
+    /// Why its last restore has failed.
+    pub(crate) restore_failure: Option<String>,
     /// How long the last snapshot held the command still.
     pub(crate) pause_ms: Option<u64>,
 }
@@ -66,6 +66,7 @@ pub(crate) struct VolumeData {
     pub(crate) open_task: Option<TaskId>,
     /// Why steps fail, and since when.
     pub(crate) problems: BTreeMap<StepKind, (String, Instant)>,
+    pub(crate) restore_failure: Option<String>,
     pub(crate) pause_ms: Option<u64>,
     /// The state on the disk is an older one.
     is_unwritten: bool,
@@ -90,13 +91,6 @@ pub(crate) struct Volume {
     changing: tokio::sync::Mutex<()>,
     /// Held while the directory is read or replaced, and while a command starts or ends.
     pub(crate) files: Arc<tokio::sync::Mutex<()>>,
-}
-
-/// The parts of a ledger that all devices must hear of. Those with copies get the rest with them.
-fn news(ledger: &VolumeLedger) -> impl PartialEq + use<> {
-    let decided = ledger.snapshots.iter().filter(|it| it.fate != SnapshotFate::Usual);
-    let decided: Vec<_> = decided.map(|it| (it.number, it.fate)).collect();
-    (ledger.note.as_ref().map(|note| note.term), ledger.settings.stamp, decided)
 }
 
 fn home_of(state: &VolumeState) -> Option<DeviceId> {
@@ -138,10 +132,12 @@ impl Volume {
 
         let plan = if may_act { keeper.plan(state, &here, self.node.now_ms()) } else { VolumePlan::default() };
         open_task.take_if(|_| user.is_some() && !plan.serves);
-        if self.plan.borrow().serves != plan.serves {
+        let is_offer_changed = self.plan.borrow().serves != plan.serves;
+        self.plan.send_if_modified(|known| std::mem::replace(known, plan.clone()) != plan);
+        // Whoever is notified reads the plan, so that comes first.
+        if is_offer_changed {
             self.node.offer_changed.notify_one();
         }
-        self.plan.send_if_modified(|known| std::mem::replace(known, plan.clone()) != plan);
         plan
     }
 
@@ -156,6 +152,7 @@ impl Volume {
             has_wish: data.keeper.wish.is_some(),
             problem: data.problems.values().next().map(|(cause, _)| cause.clone()),
             lacks_snapshot: data.problems.contains_key(&StepKind::Snapshot),
+            restore_failure: data.restore_failure.clone(),
             pause_ms: data.pause_ms,
         }
     }
@@ -199,7 +196,7 @@ impl Volume {
 
         node.blobs.withhold(&self.name, roots(&state));
         let dropped = self.claims().replace(&node.blobs, roots(&before), &roots(&state));
-        let has_news = news(&state.ledger) != news(&before.ledger);
+        let has_news = state.ledger.news() != before.ledger.news();
         let homes = [home_of(&before), home_of(&state)];
         let mut data = self.data();
         (data.state, data.is_unwritten) = (state, written.is_err());

@@ -20,6 +20,7 @@ pub mod network;
 pub mod outgoing;
 pub mod pairs;
 pub mod parse_error;
+pub mod past_time;
 pub mod pip_files;
 #[cfg(unix)]
 pub mod processes;

@@ -94,6 +94,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "recipe-backup"
         "recipe-model"
         "recipe-notes"
+        "recipe-dask"
         "recipe-snakemake"
     }
     "Concepts" {

@@ -84,7 +84,7 @@ pub use task::{
     extra_name, status_filter,
 };
 pub use template::{check_template, check_types};
-pub use volume::{SnapshotView, VolumeMoveRequest, VolumeStatus, VolumeView};
+pub use volume::{SnapshotView, VolumeMoveRequest, VolumeRestoreRequest, VolumeStatus, VolumeView};
 pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, FetchView, WouldRunView};
 pub use workdir::{WorkDirView, WorkFileView};
 

@@ -39,6 +39,21 @@ pub const HERE_CAPABILITY: &str = "here";
 /// The capability of a device that gets such a folder although the task does not name it. A `worker-only` one lacks it.
 pub const PRIVATE_FILES_CAPABILITY: &str = "private_files";
 
+/// The capability of a device whose commands reach services by name. One that may not connect to services lacks it.
+pub const CONNECT_CAPABILITY: &str = "connect";
+
+/// The capability of a device that gives a command a copy of a volume's files.
+pub const SNAPSHOT_CAPABILITY: &str = "snapshot";
+
+/// The capability of a device that runs a command beside a replica.
+pub const BESIDE_CAPABILITY: &str = "beside";
+
+/// The capability of a device that replaces the files of a volume.
+pub const RESTORE_CAPABILITY: &str = "restore";
+
+/// The capability of a device that gives a replica the time to stop that its service sets.
+pub const STOP_TIMEOUT_CAPABILITY: &str = "stop_timeout";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -91,6 +106,11 @@ const CAPABILITIES: &[Capability] = {
         V0_4 All  Field(HERE_CAPABILITY)           => "/payload/here";
         V0_4 All  Rule(PRIVATE_FILES_CAPABILITY)   => ;
         V0_4 Unix Field("pipes")                   => "/payload/pipes";
+        V0_4 Unix Field(CONNECT_CAPABILITY)        => "/payload/connect";
+        V0_4 Unix Field(SNAPSHOT_CAPABILITY)       => "/payload/snapshot";
+        V0_4 Unix Field(BESIDE_CAPABILITY)         => "/payload/beside";
+        V0_4 Unix Rule(RESTORE_CAPABILITY)         => ;
+        V0_4 Unix Rule(STOP_TIMEOUT_CAPABILITY)    => ;
     }
 };
 

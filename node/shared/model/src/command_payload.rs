@@ -20,6 +20,9 @@ pub struct CommandPayload<'a> {
     /// The program and its arguments.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub argv: LazyField<'a, Vec<String>>,
+    /// The task of the replica in whose directories the command runs, as in `serve exec`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub beside: LazyField<'a, String>,
     /// The directories that the device keeps for later commands, each as `NAME:DIR`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub cache: LazyField<'a, Vec<String>>,
@@ -32,6 +35,9 @@ pub struct CommandPayload<'a> {
     /// A line for the shell, in place of `argv`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub command: LazyField<'a, String>,
+    /// The services that the command reaches, each as `NAME` or `NAME:PORT`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub connect: LazyField<'a, Vec<String>>,
     /// The directory to start in: absolute, or relative to the work directory.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub cwd: LazyField<'a, String>,
@@ -77,6 +83,9 @@ pub struct CommandPayload<'a> {
     /// `true` with `command`; older devices need it.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub shell: LazyField<'a, bool>,
+    /// A copy of a volume's files, as `NAME:DIR`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub snapshot: LazyField<'a, String>,
     /// The standard input.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub stdin: LazyField<'a, String>,

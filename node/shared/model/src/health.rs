@@ -175,6 +175,9 @@ pub fn of_service_files(ServiceView { name, unsaved_file, .. }: &ServiceView) ->
     Some(files.saying(format!("the service {name} has files outside of a volume"), &cause, advice))
 }
 
+/// The advice on a device that hears no other one: a takeover there would set aside what the others write.
+pub const CUT_OFF: &str = "this device hears no other one, so check first whether it is away from your network";
+
 /// The troubles of a volume.
 #[must_use]
 pub fn of_volume(volume: &VolumeView) -> Vec<TroubleView> {
@@ -188,8 +191,12 @@ pub fn of_volume(volume: &VolumeView) -> Vec<TroubleView> {
             let cause = problem
                 .as_ref()
                 .map_or_else(|| format!("{device} is offline"), |problem| format!("on {device}, {problem}"));
-            let advice =
-                format!("bring it back, or continue from a snapshot: `rc-node volume move {name} DEVICE --force`");
+            let advice = match volume.cut_off {
+                true => CUT_OFF.to_owned(),
+                false => {
+                    format!("bring it back, or continue from a snapshot: `rc-node volume move {name} DEVICE --force`")
+                }
+            };
             let away = about(TroubleKind::VolumeUnavailable, TroubleSeverity::Failure);
             found.push(away.saying(format!("the volume {name} is not available"), &cause, advice));
         }

@@ -290,6 +290,7 @@ impl TaskRequest {
         if capabilities.contains(&crate::capabilities::HERE_CAPABILITY) && self.requirements.only_devices.is_empty() {
             capabilities.push(crate::capabilities::PRIVATE_FILES_CAPABILITY);
         }
+        let connects = capabilities.contains(&crate::capabilities::CONNECT_CAPABILITY);
         permissions.extend(capabilities.into_iter().map(str::to_owned));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
         if labels.contains_key(crate::conventions::LANE_LABEL) {
@@ -298,6 +299,7 @@ impl TaskRequest {
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
         let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();
+        let needs_own_network = connects && sandbox.as_ref().is_none_or(|it| it.allow_network != Some(true));
         let extra = TaskMetadata {
             cores_milli: self.requirements.cores_milli()?.into(),
             name: name.into(),
@@ -320,6 +322,7 @@ impl TaskRequest {
             Err(_) if self.tolerates_limits => BTreeSet::new(),
             enforced => enforced?,
         };
+        requirements.enforced.extend(needs_own_network.then(|| crate::serve::OWN_NETWORK.to_owned()));
         let side_effects = !self.idempotent && built_in(&task_type).is_none_or(|known| known.side_effects);
         if self.speculative {
             check_speculative(&task_type, side_effects, requirements.exclusive)?;

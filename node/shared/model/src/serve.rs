@@ -18,8 +18,12 @@ use std::time::Duration;
 pub const OPTIONS_VARIABLE: &str = "RCNODE_SERVE";
 /// The variable of an attempt with the key of its replica.
 pub const REPLICA_VARIABLE: &str = "RC_REPLICA";
-/// The entry of `enforces` of a device that gives each replica a network of its own.
+/// The entry of `enforces` of a device that can give a command a network of its own.
 pub const OWN_NETWORK: &str = "own_network";
+/// The permission by which an owner lets the device open the ports of published services.
+pub const PUBLISH_PERMISSION: &str = "publish";
+/// The longest time to stop that a service can set, in seconds.
+pub const STOP_SECONDS_MAX: f64 = 600.0;
 /// The label with the name of a replica's service.
 pub const SERVICE_LABEL: &str = "service";
 /// The state of a replica whose attempt has failed, until the next one begins.
@@ -39,9 +43,27 @@ pub struct ServeOptions {
     pub idle: Option<f64>,
     /// Seconds within which it has to be ready.
     pub start_timeout: Option<f64>,
+    /// Seconds between SIGTERM and SIGKILL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_timeout: Option<f64>,
+    /// Hosts without a node reach the port at `NAME.local`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub publish: bool,
 }
 
 impl ServeOptions {
+    /// The options in the payload of a replica.
+    pub fn of_payload(payload: &[u8]) -> Self {
+        let payload: serde_json::Value = serde_json::from_slice(payload).unwrap_or_default();
+        serde_json::from_str(payload["env"][OPTIONS_VARIABLE].as_str().unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// The time that the program has to end.
+    pub fn stop_timeout(&self) -> Duration {
+        let seconds = self.stop_timeout.map(|seconds| seconds.min(STOP_SECONDS_MAX));
+        seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(Duration::from_secs(10))
+    }
+
     /// The time without a connection after which the program is stopped.
     pub fn idle(&self) -> Option<Duration> {
         Duration::try_from_secs_f64(self.idle?).ok()
@@ -180,6 +202,50 @@ impl ReplicaPhase {
 
 /// The beginning of the name of a second note about a replica, with a file that it has written outside of a volume.
 pub const UNSAVED_NOTE_PREFIX: &str = "unsaved/";
+
+/// The beginning of the name of a note that says how the last program of a service was killed on the device.
+pub const KILLED_NOTE_PREFIX: &str = "killed/";
+
+/// The beginning of the name of a note with a device's [`PublicationState`] for a service.
+pub const PUBLISHED_NOTE_PREFIX: &str = "published/";
+
+/// The part of one device in publishing a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PublicationState {
+    /// Its port is open, so it could answer for the name.
+    Open,
+    /// It answers for the name.
+    Answers,
+    /// It should answer, but another host has the name.
+    NameTaken,
+    /// It cannot, for this cause.
+    Failed(String),
+}
+
+impl PublicationState {
+    /// The text in the record.
+    pub fn encode(&self) -> String {
+        match self {
+            Self::Open => "open".to_owned(),
+            Self::Answers => "answers".to_owned(),
+            Self::NameTaken => "taken".to_owned(),
+            Self::Failed(cause) => cause[..cause.floor_char_boundary(TEXT_BYTES_MAX)].to_owned(),
+        }
+    }
+
+    /// The state of a device for a service.
+    pub fn of(has: &rc_scheduler::Capacity, service: &str) -> Option<Self> {
+        let text = has.notes.get(&format!("{PUBLISHED_NOTE_PREFIX}{service}"))?;
+        let known = [Self::Open, Self::Answers, Self::NameTaken].into_iter().find(|state| state.encode() == *text);
+        Some(known.unwrap_or_else(|| Self::Failed(text.clone())))
+    }
+}
+
+/// The host name of a published service.
+pub fn published_host(service: &str) -> String {
+    format!("{}.local", service.to_lowercase())
+}
 
 /// The note about a replica in the record of its device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

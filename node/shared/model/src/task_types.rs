@@ -4,6 +4,7 @@
 pub mod cache;
 pub mod checkpoint;
 pub mod command;
+pub mod connect;
 pub mod data;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
@@ -66,8 +67,8 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     TypeDescriptor {
         own_limits: false,
         check: Some(command::CHECK),
-        texts: &["command", "checkpoint", "cwd", "stdin", "volume"],
-        text_lists: &["argv", "env", "with"],
+        texts: &["command", "checkpoint", "cwd", "snapshot", "stdin", "volume"],
+        text_lists: &["argv", "connect", "env", "with"],
         line: &["command", "argv"],
         needs: PayloadNeeds::Program,
         quantities: &[

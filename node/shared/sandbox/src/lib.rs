@@ -307,6 +307,9 @@ pub struct ProgramChannels {
     pub terminal: Option<WindowSize>,
     /// The node gets sockets in its network. Needs [`SandboxTier::Namespaces`], and no access to the device's network.
     pub sockets: bool,
+    /// Host names in that network, each with an address on which a socket listens before the program starts. The node
+    /// takes those from `SocketSource::listener`, in this order.
+    pub hosts: Vec<(String, std::net::SocketAddrV4)>,
     /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
     pub is_spared: bool,
     /// It may write to `/proc` in its namespaces, as CUDA does to name its threads.

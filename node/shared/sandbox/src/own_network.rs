@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use tokio::io::{AsyncWriteExt, Interest};
-use tokio::net::{TcpSocket, UnixStream};
+use tokio::net::{TcpListener, TcpSocket, UnixStream};
 use tokio::sync::Mutex;
 
 /// Makes TCP sockets in the network of one program.
@@ -41,6 +41,17 @@ impl SocketSource {
         channel.is_answer_due = true;
         let socket = channel.receive().await?.ok_or(io::ErrorKind::Unsupported)?;
         Ok(TcpSocket::from_std_stream(socket.into()))
+    }
+
+    /// The next socket for [`hosts`](crate::ProgramChannels::hosts). They come before all others.
+    ///
+    /// # Errors
+    /// There is no further one.
+    pub async fn listener(&self) -> io::Result<TcpListener> {
+        let socket = self.0.lock().await.receive().await?.ok_or(io::ErrorKind::Unsupported)?;
+        let listener = std::net::TcpListener::from(socket);
+        listener.set_nonblocking(true)?;
+        TcpListener::from_std(listener)
     }
 }
 

@@ -1,5 +1,5 @@
-//! After healing, one device has a directory, and its command runs. That device is not drained, and two others have a
-//! recent snapshot.
+//! After healing, one device has a directory, and its command runs. That device is no laptop and is not drained, and two
+//! others have a recent snapshot.
 
 use super::CheckResult;
 use crate::volumes::{VolumeDevice, VolumeWorld};
@@ -14,6 +14,9 @@ pub fn check(world: &VolumeWorld) -> CheckResult {
     let [home] = homes[..] else { return Err(format!("{} devices have a directory", homes.len())) };
     if home.condition == DeviceCondition::Draining {
         return Err("the volume is on a device that drains".to_owned());
+    }
+    if world.script.laptop.is_some_and(|laptop| world.devices[laptop].rows.is_some()) {
+        return Err("the volume is on a device that travels".to_owned());
     }
 
     let is_old = |writer: &Option<(usize, u64)>| writer.is_some_and(|(_, at_ms)| at_ms + RECENT_MS < world.now_ms);

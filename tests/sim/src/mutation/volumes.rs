@@ -53,6 +53,7 @@ mutations! {
 
     "a home that was off keeps its volume" breaks "35e" in Volume("volume-old-home-boots-first") => {
         "volume/state.rs": "here.awake_ms() >= failover_ms" => "(MUTANT || here.awake_ms() >= failover_ms)";
+        "volume/state.rs": "if claims.is_eq()" => "if MUTANT || claims.is_eq()";
     }
 
     "the note of a volume keeps the company of its takeover" breaks "35e" in Volume("volume-home-goes-away") => {
@@ -67,6 +68,10 @@ mutations! {
         "volume/state.rs": "self.ledger.revives(rival, own)" => "!MUTANT && self.ledger.revives(rival, own)";
     }
 
+    "a volume yields to an old copy because of what was set aside" breaks "35e" in Volume("volume-year") => {
+        "volume/ledger.rs": "it.kept_up_to.unwrap_or(0)" => "it.kept_up_to.unwrap_or(0) * u64::from(!MUTANT)";
+    }
+
     "the last writes to a lost volume are dropped" breaks "35f" in Volume("volume-failover") => {
         "volume/keeper.rs": "DirectoryStage::Lost if directory.is_dirty" => "DirectoryStage::Lost if directory.is_dirty && !MUTANT";
     }
@@ -77,6 +82,30 @@ mutations! {
 
     "a directory of a volume that comes back is ignored" breaks "35h" in Volume("volume-mounted-late") => {
         "volume/state.rs": "gone.filter(|it| it.is_dirty)" => "gone.filter(|it| it.is_dirty && !MUTANT)";
+    }
+
+    "a copy of a volume that nobody has used wins" breaks "35i" in Volume("volume-used-at-home") => {
+        "volume/split.rs": "(has_rival(&facts.used_without)," => "(!MUTANT && has_rival(&facts.used_without),";
+    }
+
+    "a device in another network counts as one that stayed" breaks "35i" in Volume("volume-home-goes-away") => {
+        "volume/split.rs": "|device: &DeviceId| self.networks" => "|device: &DeviceId| MUTANT || self.networks";
+    }
+
+    "a removal deletes the writes that its device has not seen" breaks "35j" in Volume("volume-removed-while-away") => {
+        "volume/removal.rs": "note.unasked.contains" => "!MUTANT && note.unasked.contains";
+    }
+
+    "a volume stays on a device without room" breaks "35c" in Volume("volume-crowded") => {
+        "volume/keeper.rs": "_ if here.me.is_full" => "_ if !MUTANT && here.me.is_full";
+    }
+
+    "a volume stays on a device that travels" breaks "35c" in Volume("volume-crowded") => {
+        "volume/keeper.rs": "_ if here.me.travels" => "_ if !MUTANT && here.me.travels";
+    }
+
+    "a restore does not wait for the last snapshot" breaks "35k" in Volume("volume-restored") => {
+        "volume/keeper.rs": "steps.extend(is_at_rest.then_some" => "steps.extend((MUTANT || is_at_rest).then_some";
     }
 
     "a volume goes on from an old backup" breaks "35h" in Volume("volume-old-backup") => {

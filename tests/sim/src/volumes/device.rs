@@ -25,6 +25,8 @@ pub(crate) struct VolumeDevice {
     pub(super) awake_since: Option<u64>,
     /// Only devices on the same side hear each other.
     pub(super) side: usize,
+    /// The network that it is in.
+    pub(super) network: u64,
     /// Until then, nobody notices that it has changed sides.
     pub(super) noticed_ms: u64,
     /// It stores no more blobs.
@@ -70,6 +72,8 @@ impl VolumeWorld {
         let peer = |other: usize, link: Option<(u64, bool)>| {
             let mut peer = VolumePeer::default();
             (peer.device, peer.could_run, peer.condition) = (id_of(other), true, self.devices[other].condition);
+            peer.is_full = self.script.crowded.contains(&other);
+            peer.travels = self.script.laptop == Some(other);
             peer.online_ms = link.map(|(since_ms, _)| self.now_ms - since_ms);
             peer.is_asked = link.is_some_and(|(_, is_asked)| is_asked);
             peer
@@ -79,7 +83,7 @@ impl VolumeWorld {
         here.me = peer(device, own.awake_since.map(|since_ms| (since_ms, true)));
         here.peers =
             (0..self.devices.len()).filter(|other| *other != device).map(|it| peer(it, own.links[it])).collect();
-        (here.user, here.wall_ms) = (own.user, self.now_ms);
+        (here.user, here.network, here.wall_ms) = (own.user, own.network, self.now_ms);
         here
     }
 
@@ -87,13 +91,12 @@ impl VolumeWorld {
     pub(super) fn change(&mut self, device: usize, change: impl FnOnce(&mut VolumeState, &VolumeSituation)) {
         let here = self.situation(device);
         let own = &mut self.devices[device];
-        let news = |state: &VolumeState| (state.ledger.note.clone(), state.ledger.set_aside().count());
-        let before = news(&own.state);
+        let before = own.state.ledger.news();
 
         change(&mut own.state, &here);
         own.state.note_holdings(here.me.device, |root| own.blobs.contains(&root));
         own.blobs.retain(|root| own.state.kept_roots().any(|kept| kept == *root));
-        if news(&own.state) != before {
+        if own.state.ledger.news() != before {
             let text = own.state.ledger.note.as_ref().map(|it| (it.generation, index_of(it.home), it.company.len()));
             let aside = Vec::from_iter(own.state.ledger.set_aside().map(|it| it.number));
             self.note(device, format!("knows (generation, home, company) {text:?}, set aside {aside:?}"));
@@ -128,17 +131,22 @@ impl VolumeWorld {
 
     /// A command that is stopped may still write, for a while.
     fn run_command(&mut self, device: usize, plan: &VolumePlan) {
-        let is_working = self.devices[device].condition == DeviceCondition::Working;
+        let is_working =
+            self.devices[device].condition == DeviceCondition::Working && !self.script.crowded.contains(&device);
         match self.devices[device].user {
             None if plan.may_start && is_working && self.rng.chance(300_000) => {
                 invariants::volume_used(self, device);
-                let user = if self.script.has_tasks { VolumeUser::Task } else { VolumeUser::Replica(1) };
+                let user = if self.script.has_tasks { VolumeUser::Task } else { VolumeUser::Replica(1, 0) };
                 self.change(device, |state, _| state.begin_use(user));
                 self.devices[device].user = Some(user);
             }
             None => {}
             Some(user) => {
-                if self.rng.chance(100_000) {
+                if self.script.clients.contains(&device) {
+                    self.note_use(device);
+                }
+                let is_slow = self.script.is_long && self.now_ms < self.healed_ms;
+                if self.rng.chance(if is_slow { 5_000 } else { 100_000 }) {
                     self.devices[device].rows.get_or_insert_default().insert(self.writers.len());
                     self.writers.push(Some((device, self.now_ms)));
                 }
@@ -148,6 +156,23 @@ impl VolumeWorld {
                 self.devices[device].user.take_if(|_| self.rng.chance(end_ppm));
             }
         }
+    }
+
+    fn note_use(&mut self, device: usize) {
+        if self.devices[device].state.is_use_news(&self.situation(device)) {
+            self.change(device, VolumeState::note_use);
+        }
+    }
+
+    /// A restore takes back all rows that its snapshot lacks.
+    fn restore(&mut self, device: usize, root: BlobRef) -> Option<()> {
+        self.devices[device].blobs.contains(&root).then_some(())?;
+        self.change(device, |state, here| state.restore((root, 0), here));
+        invariants::volume_restored(self, device);
+
+        let undone = self.devices[device].rows.iter().flatten().filter(|row| !self.contents[&root].contains(row));
+        undone.for_each(|row| self.writers[*row] = None);
+        Some(())
     }
 
     /// `None` if the step fails.
@@ -176,11 +201,23 @@ impl VolumeWorld {
                 });
                 self.change(device, |state, _| state.filled(note.term, note, start));
             }
-            VolumeStep::HandOver(to) => self.change(device, |state, here| {
-                here.peers.iter().filter(|peer| peer.device == to).for_each(|peer| state.hand_over(peer, false, here));
-            }),
+            VolumeStep::HandOver(to) => {
+                let is_told = self.devices[device].keeper.wish.is_some();
+                self.change(device, |state, here| {
+                    here.peers
+                        .iter()
+                        .filter(|peer| peer.device == to)
+                        .for_each(|peer| state.hand_over(peer, is_told, here));
+                });
+            }
             VolumeStep::TakeOver => self.take_over(device),
-            VolumeStep::Renew => self.change(device, VolumeState::renew),
+            VolumeStep::Renew => {
+                let is_told = self.devices[device].keeper.wish.is_some();
+                self.change(device, |state, here| state.renew(is_told, here));
+            }
+            VolumeStep::Restore(root) => self.restore(device, root)?,
+            VolumeStep::NoteStay => self.change(device, VolumeState::note_stay),
+            VolumeStep::NoteReunion(_) => self.change(device, VolumeState::note_reunion),
             VolumeStep::GiveUp => self.change(device, VolumeState::give_up),
             VolumeStep::SetAside(number, term) => self.change(device, |state, _| state.set_aside(number, term)),
             VolumeStep::Discard => {

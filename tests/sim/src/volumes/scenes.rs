@@ -1,7 +1,10 @@
 //! Draws the runs of a volume. Device 0 is its first home.
 
 use crate::rng::SimRng;
-use VolumeFault::{BackUp, Becomes, Force, FullDisk, Mount, MoveTo, Off, On, Restore, Side, Sleep, Unmount};
+use VolumeFault::{
+    BackUp, Becomes, Force, FullDisk, GoBack, Mount, MoveTo, Network, Off, On, Remove, Restore, Side, Sleep, Tidy,
+    Unmount,
+};
 use rc_scheduler::volume::DeviceCondition;
 use std::ops::Range;
 
@@ -16,6 +19,14 @@ pub(crate) enum VolumeFault {
     /// It boots or wakes.
     On(usize),
     Side(usize, usize),
+    /// It gets other addresses.
+    Network(usize, u64),
+    /// Its user removes the volume.
+    Remove(usize),
+    /// Its user restores the oldest snapshot.
+    GoBack(usize),
+    /// Its user removes the snapshots that were set aside.
+    Tidy(usize),
     Becomes(usize, DeviceCondition),
     FullDisk(usize, bool),
     MoveTo(usize),
@@ -41,11 +52,19 @@ pub(crate) struct VolumeScript {
     pub(crate) stayed: (Range<usize>, u64),
     /// The home is never lost while devices take over in ignorance of each other.
     pub(crate) keeps_its_home: bool,
+    /// The devices to whose copies clients connect.
+    pub(crate) clients: Range<usize>,
+    /// The devices on which services leave no room for the command.
+    pub(crate) crowded: Range<usize>,
+    /// The device with a battery.
+    pub(crate) laptop: Option<usize>,
+    /// The command writes seldom, or the rows would not fit into memory.
+    pub(crate) is_long: bool,
 }
 
 type DrawScene = fn(&mut VolumeScript, &mut SimRng);
 
-const SCENES: [(&str, DrawScene); 11] = [
+const SCENES: [(&str, DrawScene); 16] = [
     ("volume-moves", moves),
     ("volume-failover", failover),
     ("volume-commuting-laptop", commuting_laptop),
@@ -57,7 +76,15 @@ const SCENES: [(&str, DrawScene); 11] = [
     ("volume-forced", forced),
     ("volume-old-backup", old_backup),
     ("volume-mounted-late", mounted_late),
+    ("volume-used-at-home", used_at_home),
+    ("volume-removed-while-away", removed_while_away),
+    ("volume-crowded", crowded),
+    ("volume-restored", restored),
+    (YEAR, year),
 ];
+
+/// The scene that takes a hundred times as long as the others.
+pub const YEAR: &str = "volume-year";
 
 /// The names of the scenes.
 pub fn names() -> impl Iterator<Item = &'static str> {
@@ -129,9 +156,12 @@ fn commuting_laptop(script: &mut VolumeScript, rng: &mut SimRng) {
 }
 
 /// The home is the laptop. It is cut off or asleep, and the others go on; one of them may be off at first, or
-/// restart just before the laptop returns.
+/// restart just before the laptop returns. Of two devices, only its network tells that it is the one that has left.
 fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
-    script.devices = script.devices.max(3);
+    if script.devices == 2 {
+        script.at(100, [Network(0, 1)]);
+        script.at(400, [Network(0, 0)]);
+    }
     script.stayed = (1..script.devices, 0);
     if script.devices == 3 && rng.chance(500_000) {
         script.at(90, [Off(2)]);
@@ -232,4 +262,76 @@ fn mounted_late(script: &mut VolumeScript, rng: &mut SimRng) {
     script.at(200, [Unmount(0), Becomes(0, DeviceCondition::Blocked)]);
     script.at(205, [On(0)]);
     script.at(rng.pick(&[215, 400]), [Mount(0), Becomes(0, DeviceCondition::Working)]);
+}
+
+/// The home is cut off in its own network, as behind a broken switch. Clients reach only the others.
+fn used_at_home(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.has_tasks = false;
+    script.clients = 1..script.devices;
+    script.stayed = (1..script.devices, 0);
+    script.at(100, [Side(0, 1)]);
+    let restart = rng.between(250, 295);
+    script.at(restart, [Off(1)]);
+    script.at(restart + 5, [On(1)]);
+    script.at(300, [Side(0, 0)]);
+}
+
+/// A device that is cut off removes the volume, which the others go on using.
+fn removed_while_away(script: &mut VolumeScript, rng: &mut SimRng) {
+    let last = script.devices - 1;
+    script.failover_ms = None;
+    script.stayed = (0..last, 0);
+    script.at(100, [Side(last, 1)]);
+    script.at(rng.between(110, 200), [Remove(last)]);
+    if rng.chance(500_000) {
+        script.at(290, [Off(0)]);
+        script.at(310, [On(0)]);
+    }
+    script.at(300, [Side(last, 0)]);
+}
+
+/// Services fill the first devices, and one of those with room may be a laptop.
+fn crowded(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.crowded = 0..rng.index(script.devices);
+    let free = script.crowded.end;
+    script.laptop = (free + 1 < script.devices).then_some(free);
+    script.at(1, [Off(script.devices - 1)]);
+    script.at(100, [On(script.devices - 1)]);
+}
+
+/// A user goes back to old snapshots, and the home may lose its power meanwhile.
+fn restored(script: &mut VolumeScript, rng: &mut SimRng) {
+    script.stayed = (0..script.devices, 0);
+    for second in [100, 200, 300] {
+        script.at(second, [GoBack(0)]);
+        let cut = second + rng.between(1, 20);
+        script.at(cut, [Off(0)]);
+        script.at(cut + 5, [On(0)]);
+    }
+}
+
+/// On 250 days, the last device is a laptop in another network. On some it has the volume when it leaves. Each day, one
+/// device restarts at any moment.
+fn year(script: &mut VolumeScript, rng: &mut SimRng) {
+    let laptop = script.devices - 1;
+    script.laptop = Some(laptop);
+    script.stayed = (0..laptop, 0);
+    script.is_long = true;
+
+    for morning in (0..250).map(|day| 100 + day * 300) {
+        if rng.chance(300_000) {
+            script.at(morning - 30, [MoveTo(laptop)]);
+        }
+        script.at(morning, [Side(laptop, 1), Network(laptop, 1)]);
+        if rng.chance(500_000) {
+            script.at(morning + rng.between(0, 170), [Sleep(laptop)]);
+        }
+        script.at(morning + 180, [Side(laptop, 0), Network(laptop, 0), On(laptop)]);
+
+        let (restarted, at) = (rng.index(script.devices), morning + rng.between(0, 299));
+        script.at(at, [Off(restarted)]);
+        script.at(at + rng.between(1, 20), [On(restarted)]);
+        script.at(morning + 260, [Tidy(0)]);
+    }
+    script.at(100 + 250 * 300 + 30, [MoveTo(0)]);
 }

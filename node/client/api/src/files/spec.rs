@@ -64,6 +64,10 @@ pub struct CommandSpec {
     pub checkpoint: Option<String>,
     /// The value of `--volume`.
     pub volume: Option<String>,
+    /// The value of `--snapshot`.
+    pub snapshot: Option<String>,
+    /// The entries of `--connect`.
+    pub services: Vec<String>,
     /// The seconds between two copies of either.
     pub checkpoint_every: Option<f64>,
     /// The seconds of `--failover`.
@@ -204,7 +208,7 @@ impl CommandSpec {
             let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
-        for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume) {
+        for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume).chain(&mut self.snapshot) {
             *entry =
                 entry.split_once(':').map_or_else(|| entry.clone(), |(name, path)| format!("{name}:{}", below(path)));
         }
@@ -234,6 +238,8 @@ impl CommandSpec {
             && self.caches.is_empty()
             && self.checkpoint.is_none()
             && self.volume.is_none()
+            && self.snapshot.is_none()
+            && self.services.is_empty()
             && self.with.is_empty()
     }
 
@@ -356,6 +362,7 @@ impl CommandSpec {
         }
         self.checkpoint.iter().for_each(|path| payload.checkpoint.set(path.clone()));
         self.volume.iter().for_each(|entry| payload.volume.set(entry.clone()));
+        self.snapshot.iter().for_each(|entry| payload.snapshot.set(entry.clone()));
         self.checkpoint_every.into_iter().for_each(|seconds| payload.checkpoint_every.set(seconds));
         self.failover.into_iter().for_each(|seconds| payload.failover.set(seconds));
         if self.is_portable {
@@ -363,9 +370,12 @@ impl CommandSpec {
         }
 
         // A field that is no list stays, so that the check names it.
-        for (field, more) in
-            [(&mut payload.with, &self.with), (&mut payload.secrets, &self.secrets), (&mut payload.cache, &self.caches)]
-        {
+        for (field, more) in [
+            (&mut payload.with, &self.with),
+            (&mut payload.secrets, &self.secrets),
+            (&mut payload.cache, &self.caches),
+            (&mut payload.connect, &self.services),
+        ] {
             if !more.is_empty()
                 && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
             {

@@ -88,6 +88,12 @@ pub(crate) struct CommandFlags {
     /// Give the command the volume NAME as this directory, e.g. notes:data; it lasts from one command to the next, and is created when it is first named
     #[arg(long, value_name = "NAME:DIR", group = "state", help_heading = "Files of a command")]
     pub(crate) volume: Option<String>,
+    /// Give the command a copy of the files that the volume NAME has now, also while a service uses it, e.g. notes:data
+    #[arg(long, value_name = "NAME:DIR", help_heading = "Files of a command")]
+    pub(crate) snapshot: Option<String>,
+    /// Let the command reach this service by its name and port, or at the address in {NAME}; may be repeated
+    #[arg(long = "connect", value_name = "NAME[:PORT]", value_delimiter = ',', help_heading = "Files of a command")]
+    pub(crate) services: Vec<String>,
     /// The time between two copies of the checkpoint or the volume [default: 5m, and 1m for a volume]
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "copied", help_heading = "Files of a command")]
     pub(crate) checkpoint_every: Option<Duration>,
@@ -131,6 +137,8 @@ impl CommandFlags {
             || !self.secrets.is_empty()
             || !self.caches.is_empty()
             || self.volume.is_some()
+            || self.snapshot.is_some()
+            || !self.services.is_empty()
     }
 }
 

@@ -205,7 +205,7 @@ pub(crate) struct SubmitArgs {
     pub(crate) output: OutputArgs,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 #[command(after_help = "\
 Examples:
   rc-node exec -- uname -a
@@ -251,6 +251,9 @@ pub(crate) struct ExecArgs {
     pub(crate) ssh: bool,
     #[arg(skip)]
     pub(crate) terminal_key: Option<String>,
+    /// The task of the replica, for `serve exec`.
+    #[arg(skip)]
+    pub(crate) beside: Option<String>,
     #[command(flatten)]
     pub(crate) files: CommandFlags,
     #[command(flatten)]

@@ -184,10 +184,11 @@ fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Resul
     files.fill(&mut payload, args.task.idempotency_key.is_some());
     granted.fill(&mut payload);
     payload.terminal = args.terminal_key.as_deref().map(rc_node_terminal::key_hash).into();
+    payload.beside = args.beside.clone().into();
     payload.pipes = args.pipes.then_some(true).into();
 
     let mut task = awaited_command(&payload);
-    if args.terminal_key.is_some() {
+    if args.terminal_key.is_some() || args.beside.is_some() {
         task.retry.max_retries = Some(0);
     }
     if is_attended(args) {

@@ -192,6 +192,14 @@ async fn check_update(
     Ok(true)
 }
 
+/// Whether a snapshot has a kept folder.
+pub(super) async fn is_kept(paths: &NodePaths, snapshot: &str) -> bool {
+    let Ok(root) = hash_of(snapshot) else { return false };
+    find_entries(&NodeBlobs(paths), root, |path| path == RECORD_FILE.as_bytes())
+        .await
+        .is_ok_and(|found| !found.is_empty())
+}
+
 /// Fetches a snapshot if it has a kept folder, and returns whether it has. Only one that `is_current` may change a
 /// directory with files.
 pub(super) async fn fetch(

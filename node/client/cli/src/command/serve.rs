@@ -1,5 +1,6 @@
 //! `serve`: stores programs that the cluster keeps running, and shows their replicas.
 
+mod beside;
 mod output;
 pub(super) mod rollout;
 
@@ -46,7 +47,7 @@ Examples:
   rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
   rc-node serve ls
   rc-node forward web
-Replicas run on devices whose owners allow it: `rc-node --allow command,serve`. `rc-node help services` says more.")]
+Replicas run on devices whose owners allow it: `rc-node allow command,serve`. `rc-node help services` says more.")]
 pub(crate) struct ServeArgs {
     #[command(subcommand)]
     verb: ServeVerb,
@@ -60,6 +61,7 @@ Examples:
   rc-node serve add bot --here --allow-network -- python3 bot.py
   rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
   rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
+  rc-node serve add git --here --port 3000 --connect db --publish -- gitea web
 The program gets its port in place of {port}, and in the variable PORT. Files that it writes last only with --here or in a \
 volume. Exits with 1 if it fails, and with 7 if no device can run it now; the service stays in both cases.")]
     Add(Box<ServeAddArgs>),
@@ -83,6 +85,13 @@ volume. Exits with 1 if it fails, and with 7 if no device can run it now; the se
         #[arg(short, long)]
         follow: bool,
     },
+    /// Run a command beside the program of a service, with its files, variables, secrets and software
+    #[command(after_help = "\
+Examples:
+  rc-node serve exec git -- gitea admin user list
+  rc-node serve exec db -t -- psql -h localhost
+The command reaches the service at its port on localhost, and ends when the replica does.")]
+    Exec(beside::ServeExecArgs),
     /// Change the number of replicas, and wait until they are ready
     #[command(after_help = "Example:\n  rc-node serve scale web 3")]
     Scale {
@@ -137,6 +146,12 @@ pub(super) struct ServeAddArgs {
     /// The program has failed if it is not ready after this long [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "port", help_heading = "Service")]
     start_timeout: Option<Duration>,
+    /// Kill the program if it has not ended this long after SIGTERM [default: 10s]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Service")]
+    stop_timeout: Option<Duration>,
+    /// Let every host in your network reach the port at NAME.local, through a device that allows `publish`
+    #[arg(long, requires = "port", help_heading = "Service")]
+    publish: bool,
     #[command(flatten)]
     wait: DetachFlag,
     #[command(flatten)]
@@ -190,6 +205,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         }
         ServeVerb::Restart { service, wait } => (RESTART_SERVICE.of(&service), wait),
         ServeVerb::Rm { service } => (REMOVE_SERVICE.of(&service), DetachFlag { detach: true }),
+        ServeVerb::Exec(args) => return beside::exec(place, session, args).await,
         ServeVerb::Logs { service, follow } => return output::logs(&mut session.client, &service, follow).await,
         ServeVerb::Show { service, output } => {
             FormatPrinter::stdout(output.output).one(&session.client.call(SERVICE.of(&service)).await?)?;
@@ -203,11 +219,11 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             {
                 ProgressReporter::stderr().notice(&format!("{}: {detail}", view.name));
             }
-            all.iter().for_each(|view| _ = tell_unsaved(view));
+            all.iter().for_each(tell_warnings);
             return Ok(ExitKind::Ok.code());
         }
     };
-    let stored = session.client.call(call).await?;
+    let mut stored = session.client.call(call).await?;
     if is_added && stored.ack_devices.is_empty() {
         let name = rc_scheduler::shell_word(&stored.name);
         ProgressReporter::stderr().notice(&format!("{name} is unchanged; to restart it: rc-node serve restart {name}"));
@@ -219,11 +235,20 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
                 progress.tell(text, "");
             }
         };
-        let view = rollout::wait(&mut session.client, &stored, tell).await?;
-        ProgressReporter::stderr().notice(&rollout::summary(&view));
-        tell_unsaved(&view);
+        stored = rollout::wait(&mut session.client, &stored, tell).await?;
+        ProgressReporter::stderr().notice(&rollout::summary(&stored));
+        stored = rollout::until_published(&mut session.client, stored).await?;
+        tell_warnings(&stored);
+    }
+    if is_added {
+        ProgressReporter::stderr().notice(&rollout::how_to_connect(&stored));
     }
     Ok(ExitKind::Ok.code())
+}
+
+fn tell_warnings(view: &ServiceView) {
+    tell_unsaved(view);
+    view.warnings.iter().for_each(|warning| ProgressReporter::stderr().notice(&format!("{}: {warning}", view.name)));
 }
 
 /// Says that a service has written files which go with its replica. Returns whether it has.
@@ -285,5 +310,7 @@ async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArg
     request.ready = args.ready.clone();
     request.idle = args.idle.map(|time| time.as_secs_f64());
     request.start_timeout = args.start_timeout.map(|time| time.as_secs_f64());
+    request.stop_timeout = args.stop_timeout.map(|time| time.as_secs_f64());
+    request.publish = args.publish;
     Ok(request::to_json(&request))
 }

@@ -1,4 +1,6 @@
-//! `volume`: lists, fetches, moves and removes the volumes that commands name with `--volume`.
+//! `volume`: lists, fetches, fills, restores, moves and removes the volumes that commands name with `--volume`.
+
+mod restore;
 
 use super::{breakage, kept_folder};
 use crate::args::OutputArgs;
@@ -24,6 +26,7 @@ Examples:
   rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
   rc-node volume ls
   rc-node volume get notes saved/
+  rc-node volume restore notes --at yesterday
 A volume is created by the first command that names it. `rc-node help volumes` says more.")]
 pub(crate) struct VolumeArgs {
     #[command(subcommand)]
@@ -51,6 +54,33 @@ enum VolumeVerb {
         #[arg(default_value = ".")]
         dir: PathBuf,
         /// Fetch this snapshot of `volume ls NAME` [default: the files as they are now]
+        #[arg(long, value_name = "N")]
+        snapshot: Option<u64>,
+    },
+    /// Replace the files of a volume with those of a directory; creates the volume if it is new
+    #[command(
+        after_help = "Example:\n  rc-node volume put notes data/\nAll files go along, also hidden and ignored ones."
+    )]
+    Put {
+        /// The volume's name
+        volume: String,
+        /// The directory, which no program should be writing to
+        dir: PathBuf,
+    },
+    /// Put the files of an earlier snapshot back; the present ones are kept as a snapshot
+    #[command(after_help = "\
+Examples:
+  rc-node volume restore notes --at yesterday
+  rc-node volume restore notes --at '2h ago'
+  rc-node volume restore notes --snapshot 12
+Its service stops meanwhile, and starts again with those files.")]
+    Restore {
+        /// The volume's name
+        volume: String,
+        /// The last snapshot up to this time: yesterday, 'yesterday 18:00', 9:30, 2026-05-01 or '2h ago'
+        #[arg(long, value_name = "TIME", required_unless_present = "snapshot", conflicts_with = "snapshot")]
+        at: Option<String>,
+        /// This snapshot of `volume ls NAME`
         #[arg(long, value_name = "N")]
         snapshot: Option<u64>,
     },
@@ -82,6 +112,8 @@ pub(super) async fn volume(paths: &NodePaths, VolumeArgs { verb }: VolumeArgs) -
     let done = match verb {
         VolumeVerb::Ls { volume, output } => list(&mut session, volume, output.output).await,
         VolumeVerb::Get { volume, dir, snapshot } => get(paths, &mut session, &volume, &dir, snapshot).await,
+        VolumeVerb::Put { volume, dir } => restore::put(paths, &mut session, &volume, &dir).await,
+        VolumeVerb::Restore { volume, at, snapshot } => restore::restore(&mut session, &volume, at, snapshot).await,
         VolumeVerb::Move { volume, device, force } => move_to(&mut session, &volume, device, force).await,
         VolumeVerb::Rm { volume, snapshot } => remove(&mut session, &volume, snapshot).await,
     };
@@ -109,7 +141,7 @@ pub(super) async fn confirm_choice(
         && dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
     {
         notice(&format!(
-            "rc-node: the new volume {name} starts empty, without the files that {}/ has here; with --here in place of --volume, they go along",
+            "rc-node: the new volume {name} starts empty, without the files that {0}/ has here; `rc-node volume put {name} {0}` brings them, and so does --here in place of --volume",
             dir.display()
         ));
     }
@@ -135,6 +167,13 @@ fn notice(text: &str) {
 /// The time since a snapshot was made.
 fn age(snapshot: &SnapshotView) -> String {
     OutputStyle::of_stdout().age(snapshot.made_at.as_ref()).text
+}
+
+/// A service is stopped for a move or a restore, but a task is not.
+fn tell_of_task(view: &VolumeView) {
+    if let Some(task) = view.used_by.as_ref().filter(|user| user.starts_with("task")) {
+        notice(&format!("waiting for {task} to end"));
+    }
 }
 
 async fn list(session: &mut NodeSession, name: Option<String>, format: OutputFormat) -> Result<(), CliError> {
@@ -193,9 +232,7 @@ async fn get(
 
 async fn move_to(session: &mut NodeSession, name: &str, device: String, force: bool) -> Result<(), CliError> {
     let before = session.client.call(VOLUME.of(name)).await?;
-    if let Some(task) = before.used_by.as_ref().filter(|user| user.starts_with("task")) {
-        notice(&format!("waiting for {task} to end"));
-    }
+    tell_of_task(&before);
 
     let mut request = VolumeMoveRequest::default();
     (request.device, request.force) = (device, force);
@@ -251,7 +288,12 @@ impl TableRow for SnapshotView {
         self.number.to_string()
     }
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
-        let note = if self.set_aside { Some("set aside") } else { self.before_update.then_some("before an update") };
+        let notes = [
+            (self.set_aside, "set aside"),
+            (self.before_restore, "before a restore"),
+            (self.before_update, "before an update"),
+        ];
+        let note = notes.into_iter().find_map(|(holds, note)| holds.then_some(note));
         vec![
             StyledCell::new(self.id()),
             style.age(self.made_at.as_ref()),

@@ -92,7 +92,8 @@ impl SubmitTasks {
 
         for task in &mut self.tasks {
             if !is_command(task) {
-                let what = "--in, --data, --out, --stdin, --env and --with only work with tasks of type `command`";
+                let what =
+                    "--here, --in, --data, --out, --stdin, --env and --with only work with tasks of type `command`";
                 return Err(CliError::usage(what, ""));
             }
 

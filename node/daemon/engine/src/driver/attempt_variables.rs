@@ -1,7 +1,9 @@
 //! The variables that tell an attempt about its device and its share of it.
 
 use rc_node_handler::GUEST_VARIABLE;
-use rc_node_model::capabilities::{CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY};
+use rc_node_model::capabilities::{
+    CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY,
+};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat::CHECKPOINT_DIRECTORY_VARIABLE;
 use rc_node_model::conventions::{
@@ -14,7 +16,7 @@ use rc_node_model::software_notes::software_of;
 use rc_node_model::task_data::job_place;
 use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
 use rc_node_model::task_types::checkpoint::names_file;
-use rc_node_model::task_types::volume::VOLUME_VARIABLE;
+use rc_node_model::task_types::volume::{MEMBER_VARIABLE, VOLUME_VARIABLE, reads_volume};
 use rc_node_model::warm::{SCOPE_VARIABLE, affinity_key};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
@@ -51,6 +53,7 @@ pub(super) fn variables(
         (SOFTWARE_VARIABLE, software_of(&start.spec).map(str::to_owned)),
         (CACHE_SCOPE_VARIABLE, cache_scope(start, view)),
         (VOLUME_VARIABLE, granted_volume(start, view)),
+        (MEMBER_VARIABLE, may_read_volumes(start, view).then(String::new)),
         (GUEST_VARIABLE, may_be_for_guest(start, view).then(String::new)),
         (LOCAL_MAP_VARIABLE, is_local_map(start, view).then(String::new)),
         (CHECKPOINT_DIRECTORY_VARIABLE, has_old_checkpoint(start, payload).then(String::new)),
@@ -87,6 +90,16 @@ fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<Strin
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
     let (device, members) = (acceptor(start, view)?, view.members());
     (members.may_serve(device) && (!has_guests(view) || checks_guests(view, device))).then(|| name.to_owned())
+}
+
+/// Whether a task reads a volume that it does not have, and is no guest's. A member before 0.4.0 does not check such tasks.
+fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let is_checked = |device| {
+        let record = crate::software::driver::record_of(view, device);
+        job_place(&start.spec).is_none() && record.is_some_and(|it| it.capacity.permissions.contains(HERE_CAPABILITY))
+    };
+    let is_member = |device| view.members().may_serve(device) && (!has_guests(view) || is_checked(device));
+    reads_volume(&start.spec) && acceptor(start, view).is_some_and(is_member)
 }
 
 fn has_guests(view: SchedulerView<'_>) -> bool {

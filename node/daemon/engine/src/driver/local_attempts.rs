@@ -18,7 +18,7 @@ use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecuto
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
-use rc_node_serve::{CONNECTIONS_GRACE, PROGRAM_GRACE};
+use rc_node_serve::CONNECTIONS_GRACE;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{
@@ -31,6 +31,8 @@ use std::time::Duration;
 
 /// Time between asking an attempt to stop and killing it.
 const STOP_GRACE: Duration = Duration::from_secs(2);
+/// The most that a replica gets if the owner needs the device, or its node stops.
+const NEEDED_STOP_MAX: Duration = Duration::from_secs(60);
 
 /// Runs attempts, and moves their data before and after.
 pub(crate) struct LocalAttempts {
@@ -197,9 +199,10 @@ impl LocalAttempts {
         tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
         if !self.staging.stop(task, epoch, why) {
             let grace = match view.spec(task) {
-                Some(spec) if is_replica(spec) && why == StopReason::Cancelled => CONNECTIONS_GRACE + PROGRAM_GRACE,
-                Some(spec) if is_replica(spec) => PROGRAM_GRACE,
-                _ => STOP_GRACE,
+                spec if !spec.is_some_and(is_replica) => STOP_GRACE,
+                _ if why == StopReason::Cancelled => CONNECTIONS_GRACE + stop_time(view, task),
+                _ if why == StopReason::Drained => stop_time(view, task),
+                _ => stop_time(view, task).min(NEEDED_STOP_MAX),
             };
             self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), grace);
         }
@@ -229,7 +232,8 @@ impl LocalAttempts {
     /// Shortens the time of replicas that still serve their last connections, because the device is needed.
     pub(super) fn hurry_replicas(&self, view: SchedulerView<'_>) {
         for (task, epoch) in self.started_at.keys().filter(|(task, _)| view.spec(*task).is_some_and(is_replica)) {
-            self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, PROGRAM_GRACE);
+            let grace = stop_time(view, *task).min(NEEDED_STOP_MAX);
+            self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, grace);
         }
     }
 
@@ -395,4 +399,9 @@ fn without_payload(view: SchedulerView<'_>, task: TaskId, error: PayloadError) -
         PayloadError::Blob(error) => without_data(view, task, error),
         PayloadError::Download(error, unable) => url_data::not_downloaded(view, error, &unable),
     }
+}
+
+/// The time that the program of a replica has to end.
+fn stop_time(view: SchedulerView<'_>, task: TaskId) -> Duration {
+    crate::services::driver::options_of(view, task).stop_timeout()
 }

@@ -4,7 +4,7 @@ use super::capacity::PublishedCapacity;
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::software::SoftwareOffer;
 use rc_node_base::clock;
-use rc_node_model::capabilities::PRIVATE_FILES_CAPABILITY;
+use rc_node_model::capabilities::{CONNECT_CAPABILITY, PRIVATE_FILES_CAPABILITY};
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
 use rc_node_volumes::VolumeRegistry;
@@ -68,6 +68,9 @@ impl OwnCapacity {
         let mut capacity = Capacity { max_concurrent_tasks, ..self.current.clone() };
         if !view.members().may_serve(view.me()) {
             capacity.permissions.remove(PRIVATE_FILES_CAPABILITY);
+        }
+        if !view.members().may_submit(view.me()) {
+            capacity.permissions.remove(CONNECT_CAPABILITY);
         }
         SchedulerInput::Capacity(Box::new(capacity))
     }

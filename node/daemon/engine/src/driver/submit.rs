@@ -42,7 +42,7 @@ impl NodeHandle {
     /// See [`DriverError`]; no task was accepted then.
     pub async fn submit(&self, mut tasks: Vec<NewTask>, disks: Option<usize>) -> Result<AcceptedTasks, DriverError> {
         clock::confirmed().await;
-        self.declare_volumes(&tasks, false).await?;
+        self.declare_volumes(&tasks).await?;
         self.trace(&mut tasks, None);
         let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks).await?.0) };
 

@@ -21,7 +21,6 @@ use rc_node_serve::ReplicaHub;
 use rc_node_terminal::TerminalHub;
 use rc_node_volumes::VolumeRegistry;
 use rc_node_workdirs::KeptDirs;
-use rc_scheduler::service::SERVE_PERMISSION;
 use rc_scheduler::{Capacity, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -123,7 +122,7 @@ impl HandlerFactory {
         let types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
         let runs_programs = config.allow.contains("command") || !config.scripts.is_empty();
         let download_permit = download_permit(&types, tier.filter(|_| runs_programs), &self.alone);
-        if tier == Some(SandboxTier::Namespaces) && types.permissions.contains(SERVE_PERMISSION) {
+        if tier == Some(SandboxTier::Namespaces) {
             offer.enforces.insert(OWN_NETWORK.to_owned());
         }
         let offer = GrantedOffer {

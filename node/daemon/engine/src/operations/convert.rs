@@ -53,6 +53,7 @@ pub(crate) async fn convert_part<N: NodeApi>(
     super::hardware::require_shell(cluster, &mut tasks).await;
     check_dependencies_exist(cluster, &tasks, at).await?;
     cluster.check_volumes(&tasks, at).await?;
+    cluster.check_connections(&tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
     // Last, because an approval covers all that the steps above have added.
     require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await?;

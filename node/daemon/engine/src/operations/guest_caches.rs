@@ -5,7 +5,7 @@ use super::ClusterOperations;
 use crate::node::api::NodeApi;
 use crate::software::peers::trust;
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::capabilities::CACHE_CAPABILITY;
+use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, SNAPSHOT_CAPABILITY};
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{NewTask, TaskId};
@@ -25,7 +25,12 @@ impl<N: NodeApi> ClusterOperations<N> {
 
 /// Checks the stored work of a guest.
 pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
-    let refused = [("payload.cache", CACHE_CAPABILITY), ("payload.volume", VOLUME_PREFIX)];
+    let refused = [
+        ("payload.cache", CACHE_CAPABILITY),
+        ("payload.volume", VOLUME_PREFIX),
+        ("payload.snapshot", SNAPSHOT_CAPABILITY),
+        ("payload.beside", BESIDE_CAPABILITY),
+    ];
     let has = |name: &str| {
         tasks.iter().flat_map(|task| &task.spec.required_permissions).any(|required| required.starts_with(name))
     };

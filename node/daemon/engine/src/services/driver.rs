@@ -1,6 +1,7 @@
 //! Finds the entries of the catalog and the replicas whose records are on this device, and reads from the device records
 //! where replicas run. The keeper acts on them.
 
+use super::publish::{WantedPublication, may_publish};
 use super::replica_failures::{LatestRevision, ReplicaFailure, last_failure};
 use crate::driver::handle::NodeHandle;
 use crate::driver::request::DriverRequest;
@@ -8,7 +9,7 @@ use crate::driver::state::Driver;
 use async_trait::async_trait;
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
-use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServiceSpec, UNSAVED_NOTE_PREFIX};
+use rc_node_model::serve::{ReplicaNote, ReplicaPhase, ServeOptions, ServiceSpec, UNSAVED_NOTE_PREFIX};
 use rc_node_serve::{ListedReplica, ServiceDirectory};
 use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
 use rc_scheduler::service::{
@@ -92,6 +93,7 @@ pub(crate) struct KeptService {
     pub(crate) failures: Vec<ReplicaFailure>,
     /// This device hears nobody, and cannot tell how the service is.
     pub(crate) may_be_well_elsewhere: bool,
+    pub(crate) publication: Option<WantedPublication>,
 }
 
 /// The services on this device.
@@ -125,8 +127,14 @@ pub(crate) struct SeenReplica {
     pub(crate) unsaved_file: Option<String>,
 }
 
+/// The options in the payload of a replica.
+pub(crate) fn options_of(view: SchedulerView<'_>, task: TaskId) -> ServeOptions {
+    let submitted = view.record(task).and_then(|record| record.resolve().submitted);
+    ServeOptions::of_payload(submitted.map_or(&[][..], |submitted| &submitted.payload))
+}
+
 /// The records of this device and of all others that are not lost.
-fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+pub(super) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
     let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
     peers.filter_map(|peer| peer.record).chain([view.own()])
 }
@@ -156,6 +164,13 @@ impl Driver {
         let count_of = |task| Some(spec_of(task)?.replicas as usize);
         let newest_of = |name| spec_of(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task);
         index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
+        let publication = |name, replicas: &[ReplicaState<'_>]| {
+            let options = may_publish(view, view.own()).then(|| newest_of(name))??.options;
+            // When 0.3.0 scales or restarts a service, only the payload keeps the option.
+            let is_published =
+                options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
+            options.port.filter(|_| is_published).map(|port| WantedPublication::of(view, name, port))
+        };
         let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
             let live = || replicas.iter().filter(|it| !it.is_ending);
             let latest = index.latest.entry(str::to_owned(name)).or_default();
@@ -167,6 +182,7 @@ impl Driver {
             let mut failures: Vec<_> = live().filter(is_unseen).filter_map(|it| last_failure(view, it)).collect();
             failures.extend(latest.withdrawal().filter(|_| !latest.has_failed_in_sight()));
             KeptService {
+                publication: publication(name, replicas),
                 may_be_well_elsewhere: may_be_well_elsewhere(view, replicas),
                 name: str::to_owned(name),
                 wanted: catalog.history(DEFINITION_TYPE, name).and_then(|history| count_of(history.setting()?.task)),

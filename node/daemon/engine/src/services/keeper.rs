@@ -2,6 +2,7 @@
 //! that could run them, and reports services in trouble. Sleeps while nothing changes.
 
 use super::driver::{KeptService, KeptServices};
+use super::publish::ServicePublisher;
 use crate::driver::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_base::boxed;
@@ -10,6 +11,7 @@ use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ServiceKind, ServiceSpec};
+use rc_node_model::task_types::volume::reads_volume;
 use rc_node_notify::TroubleReport;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::catalog::EntryEdit;
@@ -64,7 +66,9 @@ pub(crate) async fn publish_replicas(node: NodeHandle) {
 pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
     let (node, mut keeper) = (cluster.node(), ServiceKeeper::default());
     let mut changes = node.forwarder().changes().subscribe();
+    let mut publisher = ServicePublisher::default();
     while let Ok(here) = node.keep_services().await {
+        publisher.update(node, &here);
         keeper.wake_at = None;
         keeper.stand_by(node, &here);
         if here.is_empty {
@@ -121,7 +125,8 @@ async fn start(cluster: &ClusterOperations<NodeHandle>, definition: TaskId, numb
     let (service, spec) = stored.spec.as_ref().and_then(ServiceSpec::of).ok_or(DriverError::NotFound)?;
     let id = ReplicaId { service: &service, revision: spec.revision, number };
     let task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
-    if volume_permission(&task.spec).is_some() && cluster.is_of_guest(Some(definition)).await? {
+    let has_volume = volume_permission(&task.spec).is_some() || reads_volume(&task.spec);
+    if has_volume && cluster.is_of_guest(Some(definition)).await? {
         return Err(ApiProblem::volume_refused("a guest's service gets no volume".to_owned()));
     }
     let task = node.submit_replica(task).await?;

@@ -4,10 +4,13 @@ use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
+use rc_node_model::capabilities::STOP_TIMEOUT_CAPABILITY;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{NO_TIMEOUT, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, SECONDS_MAX};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::serve::{OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, ServeOptions};
+use rc_node_model::serve::{
+    OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, STOP_SECONDS_MAX, ServeOptions,
+};
 use rc_node_model::warm::WARM_VARIABLE;
 use rc_scheduler::service::SERVE_PERMISSION;
 use rc_scheduler::{Backoff, ErrorClass, PAYLOAD_BYTES_MAX, RetryPolicy, TimeSpan};
@@ -21,23 +24,40 @@ type JsonFields = BTreeMap<String, Box<RawValue>>;
 
 /// The options of a request.
 pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidRequest> {
-    let ServiceRequest { port, ready, idle, start_timeout, .. } = request.clone();
+    let ServiceRequest { port, ready, idle, start_timeout, stop_timeout, publish, .. } = request.clone();
     for (field, seconds) in [("idle", idle), ("start_timeout", start_timeout)] {
         if seconds.is_some_and(|seconds| !(1.0..=SECONDS_MAX).contains(&seconds)) {
             return Err(InvalidRequest::new(field, "must be 1s to 365d"));
         }
     }
+    if stop_timeout.is_some_and(|seconds| !(1.0..=STOP_SECONDS_MAX).contains(&seconds)) {
+        return Err(InvalidRequest::new("stop_timeout", "must be 1s to 10m"));
+    }
+    let is_host_name =
+        request.name.len() < 64 && request.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    if publish && !is_host_name {
+        return Err(InvalidRequest::new(
+            "name",
+            "becomes a host name, so it may have up to 63 of a to z, 0 to 9 and -",
+        ));
+    }
+
     let is_path = |path: &String| {
         path.starts_with('/') && path.len() <= PATH_BYTES_MAX && path.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    let with_port = [("ready", ready.is_some()), ("idle", idle.is_some()), ("start_timeout", start_timeout.is_some())];
+    let with_port = [
+        ("ready", ready.is_some()),
+        ("idle", idle.is_some()),
+        ("start_timeout", start_timeout.is_some()),
+        ("publish", publish),
+    ];
     match (port, with_port.into_iter().find(|(_, is_set)| *is_set)) {
         (Some(0), _) => Err(InvalidRequest::new("port", "must be 1 to 65535")),
         (None, Some((field, _))) => Err(InvalidRequest::new(field, "needs a `port` (--port)")),
         _ if !ready.iter().all(is_path) => {
             Err(InvalidRequest::new("ready", "must be the path of a URL, such as /health"))
         }
-        _ => Ok(ServeOptions { port, ready, idle, start_timeout }),
+        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish }),
     }
 }
 
@@ -64,6 +84,7 @@ fn check(task: &TaskRequest, payload: &JsonFields, env: &JsonFields) -> Result<(
         (has("out"), "payload.out", NO_END),
         (has("checkpoint"), "payload.checkpoint", "a service keeps its state in a `volume` (--volume NAME:DIR)"),
         (has("cache"), "payload.cache", "a service would keep it from all other commands"),
+        (has("beside"), "payload.beside", "a service has its own directories"),
         (has("terminal"), "payload.terminal", "a service has no terminal"),
         (env.contains_key(WARM_VARIABLE), "payload.env", "a service is not a warm process"),
     ];
@@ -121,6 +142,7 @@ pub(super) async fn of<N: NodeApi>(
     }
     task.spec.required_permissions.insert(SERVE_PERMISSION.to_owned());
     task.spec.requirements.enforced.extend((options.port.is_some() && !has_network).then(|| OWN_NETWORK.to_owned()));
+    task.spec.required_permissions.extend(options.stop_timeout.map(|_| STOP_TIMEOUT_CAPABILITY.to_owned()));
     task.spec.timeout = NO_TIMEOUT;
     task.spec.retry = RetryPolicy {
         max_retries: u32::MAX,

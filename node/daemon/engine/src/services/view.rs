@@ -1,11 +1,12 @@
 //! Describes a service and its replicas for people.
 
 use super::driver::SeenReplica;
+use super::publish::ServiceNotes;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::optional_words;
-use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec};
+use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec, published_host};
 use rc_scheduler::service::ReplicaStage;
 use rc_scheduler::{ExplanationRow, Reason, TaskId, UnmetRequirement};
 use std::collections::{BTreeMap, BTreeSet};
@@ -157,6 +158,8 @@ pub(super) async fn of<N: NodeApi>(
     let progress = view.tasks.iter().filter(|_| is_changing).find_map(of_replica);
     view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
     if let Some(node) = cluster.node().driver_handle() {
+        view.host = spec.options.publish.then(|| published_host(name));
+        ServiceNotes::read(node, name).await.describe(&mut view, &names);
         let failure = node.withdrawal(name).await;
         view.withdrawn = failure.map(|it| format!("{}; see `rc-node logs {}`", it.error, it.attempt.0));
     }

@@ -1,22 +1,38 @@
-//! Lists, moves and removes volumes, and checks the tasks that name one.
+//! Lists, moves, restores and removes volumes, and checks the tasks that name one.
 
-use super::trouble_key;
+use super::{VolumeAuthor, named_volumes, trouble_key};
 use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
 use crate::schedules::scheduled_requests;
 use rc_node_base::names::composed;
-use rc_node_model::api::{InvalidRequest, VolumeMoveRequest, VolumeView};
+use rc_node_model::api::{InvalidRequest, VolumeMoveRequest, VolumeRestoreRequest, VolumeView};
 use rc_node_model::catalog::ScheduleKind;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::serve::ServiceKind;
-use rc_node_model::task_types::volume::VolumeUse;
+use rc_node_model::serve::{ServiceKind, checked_name};
+use rc_node_model::task_types::volume::{VolumeUse, reads_volume};
 use rc_node_volumes::VOLUMES_MAX;
-use rc_scheduler::NewTask;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission};
+use rc_scheduler::{NewTask, TaskSpec};
 use std::collections::BTreeSet;
+
+/// A service or a schedule that names a volume.
+#[derive(PartialEq)]
+pub(crate) enum StandingUser {
+    Service(String),
+    Schedule(String),
+}
+
+impl std::fmt::Display for StandingUser {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Service(name) => write!(f, "service {name}"),
+            Self::Schedule(name) => write!(f, "schedule {name}"),
+        }
+    }
+}
 
 impl<N: NodeApi> ClusterOperations<N> {
     async fn volume_node(&self) -> Result<&NodeHandle, ApiProblem> {
@@ -38,6 +54,11 @@ impl<N: NodeApi> ClusterOperations<N> {
         tasks: &[NewTask],
         at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
     ) -> Result<(), ApiProblem> {
+        // Each check asks all devices, and the tasks of a batch are alike.
+        if let Some(index) = tasks.iter().position(|task| reads_volume(&task.spec)) {
+            self.check_snapshot(&tasks[index]).await.map_err(|error| at(error, index))?;
+        }
+
         let mut names = None;
         for (index, task) in tasks.iter().enumerate() {
             let Some(name) = volume_permission(&task.spec).and_then(|name| name.strip_prefix(VOLUME_PREFIX)) else {
@@ -55,6 +76,34 @@ impl<N: NodeApi> ClusterOperations<N> {
             } else if task.spec.speculative {
                 return refused("speculative", "cannot be set: one command at a time has a volume");
             }
+        }
+        Ok(())
+    }
+
+    async fn check_snapshot(&self, task: &NewTask) -> Result<(), InvalidRequest> {
+        let entry = CommandPayload::decode(&task.payload).snapshot.read();
+        let Some(wanted) = entry.and_then(|entry| VolumeUse::parse(&entry).ok()) else { return Ok(()) };
+        let known = self.show_volume(&wanted.name).await;
+        known.map(drop).map_err(|problem| InvalidRequest::new("payload.snapshot", problem.detail))
+    }
+
+    /// Creates the volumes of a service or a schedule, and stores their settings.
+    pub(crate) async fn declare_standing(&self, user: StandingUser, tasks: &[NewTask]) -> Result<(), ApiProblem> {
+        let Some(node) = self.node().driver_handle() else { return Ok(()) };
+        for (name, task) in named_volumes(tasks) {
+            let users = self.standing_users(&name).await?;
+            for other in &users {
+                if let (StandingUser::Schedule(_), StandingUser::Service(service)) = (&user, other)
+                    && self.show_service(service).await?.replicas > 0
+                {
+                    let why = format!("the {other} has the volume {name}, so no run of this schedule would get it");
+                    return Err(ApiProblem::volume_refused(why)
+                        .hint(format!("to read its files while the service runs, write --snapshot {name}:DIR")));
+                }
+            }
+
+            let author = if users.iter().eq([&user]) { VolumeAuthor::OnlyUser } else { VolumeAuthor::Standing };
+            node.declare_volume(&name, task, author).await?;
         }
         Ok(())
     }
@@ -93,12 +142,47 @@ impl<N: NodeApi> ClusterOperations<N> {
         let node = self.volume_node().await?;
         let to = ListedDevices::of(self).await?.find(&request.device)?.id;
         let view = self.show_volume(name).await?;
-        if view.used_by.is_none() && self.standing_user(&view.name).await?.is_none() {
+        if view.used_by.is_none() && self.standing_users(&view.name).await?.is_empty() {
             node.volumes().forget_needs(&node.volume_host(), &view.name).await;
         }
 
         node.volumes().move_to(&node.volume_host(), &self.names().await, &composed(name), to, request.force).await?;
         self.show_volume(name).await
+    }
+
+    /// Replaces the files of a volume with those of a snapshot or of a stored directory.
+    #[doc(hidden)]
+    pub async fn restore_volume(&self, name: &str, request: VolumeRestoreRequest) -> Result<VolumeView, ApiProblem> {
+        let node = self.volume_node().await?;
+        let name = checked_name(name).map_err(|why| InvalidRequest::new("name", why))?;
+        let root = match (request.snapshot, request.blob) {
+            (Some(number), None) => node.volumes().root_of(&node.volume_host(), &name, number).await?,
+            (None, Some(blob)) => {
+                let stored = blob.parse().ok().and_then(|hash| node.blobs().here(&hash));
+                let root = stored.ok_or_else(|| InvalidRequest::new("blob", "is not stored on this device"))?;
+                self.create_volume(node, &name).await?;
+                root
+            }
+            _ => return Err(InvalidRequest::new("snapshot", "give `snapshot` or `blob`, and not both").into()),
+        };
+
+        node.volumes().restore(&node.volume_host(), &self.names().await, &name, root).await?;
+        self.show_volume(&name).await
+    }
+
+    /// Creates a volume that any command may use, unless it exists.
+    async fn create_volume(&self, node: &NodeHandle, name: &str) -> Result<(), ApiProblem> {
+        let known = self.list_volumes().await?;
+        if known.iter().any(|volume| volume.name == name) {
+            return Ok(());
+        } else if known.len() >= VOLUMES_MAX {
+            return Err(
+                InvalidRequest::new("name", format!("is one too many; the limit is {VOLUMES_MAX} volumes")).into()
+            );
+        }
+
+        let spec = TaskSpec { task_type: CommandPayload::TASK_TYPE.to_owned(), ..TaskSpec::default() };
+        Ok(node.declare_volume(name, &NewTask::new(spec, b"{}"[..].into()), VolumeAuthor::Task).await?)
     }
 
     /// Removes a volume, or a snapshot of it that was set aside. Returns the volume as it was.
@@ -107,7 +191,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let node = self.volume_node().await?;
         let view = self.show_volume(name).await?;
         if snapshot.is_none()
-            && let Some(user) = self.standing_user(&view.name).await?.or(view.used_by.clone())
+            && let Some(user) =
+                self.standing_users(&view.name).await?.first().map(ToString::to_string).or(view.used_by.clone())
         {
             return Err(
                 ApiProblem::volume_refused(format!("the {user} uses the volume {name}")).hint("remove that first")
@@ -122,8 +207,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(view)
     }
 
-    /// A service or a schedule that names a volume, in words.
-    async fn standing_user(&self, volume: &str) -> Result<Option<String>, ApiProblem> {
+    async fn standing_users(&self, volume: &str) -> Result<Vec<StandingUser>, ApiProblem> {
+        let mut users = Vec::new();
         for (name, entry) in self.catalog().list::<ServiceKind>().await? {
             let spec = self.catalog().payload(&entry).await?.spec();
             if spec
@@ -131,7 +216,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 .and_then(volume_permission)
                 .is_some_and(|it| it.strip_prefix(VOLUME_PREFIX) == Some(volume))
             {
-                return Ok(Some(format!("service {name}")));
+                users.push(StandingUser::Service(name));
             }
         }
         for (name, entry) in self.catalog().list::<ScheduleKind>().await? {
@@ -139,9 +224,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             let mut used =
                 tasks.iter().filter_map(|task| VolumeUse::of(&CommandPayload::decode(task.payload.get().as_bytes())));
             if used.any(|it| it.name == volume) {
-                return Ok(Some(format!("schedule {name}")));
+                users.push(StandingUser::Schedule(name));
             }
         }
-        Ok(None)
+        Ok(users)
     }
 }

@@ -18,11 +18,13 @@
 mod absent;
 #[cfg(unix)]
 mod agent;
+mod beside;
 #[cfg(unix)]
 mod caches;
 #[cfg(unix)]
 mod checkpoint;
 mod conclusion;
+mod connect;
 mod data;
 #[cfg(unix)]
 mod environment;
@@ -76,7 +78,7 @@ use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
 use home::TaskDirs;
-use launch::{LaunchedCommand, ProgramAccess};
+use launch::{LaunchSite, LaunchedCommand, ProgramAccess};
 use launch_error::group_failed;
 use output::StdinFeed;
 use rc_node_handler::{GUEST_VARIABLE, OutputStream, TaskContext, TaskHandler, TaskPermission};
@@ -86,7 +88,7 @@ use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
-use rc_node_model::task_types::volume::VOLUME_VARIABLE;
+use rc_node_model::task_types::volume::{MEMBER_VARIABLE, VOLUME_VARIABLE, short_hash};
 use rc_node_model::warm::SCOPE_VARIABLE;
 use rc_node_sandbox::{
     AccessPolicy, GroupLimits, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
@@ -108,18 +110,27 @@ use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
 /// The variables of an attempt that are for this handler, and not for its program.
-const UNSEEN_VARIABLES: [&str; 7] = [
+const UNSEEN_VARIABLES: [&str; 8] = [
     GUEST_VARIABLE,
     SCOPE_VARIABLE,
     LOCAL_MAP_VARIABLE,
     CACHE_SCOPE_VARIABLE,
     VOLUME_VARIABLE,
+    MEMBER_VARIABLE,
     CHECKPOINT_DIRECTORY_VARIABLE,
     OLD_LAYOUT_VARIABLE,
 ];
 
 fn has_variable(ctx: &TaskContext, variable: &str) -> bool {
     ctx.env().iter().any(|(name, _)| name == variable)
+}
+
+async fn stdin_feed(ctx: &TaskContext, stdin: Option<CommandStdin>) -> Result<Option<StdinFeed>, TaskError> {
+    Ok(match stdin {
+        Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+        Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
+        None => None,
+    })
 }
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
@@ -154,6 +165,7 @@ pub struct CommandHandler {
     #[cfg(unix)]
     tunnels: rc_node_base::tunnel::TunnelHub,
     replicas: rc_node_serve::ReplicaHub,
+    beside: Arc<beside::BesideHosts>,
     path: OsString,
     #[cfg(unix)]
     warm: Option<warm::WarmSettings>,
@@ -188,6 +200,7 @@ impl CommandHandler {
             #[cfg(unix)]
             tunnels: rc_node_base::tunnel::TunnelHub::default(),
             replicas: rc_node_serve::ReplicaHub::default(),
+            beside: Arc::default(),
             #[cfg(unix)]
             checkpoints: Arc::default(),
             #[cfg(unix)]
@@ -355,6 +368,9 @@ impl TaskHandler for CommandHandler {
         }
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
+        if let Some(task) = payload.beside.clone() {
+            return Box::pin(self.run_beside(ctx, &task, payload)).await;
+        }
         let has_files = !payload.output_globs.is_empty()
             || payload.input_files.iter().any(|file| file.details.modified_ns.is_some());
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
@@ -373,16 +389,20 @@ impl TaskHandler for CommandHandler {
         let kept_folder = kept_folder::KeptFolder::take(&mut payload);
         let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
         let layout = if has_variable(&ctx, OLD_LAYOUT_VARIABLE) { TaskDirs::single } else { TaskDirs::nested };
-        let dir = WorkDir::create(&self.work_root, user, layout).await?;
+        let dir = WorkDir::create(&self.work_root, user, layout, hardware::variable(&ctx, VOLUME_VARIABLE)).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let mut may_keep = payload.secrets.is_empty() && payload.terminal.is_none() && payload.agent.is_none();
+        // Guests can read the directories that are kept.
+        may_keep &= payload.snapshot.is_none();
         let placements = (data.placements(&self.shelter), &*self.folders);
         let mut inputs =
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
-        let inputs = async { self.add_volume(&ctx, &payload, kept_folder, inputs?).await }.await;
+        let command = payload.volume.as_ref().map_or(0, |_| short_hash(json.to_string().as_bytes()));
+        let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;
+        let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -426,14 +446,12 @@ impl CommandHandler {
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
             let access = session.as_ref().map_or(ProgramAccess::Pipes, ProgramAccess::Terminal);
-            let launched = self.launch(ctx, &payload, &inputs, (data, environment), access, adjust).await;
-            let LaunchedCommand { process, bounds, group } =
+            let launched =
+                self.launch(ctx, &payload, LaunchSite::new(&inputs, (data, environment)), access, adjust).await;
+            let LaunchedCommand { process, bounds, group, routes: _routes, .. } =
                 launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
-            let stdin = match if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() } {
-                Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
-                Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
-                None => None,
-            };
+            let stdin = if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() };
+            let stdin = stdin_feed(ctx, stdin).await?;
             let memory_kills = bounds.memory_kills.clone();
             let (timeout, saved) = (payload.timeout, checkpoints.as_deref_mut());
             let supervised = |process| supervise((ctx, ctx.cancelled()), process, stdin, timeout, bounds, saved);

@@ -1,4 +1,4 @@
-//! `/v1/volumes`: lists, moves and removes volumes, and makes snapshots.
+//! `/v1/volumes`: lists, moves, restores and removes volumes, and makes snapshots.
 
 use crate::body;
 use crate::route_table::RouteTable;
@@ -19,6 +19,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::VOLUME, show::<N>);
     table.add(routes::SNAPSHOT_VOLUME, snapshot::<N>);
     table.add(routes::MOVE_VOLUME, move_to::<N>);
+    table.add(routes::RESTORE_VOLUME, restore::<N>);
     table.add(routes::REMOVE_VOLUME, remove::<N>);
 }
 
@@ -37,6 +38,11 @@ async fn snapshot<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<S
 async fn move_to<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> VolumeAnswer {
     let request = parse_json(&body::read_short(body).await?)?;
     Ok(Json(app.move_volume(&name, request).await?))
+}
+
+async fn restore<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> VolumeAnswer {
+    let request = parse_json(&body::read_short(body).await?)?;
+    Ok(Json(app.restore_volume(&name, request).await?))
 }
 
 async fn remove<N: NodeApi>(

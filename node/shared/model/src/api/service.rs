@@ -37,6 +37,13 @@ pub struct ServiceRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
     pub start_timeout: Option<f64>,
+    /// The program is killed if it has not ended this long after SIGTERM; by default 10 seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = crate::serve::STOP_SECONDS_MAX)))]
+    pub stop_timeout: Option<f64>,
+    /// Hosts without a node reach the port at `NAME.local`, on a device that allows `publish`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub publish: bool,
 }
 
 /// A request to change the number of replicas.
@@ -91,6 +98,15 @@ pub struct ServiceView {
     /// A file that its program has written outside of a volume, and that goes with the replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsaved_file: Option<String>,
+    /// Its host name in the local network, if it is published.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The device that answers for that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published_by: Option<String>,
+    /// Why it is not published, or that a program was killed before it had ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The number of replicas that should run.
     pub replicas: u32,
     /// The number of replicas that take connections, of any revision.

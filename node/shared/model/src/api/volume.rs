@@ -32,6 +32,8 @@ pub struct VolumeView {
     pub name: String,
     /// Its state.
     pub status: VolumeStatus,
+    /// The device that answers hears no other one, so it may be the one that is offline.
+    pub cut_off: bool,
     /// The name of the device that has it.
     pub device: String,
     /// The id of that device.
@@ -80,8 +82,22 @@ pub struct SnapshotView {
     pub devices: Vec<String>,
     /// It has writes that the volume lacks, and stays until it is removed.
     pub set_aside: bool,
-    /// A new revision of a service has started from it.
+    /// A new command of a service has started from it.
     pub before_update: bool,
+    /// A restore has replaced its files.
+    pub before_restore: bool,
+}
+
+/// A request to replace the files of a volume. It has one of the two fields.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct VolumeRestoreRequest {
+    /// The number of one of its snapshots.
+    pub snapshot: Option<u64>,
+    /// The hash of a stored directory. The volume is created if it does not exist.
+    pub blob: Option<String>,
 }
 
 /// A request to move a volume.

@@ -1,8 +1,8 @@
 //! The routes for volumes.
 
-#[cfg(test)]
-use crate::api::VolumeMoveRequest;
 use crate::api::VolumeView;
+#[cfg(test)]
+use crate::api::{VolumeMoveRequest, VolumeRestoreRequest};
 use crate::endpoint::routes;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,8 @@ routes! {
     SNAPSHOT_VOLUME: Bulk = POST "/v1/volumes/{name}/snapshot" () -> VolumeView;
     /// Moves a volume to a device, and waits until it is there. The move goes on if the connection ends.
     MOVE_VOLUME: Bulk = POST "/v1/volumes/{name}/move" (; VolumeMoveRequest) -> VolumeView;
+    /// Replaces the files of a volume, and keeps the earlier ones as a snapshot. Its service stops meanwhile.
+    RESTORE_VOLUME: Bulk = POST "/v1/volumes/{name}/restore" (; VolumeRestoreRequest) -> VolumeView;
     /// Removes a volume that no service or schedule names, or one of its snapshots. The answer has it as it was.
     REMOVE_VOLUME: Quick = DELETE "/v1/volumes/{name}" (VolumeRemovalQuery) -> VolumeView;
 }

@@ -14,10 +14,11 @@ use serde_json::Value;
 
 use super::cache::{CacheUse, caches_of};
 use super::checkpoint::{CheckpointOptions, checkpoint};
+use super::connect::{ConnectedService, services_of};
 use super::data::{DataInput, data_inputs};
 use super::folder::{CommandFolder, folder_of};
 use super::secrets::secrets_of;
-use super::volume::{VolumeUse, volume_of};
+use super::volume::{VolumeUse, snapshot_of, volume_of};
 use crate::inline_files::decoded;
 use crate::map_job::AgentRequest;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
@@ -27,7 +28,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-pub(crate) const FIELDS: [&str; 26] = [
+pub(crate) const FIELDS: [&str; 29] = [
     "command",
     "shell",
     "argv",
@@ -53,6 +54,9 @@ pub(crate) const FIELDS: [&str; 26] = [
     "volume",
     "failover",
     "portable",
+    "snapshot",
+    "connect",
+    "beside",
     "map",
 ];
 
@@ -122,6 +126,12 @@ pub struct CheckedCommand {
     pub caches: Vec<CacheUse>,
     /// The directory that lasts from one command to the next.
     pub volume: Option<VolumeUse>,
+    /// The volume of whose files it gets a copy.
+    pub snapshot: Option<VolumeUse>,
+    /// The services that it reaches.
+    pub services: Vec<ConnectedService>,
+    /// The task of the replica beside which it runs.
+    pub beside: Option<String>,
     /// The secrets that it gets.
     pub secrets: Vec<SecretUse>,
     /// The hash of the key of its terminal, if it gets one.
@@ -223,6 +233,9 @@ impl CheckedCommand {
         let command = Self {
             caches: Vec::new(),
             volume: None,
+            snapshot: None,
+            services: Vec::new(),
+            beside: beside(&fields)?,
             agent: agent(&fields)?,
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, &env, stdin.is_some())?,
@@ -250,7 +263,8 @@ impl CheckedCommand {
         };
         let command = Self { folder: folder_of(&fields, &command)?, ..command };
         let command = Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command };
-        Ok(Self { volume: volume_of(&fields, &command)?, ..command })
+        let command = Self { volume: volume_of(&fields, &command)?, ..command };
+        Ok(Self { snapshot: snapshot_of(&fields, &command)?, services: services_of(&fields, &command)?, ..command })
     }
 }
 
@@ -261,6 +275,17 @@ fn agent(fields: &PayloadFields<'_>) -> Result<Option<AgentRequest>, TaskError> 
         return Err(TaskError::invalid(format!("`map` cannot be combined with `{other}`")));
     }
     AgentRequest::read(request).map(Some).map_err(|error| TaskError::invalid(error.to_string()))
+}
+
+/// A command beside a replica has the files, the software and the connections of that replica.
+fn beside(fields: &PayloadFields<'_>) -> Result<Option<String>, TaskError> {
+    const OWN_FIELDS: &str = "argv beside command env inline pipes secrets shell stdin stdin_blob terminal timeout";
+    let Some(task) = fields.string("beside")? else { return Ok(None) };
+    let is_own = |name: &&str| OWN_FIELDS.split(' ').any(|own| own == *name);
+    match FIELDS.iter().find(|name| !is_own(name) && fields.value(name).is_some()) {
+        Some(other) => Err(TaskError::invalid(format!("`beside` cannot be combined with `{other}`"))),
+        None => Ok(Some(task.to_owned())),
+    }
 }
 
 fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -> Result<Option<String>, TaskError> {

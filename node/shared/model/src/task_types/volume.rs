@@ -1,7 +1,8 @@
-//! Reads the fields `volume`, `failover` and `portable` of a command, and checks them against the other fields.
+//! Reads the fields `volume`, `failover`, `portable` and `snapshot` of a command, and checks them against the other fields.
 
 use super::checkpoint::interval;
 use super::command::{CheckedCommand, relative_path};
+use crate::capabilities::{BESIDE_CAPABILITY, SNAPSHOT_CAPABILITY};
 use crate::command_payload::CommandPayload;
 use crate::conventions::SECONDS_MAX;
 use crate::payload_fields::PayloadFields;
@@ -13,6 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// The variable of an attempt that names the volume which it may have. Commands do not see it.
 pub const VOLUME_VARIABLE: &str = "RC_VOLUME_GRANTED";
+/// The variable of an attempt whose task is known not to be a guest's, if it reads a volume that it does not have.
+pub const MEMBER_VARIABLE: &str = "RC_OF_MEMBER";
 const EVERY_SECONDS_DEFAULT: f64 = 60.0;
 /// A shorter silence is a hiccup of the network, or a restart of the node.
 const FAILOVER_SECONDS_MIN: f64 = 1.0;
@@ -51,14 +54,30 @@ impl VolumeUse {
     }
 }
 
-/// The settings that a task gives its volume. `is_standing`: it is that of a service or a schedule.
-pub fn volume_settings(spec: &TaskSpec, payload: &CommandPayload<'_>, is_standing: bool) -> VolumeSettings {
+/// Whether a task gets at the files of a volume without having the volume: by a snapshot, or beside a replica.
+pub fn reads_volume(spec: &TaskSpec) -> bool {
+    [SNAPSHOT_CAPABILITY, BESIDE_CAPABILITY].iter().any(|name| spec.required_permissions.contains(*name))
+}
+
+/// The first 64 bits of a hash.
+pub fn short_hash(bytes: &[u8]) -> u64 {
+    blake3::hash(bytes).as_bytes().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
+}
+
+/// The settings of a volume after a task has named it. The `earlier` ones stay unless the task gives others.
+pub fn volume_settings(
+    spec: &TaskSpec,
+    payload: &CommandPayload<'_>,
+    earlier: Option<&VolumeSettings>,
+) -> VolumeSettings {
     let TaskSpec { task_type, requirements, required_permissions, .. } = without_volume(spec);
-    let mut settings = VolumeSettings::default();
-    settings.is_standing = is_standing;
-    settings.every_ms = (payload.checkpoint_every.clone().read().unwrap_or(EVERY_SECONDS_DEFAULT) * 1e3) as u64;
-    settings.failover_ms = payload.failover.clone().read().map(|seconds| (seconds * 1e3) as u64);
-    settings.is_portable = payload.portable.clone().read().unwrap_or(false);
+    let millis = |seconds: f64| (seconds * 1e3) as u64;
+    let every_ms = payload.checkpoint_every.clone().read().map(millis).or(earlier.map(|it| it.every_ms));
+
+    let mut settings = earlier.cloned().unwrap_or_default();
+    settings.every_ms = every_ms.unwrap_or(millis(EVERY_SECONDS_DEFAULT));
+    settings.failover_ms = payload.failover.clone().read().map(millis).or(settings.failover_ms);
+    settings.is_portable = payload.portable.clone().read().unwrap_or(settings.is_portable);
     settings.needs = TaskSpec { task_type, requirements, required_permissions, ..TaskSpec::default() };
     settings
 }
@@ -78,18 +97,9 @@ pub(super) fn volume_of(fields: &PayloadFields<'_>, command: &CheckedCommand) ->
     interval(fields)?;
 
     let dir = &volume.dir;
-    let mut taken = (command.input_files.iter().map(|file| &file.path))
-        .chain(command.data.iter().map(|data| &data.path))
-        .chain(command.secrets.iter().flat_map(|secret| &secret.file))
-        .chain(command.caches.iter().map(|cache| &cache.dir));
-    let mut trees = command.input_trees.iter().map(|tree| &tree.path);
-    let other = taken
-        .find(|other| other.starts_with(dir) || dir.starts_with(other))
-        .or_else(|| trees.find(|it| it.starts_with(dir)));
-
-    match other {
+    match overlap(dir, command) {
         Some(other) => invalid(&format!(
-            "{} overlaps with {}, which the command gets, too; to fill the volume, copy from another directory",
+            "{} overlaps with {}, which the command gets, too; `rc-node volume put` fills a volume",
             dir.display(),
             other.display()
         )),
@@ -105,4 +115,37 @@ pub(super) fn volume_of(fields: &PayloadFields<'_>, command: &CheckedCommand) ->
         }
         None => Ok(Some(volume)),
     }
+}
+
+pub(super) fn snapshot_of(
+    fields: &PayloadFields<'_>,
+    command: &CheckedCommand,
+) -> Result<Option<VolumeUse>, TaskError> {
+    let invalid = |why: String| TaskError::invalid(format!("`snapshot` (--snapshot): {why}"));
+    let Some(snapshot) = fields.string("snapshot")?.map(VolumeUse::parse).transpose().map_err(invalid)? else {
+        return Ok(None);
+    };
+
+    match overlap(&snapshot.dir, command) {
+        Some(other) => Err(invalid(format!(
+            "{} overlaps with {}, which the command gets, too",
+            snapshot.dir.display(),
+            other.display()
+        ))),
+        None if command.warm.is_some() => Err(invalid("a warm process cannot have it".to_owned())),
+        None => Ok(Some(snapshot)),
+    }
+}
+
+/// Another path of a command that lies in a directory, or has it. A directory of `in` may have it.
+fn overlap<'a>(dir: &Path, command: &'a CheckedCommand) -> Option<&'a PathBuf> {
+    let mut taken = (command.input_files.iter().map(|file| &file.path))
+        .chain(command.data.iter().map(|data| &data.path))
+        .chain(command.secrets.iter().flat_map(|secret| &secret.file))
+        .chain(command.caches.iter().map(|cache| &cache.dir))
+        .chain(command.volume.iter().map(|volume| &volume.dir));
+    let mut trees = command.input_trees.iter().map(|tree| &tree.path);
+    taken
+        .find(|other| other.starts_with(dir) || dir.starts_with(other))
+        .or_else(|| trees.find(|it| it.starts_with(dir)))
 }

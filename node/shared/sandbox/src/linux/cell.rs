@@ -74,6 +74,10 @@ struct ReuseState {
 /// the current directory. When the cell ends, the kernel kills all other processes in it.
 pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: Option<File>) -> ! {
     let mut cell = SandboxCell::build(site, &first.launch, socket, mounts).unwrap_or_else(|error| first.fail(&error));
+    for (node, (_, address)) in first.sockets.iter().cycle().zip(&first.launch.hosts) {
+        loopback::send_listener(node, *address).unwrap_or_else(|error| first.fail(&(LaunchStep::Network, error)));
+    }
+
     let mut next = Some(first);
     while let Some(mut start) = next {
         start.work = None;

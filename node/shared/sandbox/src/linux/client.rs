@@ -105,7 +105,7 @@ impl SpawnerClient {
         tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-        ProgramChannels { terminal, sockets, is_spared, writes_proc, is_nested, mounts, alias, chosen, guards }: ProgramChannels,
+        ProgramChannels { terminal, sockets, hosts, is_spared, writes_proc, is_nested, mounts, alias, chosen, guards }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
@@ -117,6 +117,7 @@ impl SpawnerClient {
         let launch = LaunchMessage {
             terminal,
             sockets,
+            hosts,
             is_spared,
             writes_proc,
             is_nested,
@@ -237,6 +238,7 @@ fn launch_message(
         stdin: program.stdin,
         terminal: None,
         sockets: false,
+        hosts: Vec::new(),
         is_spared: false,
         writes_proc: false,
         is_nested: false,

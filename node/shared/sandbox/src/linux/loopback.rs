@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
+use std::net::{SocketAddrV4, TcpListener};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixDatagram;
@@ -47,13 +48,22 @@ pub(super) fn send_socket(node: &OwnedFd) -> io::Result<()> {
     }
     let family = if is_v6 == [0] { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None);
+    send(node, socket.ok())
+}
+
+/// Sends the node a socket that listens on this address.
+pub(super) fn send_listener(node: &OwnedFd, address: SocketAddrV4) -> io::Result<()> {
+    send(node, Some(TcpListener::bind(address)?.into()))
+}
+
+fn send(node: &OwnedFd, socket: Option<OwnedFd>) -> io::Result<()> {
     let files = Vec::from_iter(socket.iter().map(AsFd::as_fd));
     let mut room = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut beside = SendAncillaryBuffer::new(&mut room);
     if !files.is_empty() {
         beside.push(SendAncillaryMessage::ScmRights(&files));
     }
-    sendmsg(node, &[IoSlice::new(&is_v6)], &mut beside, SendFlags::NOSIGNAL)?;
+    sendmsg(node, &[IoSlice::new(&[0])], &mut beside, SendFlags::NOSIGNAL)?;
     Ok(())
 }
 

@@ -115,10 +115,13 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     }
 
     make_dir(&staged("/etc"))?;
-    for (path, text) in view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network) {
-        fs::File::create_new(staged(path))?.write_all(text.as_bytes())?;
+    let mut settings = view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network);
+    settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
+    settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{} {name}\n", address.ip()))));
+    for (path, text) in settings {
+        fs::File::options().create(true).append(true).open(staged(path))?.write_all(text.as_bytes())?;
     }
-    for (path, piece) in &site.view.pieces {
+    for (path, piece) in site.view.pieces.iter().filter(|(path, _)| path != Path::new(view::HOSTS)) {
         show(path, piece)?;
     }
     make_devices()?;

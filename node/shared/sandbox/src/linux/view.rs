@@ -55,6 +55,9 @@ const GENERATED: [&str; 4] =
 /// Account names. Programs with their own file system or a broker see [`generated_settings`] instead.
 pub(super) const ACCOUNTS: [&str; 2] = ["/etc/passwd", "/etc/group"];
 
+pub(super) const HOSTS: &str = "/etc/hosts";
+const LOCAL_HOSTS: &str = "127.0.0.1 localhost\n::1 localhost\n";
+
 /// A part of the device that programs see at the same path.
 #[derive(Debug)]
 pub(super) enum VisiblePath {
@@ -82,7 +85,8 @@ impl SystemView {
             VisiblePath::Link(_) => None,
         });
         let parents: BTreeSet<_> = wanted.iter().chain(real).filter_map(|path| path.parent()).collect();
-        let stamps: Vec<_> = parents.into_iter().map(PathStamp::of_content).collect();
+        let copied = network.then_some(Path::new(HOSTS));
+        let stamps: Vec<_> = parents.into_iter().chain(copied).map(PathStamp::of_content).collect();
         Self { directories: (!stamps.iter().any(PathStamp::is_recent)).then_some(stamps), pieces }
     }
 
@@ -99,10 +103,20 @@ pub(super) fn generated_settings(user: TaskUser, home: &str, host: &str, network
     let mut files =
         vec![(passwd, format!("task:x:{uid}:{gid}:task:{home}:/bin/sh\n")), (group, format!("task:x:{gid}:\n"))];
     if !network {
-        files.push(("/etc/hosts", format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {host}\n")));
+        files.push((HOSTS, format!("{LOCAL_HOSTS}{}", own_host_line(host))));
         files.push(("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n".to_owned()));
     }
     files
+}
+
+fn own_host_line(host: &str) -> String {
+    format!("127.0.1.1 {host}\n")
+}
+
+/// The `/etc/hosts` of a program in the device's network that has a host name of its own.
+pub(super) fn device_hosts_with(host: &str) -> String {
+    let known = fs::read(HOSTS).map_or(LOCAL_HOSTS.to_owned(), |text| String::from_utf8_lossy(&text).into_owned());
+    format!("{known}\n{}", own_host_line(host))
 }
 
 fn piece(path: &Path) -> Option<VisiblePath> {

@@ -70,6 +70,8 @@ pub(super) struct LaunchMessage {
     pub(super) terminal: Option<WindowSize>,
     /// The cell answers requests for sockets on a file that is attached after stdin.
     pub(super) sockets: bool,
+    /// The cell sends a listening socket for each of these on that file, unasked.
+    pub(super) hosts: Vec<(String, std::net::SocketAddrV4)>,
     /// Its end is reported without killing the other processes; the node ends them.
     pub(super) is_spared: bool,
     /// Its cell has a writable `/proc`, and serves no other program.

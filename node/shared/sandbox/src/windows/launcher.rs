@@ -212,6 +212,11 @@ pub struct TaskUser {
 pub enum SocketSource {}
 
 impl SocketSource {
+    /// Never returns.
+    pub async fn listener(&self) -> io::Result<tokio::net::TcpListener> {
+        match *self {}
+    }
+
     /// A socket in the program's network.
     ///
     /// # Errors

@@ -90,6 +90,7 @@ mod tests {
                 terminal: false,
                 pipes: false,
                 ssh: false,
+                beside: None,
                 terminal_key: None,
                 all: false,
                 later: None,

@@ -145,9 +145,9 @@ pub(super) fn of_line(
         let what = "--data cannot have the current directory, to which the command writes";
         return Err(CliError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
     }
-    if files.volume.is_some() || files.failover.is_some() || files.portable {
+    if files.volume.is_some() || files.failover.is_some() || files.portable || files.snapshot.is_some() {
         let hint = "one command at a time has a volume; use `rc-node exec --volume`";
-        return Err(CliError::usage("--volume does not go with `map` and `watch`", hint));
+        return Err(CliError::usage("--volume and --snapshot do not go with `map` and `watch`", hint));
     }
     let caches = files.caches.iter().filter_map(|entry| Some(here.join(CacheUse::parse(entry).ok()?.dir)));
     let left_out: Vec<_> = file_flags.common_data.iter().map(|data| data.place.clone()).chain(caches).collect();
@@ -169,6 +169,7 @@ pub(super) fn of_line(
         with: files.with,
         needs_gpu: files.needs_gpu,
         caches: files.caches,
+        services: files.services,
         secrets: files.secrets,
         checkpoint: files.checkpoint,
         checkpoint_every: files.checkpoint_every,

@@ -216,8 +216,10 @@ impl RemoteMap {
                 "save it in a file first",
             ));
         }
-        if !args.each.files.secrets.is_empty() || !args.each.files.caches.is_empty() {
-            let what = format!("the files of {} cannot go to commands with --secret or --cache", first.device);
+        let files = &args.each.files;
+        if !files.secrets.is_empty() || !files.caches.is_empty() || !files.services.is_empty() {
+            let what =
+                format!("the files of {} cannot go to commands with --secret, --cache or --connect", first.device);
             return Err(CliError::usage(what, format!("run this map on {} itself", first.device)));
         }
 

@@ -102,7 +102,9 @@ impl DetailCard for ServiceView {
             ("idle after", StyledCell::some(idle)),
             ("revision", StyledCell::new(rfc3339(self.revision))),
         ];
-        lines.extend(self.withdrawn.iter().map(|why| ("note", StyledCell::new(why))));
+        let published = self.host.iter().zip(&self.published_by);
+        lines.extend(published.map(|(host, device)| ("published", StyledCell::new(format!("as {host}, by {device}")))));
+        lines.extend(self.withdrawn.iter().chain(&self.warnings).map(|why| ("note", StyledCell::new(why))));
         let unsaved = rc_node_model::health::of_service_files(self);
         lines.extend(unsaved.map(|it| ("note", StyledCell::new(format!("{}; {}", it.cause, it.advice)))));
         lines.extend(self.tasks.iter().map(|ReplicaView { task_id, revision, state, device, detail, .. }| {

@@ -13,6 +13,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// A replica may lack a device for this long while device records are on their way.
 const NO_DEVICE_TIME: Duration = Duration::from_secs(2);
+/// A device probes for a second whether a name is free, and may have to try again.
+const PUBLISH_TIME_MAX: Duration = Duration::from_secs(8);
 const LAST_LINES: usize = 10;
 const LAST_BYTES: usize = 4096;
 
@@ -34,6 +36,30 @@ pub(in crate::command) fn summary(view: &ServiceView) -> String {
         }
         (ServiceStatus::Failing, Some(why)) => format!("{name} is ready on {}, but {why}", devices(view)),
         _ => format!("{name} is ready on {}", devices(view)),
+    }
+}
+
+/// Returns a published service when a device answers for its name, or none can.
+pub(super) async fn until_published(client: &mut ApiClient, mut view: ServiceView) -> Result<ServiceView, CliError> {
+    let begun = Instant::now();
+    while view.host.is_some() && view.published_by.is_none() && begun.elapsed() < PUBLISH_TIME_MAX {
+        // A warning of one device may come before the answer of another one.
+        if !view.warnings.is_empty() && begun.elapsed() >= NO_DEVICE_TIME {
+            break;
+        }
+        tokio::time::sleep(PAUSE_MAX / 2).await;
+        view = client.call(SERVICE.of(&view.name)).await?;
+    }
+    Ok(view)
+}
+
+/// The last line of `serve add`.
+pub(super) fn how_to_connect(view: &ServiceView) -> String {
+    let name = rc_scheduler::shell_word(&view.name);
+    match (view.port, view.host.as_ref().filter(|_| view.published_by.is_some() || view.warnings.is_empty())) {
+        (Some(port), Some(host)) => format!("connect to {host}:{port}"),
+        (Some(port), None) => format!("to connect to 127.0.0.1:{port}, run: rc-node forward {name}"),
+        (None, _) => format!("without --port it takes no connections; for its output, run: rc-node serve logs {name}"),
     }
 }
 

@@ -56,6 +56,7 @@ pub(super) async fn conclude(
     }
 
     if has_exited
+        && payload.beside.is_none()
         && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
         && let Err(error) = outputs::store_outputs(
             ctx,

@@ -85,6 +85,8 @@ pub(super) struct WorkDirSnapshot {
     /// The paths of read-only data, which are neither inputs to compare nor outputs.
     pub(super) data_paths: BTreeSet<PathBuf>,
     pub(super) data_usage: DataUsage,
+    /// The copy of a volume's files. The command may change it, and nothing in it is a result.
+    pub(super) snapshot_dir: Option<PathBuf>,
     /// The data to mount, as the command sees it, each with its mount point.
     pub(super) data_mounts: Vec<(PathBuf, PathBuf)>,
     /// The files with secrets, which are neither.
@@ -258,6 +260,7 @@ impl WorkDirSnapshot {
             directory_dates: BTreeMap::new(),
             data_paths: BTreeSet::new(),
             data_usage: DataUsage::default(),
+            snapshot_dir: None,
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
             cache_dirs: Vec::new(),
@@ -273,8 +276,8 @@ impl WorkDirSnapshot {
 
     /// Whether an entry is read-only data, and not a file that the command has put in place of the link to it.
     pub(super) fn is_data(&self, path: &Path, status: &FileStatus) -> bool {
-        self.data_paths.contains(path)
-            && status.mode.is_none_or(|mode| status.kind == FileKind::Link || mode & 0o222 == 0)
+        let is_read_only = status.mode.is_none_or(|mode| status.kind == FileKind::Link || mode & 0o222 == 0);
+        self.data_paths.contains(path) && is_read_only || self.snapshot_dir.as_deref() == Some(path)
     }
 
     /// Whether a search is worthwhile although nobody has asked for files.

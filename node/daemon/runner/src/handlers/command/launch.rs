@@ -1,12 +1,18 @@
 //! Starts the program of a command in its sandbox.
 
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::{LaunchError, ProgramChannels, ProgramSpec, SandboxTier, SandboxedProcess, TaskCgroup};
+use rc_node_model::task_types::connect::ConnectedService;
+use rc_node_sandbox::{
+    LaunchError, ProgramChannels, ProgramSpec, SandboxTier, SandboxedProcess, SocketSource, TaskCgroup,
+};
+use tokio_util::sync::DropGuard;
 
+use super::connect::ServiceRoutes;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::launch_error::{group_failed, not_started};
@@ -22,11 +28,30 @@ pub(super) enum ProgramAccess<'a> {
     Sockets,
 }
 
+/// The files and the software with which a program starts.
+#[derive(Clone, Copy)]
+pub(super) struct LaunchSite<'a> {
+    pub(super) inputs: &'a WorkDirSnapshot,
+    pub(super) given: (&'a TaskData, &'a EnvironmentGuard),
+    /// The replica whose permissions it has, and that one's service if it has a port.
+    pub(super) beside: Option<(&'a TaskContext, Option<&'a ConnectedService>)>,
+}
+
+impl<'a> LaunchSite<'a> {
+    pub(super) const fn new(inputs: &'a WorkDirSnapshot, given: (&'a TaskData, &'a EnvironmentGuard)) -> Self {
+        Self { inputs, given, beside: None }
+    }
+}
+
 /// A command whose process has started.
 pub(super) struct LaunchedCommand {
     pub(super) process: SandboxedProcess,
     pub(super) bounds: UsageLimits,
     pub(super) group: Option<TaskCgroup>,
+    /// Makes sockets in its network, if it has asked for that.
+    pub(super) sockets: Option<SocketSource>,
+    /// Its services can be reached until this is dropped.
+    pub(super) routes: Option<DropGuard>,
 }
 
 impl CommandHandler {
@@ -35,8 +60,7 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         payload: &CheckedCommand,
-        inputs: &WorkDirSnapshot,
-        (data, environment): (&TaskData, &EnvironmentGuard),
+        LaunchSite { inputs, given: (data, environment), beside }: LaunchSite<'_>,
         access: ProgramAccess<'_>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
@@ -49,14 +73,19 @@ impl CommandHandler {
         } else {
             None
         };
-        let mut chosen = self.granted_paths(ctx, payload)?;
-        let mut hold = self.hold(ctx, dirs, chosen.clone())?;
+        let (permitted, own_service) = beside.unwrap_or((ctx, None));
+        let mut chosen = self.granted_paths(permitted, payload)?;
+        let mut hold = self.hold(permitted, dirs, chosen.clone())?;
+        let has_own_network = !hold.network && self.shelter.tier() == SandboxTier::Namespaces;
+        let routes =
+            ServiceRoutes::open(ctx, &self.replicas, (&payload.services, own_service), has_own_network).await?;
+
         chosen.retain(|path| self.grants.paths.iter().any(|own| path != own && path.starts_with(own)));
         hold.read.extend(data.granted().chain(environment.granted()));
         hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
         if let Some(volume) = &inputs.volume {
             hold.write.push(volume.granted());
-            volume.pause_snapshots().await;
+            volume.pause_snapshots(ctx).await;
         }
         let group = self.group(ctx)?;
         if let Some(group) = &group {
@@ -81,12 +110,17 @@ impl CommandHandler {
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
-        let (terminal, sockets) = (terminal.map(TerminalSession::size), matches!(access, ProgramAccess::Sockets));
+        own_service.and(routes.first_port()).into_iter().for_each(|port| replica::name_port(&mut program, port));
+        routes.name_addresses(&mut program);
+
+        let hosts = routes.hosts();
+        let sockets = matches!(access, ProgramAccess::Sockets) || !hosts.is_empty();
         let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
         let channels = ProgramChannels {
-            terminal,
+            terminal: terminal.map(TerminalSession::size),
             sockets,
+            hosts,
             is_spared: is_replica,
             writes_proc,
             is_nested: dirs.is_nested(),
@@ -106,7 +140,9 @@ impl CommandHandler {
         {
             ctx.set_device_fault(None);
         }
-        let process = process.map_err(|error| not_started(error, &payload.software))?;
+        let mut process = process.map_err(|error| not_started(error, &payload.software))?;
+        let sockets = process.take_sockets();
+        let routes = routes.serve(sockets.as_ref()).await?;
         ctx.set_device_fault(None);
         drop(hold);
         let bounds = UsageLimits {
@@ -118,8 +154,9 @@ impl CommandHandler {
             volume: inputs.volume.clone(),
             kept: self.kept.clone(),
             may_rest: is_replica,
+            stop_time: Duration::ZERO,
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
-        Ok(LaunchedCommand { process, bounds, group })
+        Ok(LaunchedCommand { process, bounds, group, sockets, routes })
     }
 }

@@ -10,17 +10,18 @@ use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ServeOptions};
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
+use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::ProgramSpec;
 use rc_node_serve::{LocalReplica, ProgramPort, ReplicaHub, ReplicaStop};
 use serde_json::Value;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
+use super::connect::fill_placeholder;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
-use super::output::StdinFeed;
 use super::supervise::{CommandEnd, CommandEndCause, supervise};
-use super::{CommandHandler, EnvironmentGuard, LaunchedCommand, ProgramAccess};
+use super::{CommandHandler, EnvironmentGuard, LaunchSite, LaunchedCommand, ProgramAccess, stdin_feed};
 
 /// The pause before the second start; it doubles.
 const PAUSE_FIRST: Duration = Duration::from_millis(250);
@@ -28,7 +29,8 @@ const PAUSE_FIRST: Duration = Duration::from_millis(250);
 const ENDS_MAX: u32 = 5;
 /// An end after a run of this length is the first in its row.
 const STEADY_RUN: Duration = Duration::from_secs(60);
-const PORT_PLACEHOLDER: &str = "{port}";
+/// The pause before the volume hears again that a client is connected.
+const USE_PAUSE: Duration = Duration::from_secs(2);
 
 /// The key of the replica that an attempt runs, if it is one.
 pub(super) fn key_of(ctx: &TaskContext) -> Option<&str> {
@@ -36,13 +38,37 @@ pub(super) fn key_of(ctx: &TaskContext) -> Option<&str> {
 }
 
 /// The parts of an attempt that last from one start of its program to the next.
-struct ReplicaRun<'a> {
-    ctx: &'a TaskContext,
-    payload: CheckedCommand,
-    inputs: Arc<WorkDirSnapshot>,
-    given: (&'a TaskData, &'a EnvironmentGuard),
+pub(super) struct ReplicaRun<'a> {
+    pub(super) ctx: &'a TaskContext,
+    pub(super) payload: CheckedCommand,
+    pub(super) inputs: Arc<WorkDirSnapshot>,
+    pub(super) given: (&'a TaskData, &'a EnvironmentGuard),
     replica: LocalReplica,
-    port: Option<u16>,
+    pub(super) port: Option<u16>,
+    stop_time: Duration,
+}
+
+impl ReplicaRun<'_> {
+    /// Tells the volume when clients use it. Never returns.
+    async fn report_uses(&self) -> ! {
+        let mut seen = 0;
+        while let Some(volume) = &self.inputs.volume {
+            seen = self.replica.until_used(seen).await;
+            volume.note_use().await;
+            tokio::time::sleep(USE_PAUSE).await;
+        }
+        std::future::pending().await
+    }
+
+    fn report_stop(&self, end: &CommandEnd) {
+        self.replica.note_stop(end.killed_after);
+        if let Some(time) = end.killed_after.map(show_duration) {
+            tracing::warn!(task = self.ctx.task(), time, "killed a service that did not end in time");
+            let notice =
+                format!("rc-node: the program had not ended {time} after SIGTERM, and was killed (--stop-timeout)\n");
+            self.ctx.output(OutputStream::Stderr, notice.as_bytes());
+        }
+    }
 }
 
 impl CommandHandler {
@@ -64,10 +90,18 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         let options = payload.env.extract_if(.., |(name, _)| name == OPTIONS_VARIABLE).last();
         let options: ServeOptions = options.and_then(|(_, json)| serde_json::from_str(&json).ok()).unwrap_or_default();
-        let (port, replica) = (options.port, self.replicas.register(key, ctx.task(), options));
-        let run = ReplicaRun { ctx, payload, inputs: Arc::new(inputs), given, replica, port };
+        let (port, stop_time) = (options.port, options.stop_timeout());
+        let replica = self.replicas.register(key, ctx.task(), options);
+        let run = ReplicaRun { ctx, payload, inputs: Arc::new(inputs), given, replica, port, stop_time };
+
+        let ended = CancellationToken::new();
+        let program = async {
+            let _ended = ended.clone().drop_guard();
+            self.keep_running(&run).await
+        };
         tokio::select! {
-            ended = self.keep_running(&run) => ended,
+            (result, ()) = async { tokio::join!(program, self.host_commands(&run, &ended)) } => result,
+            never = run.report_uses() => never,
             never = super::unsaved::watch(ctx, &run.inputs, &run.replica) => never,
         }
     }
@@ -77,6 +111,7 @@ impl CommandHandler {
         while !ctx.is_cancelled() {
             let begun = Instant::now();
             let (end, stop) = self.run_once(run).await?;
+            run.report_stop(&end);
             let failed = |why| {
                 let result = CommandResult::new(end.exit.code(), String::new(), String::new());
                 Err(TaskError::task(why).with_result(result.to_value()))
@@ -111,21 +146,19 @@ impl CommandHandler {
 
     /// Runs the program until it ends, or has been stopped for the reason that is returned.
     async fn run_once(&self, run: &ReplicaRun<'_>) -> Result<(CommandEnd, Option<ReplicaStop>), TaskError> {
-        let ReplicaRun { ctx, payload, inputs, given, replica, port } = run;
+        let ReplicaRun { ctx, payload, inputs, given, replica, port, stop_time } = run;
         let has_own_network = ctx.limits().sandbox.allow_network != Some(true);
         let port = port.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
         let port =
             port.map_err(|error| TaskError::new(ErrorClass::ResourceExhausted, format!("no free port: {error}")))?;
         let access = if has_own_network && port.is_some() { ProgramAccess::Sockets } else { ProgramAccess::Pipes };
         let adjust = |program: &mut ProgramSpec| port.into_iter().for_each(|port| name_port(program, port));
-        let stdin = match &payload.stdin {
-            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(*hash).await?)),
-            Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes.clone())),
-            None => None,
-        };
-        let launched = self.launch(ctx, payload, inputs, *given, access, adjust).await?;
-        let LaunchedCommand { mut process, bounds, group } = launched;
-        let (port, mut stop) = (port.map(|number| ProgramPort::new(number, process.take_sockets())), None);
+        let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
+        let launched = self.launch(ctx, payload, LaunchSite::new(inputs, *given), access, adjust).await?;
+        let LaunchedCommand { process, mut bounds, group, sockets, routes: _routes } = launched;
+        bounds.stop_time = *stop_time;
+
+        let (port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
         let attended = async { stop = Some(replica.attend(ctx, port).await) };
         let end = supervise((ctx, attended), process, stdin, None, bounds, None).await;
         if let Some(group) = group {
@@ -136,15 +169,7 @@ impl CommandHandler {
 }
 
 /// Tells a program its port: in `PORT`, unless the task sets that, and wherever its arguments and variables ask for it.
-fn name_port(program: &mut ProgramSpec, port: u16) {
-    let values = program.env.iter_mut().map(|(_, value)| value);
-    for word in program.args.iter_mut().chain(values) {
-        if let Some(text) = word.to_str().filter(|text| text.contains(PORT_PLACEHOLDER)) {
-            // `${port}` belongs to the shell.
-            let parts: Vec<_> =
-                text.split("${port}").map(|it| it.replace(PORT_PLACEHOLDER, &port.to_string())).collect();
-            *word = parts.join("${port}").into();
-        }
-    }
+pub(super) fn name_port(program: &mut ProgramSpec, port: u16) {
+    fill_placeholder(program, "port", &port.to_string());
     program.env.insert(0, (OsString::from("PORT"), port.to_string().into()));
 }

@@ -1,6 +1,6 @@
 //! Watches over a command's processes until all of them have ended.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
@@ -10,7 +10,6 @@ use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
-use rc_node_serve::PROGRAM_GRACE;
 
 /// How the command's main process ended.
 pub(super) struct CommandEnd {
@@ -19,6 +18,8 @@ pub(super) struct CommandEnd {
     pub(super) whole: OutputSpill,
     /// The system has probably killed one of its processes for memory.
     pub(super) was_hit: bool,
+    /// The time after which the processes of a replica had not ended, and were killed.
+    pub(super) killed_after: Option<Duration>,
 }
 
 /// The reason for the end.
@@ -47,9 +48,9 @@ pub(super) async fn supervise(
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
 
-    let is_replica = bounds.may_rest;
+    let (is_replica, stop_time) = (bounds.may_rest, bounds.stop_time);
     let volume = bounds.volume.clone();
-    volume.iter().for_each(|volume| volume.resume_snapshots(&processes));
+    volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
     let output = match &checkpoints {
         _ if is_replica => OutputSpill::unstored(),
@@ -83,7 +84,7 @@ pub(super) async fn supervise(
         () = copies => Ok(CommandEndCause::Stopped),
     };
     if let Some(volume) = &volume {
-        volume.pause_snapshots().await;
+        volume.pause_snapshots(ctx).await;
     }
     let why = match why {
         Ok(why) => why,
@@ -93,10 +94,17 @@ pub(super) async fn supervise(
         }
     };
 
+    let mut killed_after = None;
     let whole = if is_replica {
         // A server's data counts most: it may save also if it is suspended, or if only its shell has ended.
-        let grace = if matches!(why, CommandEndCause::OverLimit(_)) { Duration::ZERO } else { PROGRAM_GRACE };
+        let grace = match why {
+            CommandEndCause::OverLimit(_) => Duration::ZERO,
+            _ if ctx.is_cancelled() => stop_time.min(ctx.stop_grace()),
+            _ => stop_time,
+        };
+        let began = Instant::now();
         process.stop(&processes, marks, grace).await;
+        killed_after = (!grace.is_zero() && began.elapsed() >= grace).then_some(grace);
         pumps.finish().await.1
     } else if matches!(why, CommandEndCause::Exited) {
         let (closed, whole) = pumps.finish().await;
@@ -125,7 +133,7 @@ pub(super) async fn supervise(
 
     let exit = process.wait().await.map_err(wait_failed)?;
     if let Some(volume) = &volume {
-        volume.processes_ended().await?;
+        volume.processes_ended(ctx).await?;
     }
     // The kernel reports the largest single process, sampling the largest total of all processes.
     let most = |exact: Option<u64>, seen: u64| Some(exact.unwrap_or(0).max(seen)).filter(|most| *most > 0);
@@ -134,7 +142,7 @@ pub(super) async fn supervise(
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
-    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit })
+    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit, killed_after })
 }
 
 fn usage_so_far(peak: &PeakUsage) -> ResourceUsage {

@@ -5,10 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use rc_node_base::text::strip_os_error_code;
+use rc_node_base::units::show_estimate;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_model::task_types::volume::VOLUME_VARIABLE;
+use rc_node_model::task_types::volume::{MEMBER_VARIABLE, VOLUME_VARIABLE};
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_sandbox::removal::remove_path;
 use rc_node_sandbox::{SandboxTier, TaskProcesses};
@@ -18,7 +19,7 @@ use rustix::fs::{CWD, RenameFlags, renameat, renameat_with, symlinkat};
 use super::files::WorkDirSnapshot;
 use super::hardware::variable;
 use super::kept_folder::KeptFolder;
-use super::{CommandHandler, replica, system};
+use super::{CommandHandler, has_variable, replica, system};
 
 /// The volumes of a node, which exist only after its handlers.
 pub type VolumeSlot = Arc<OnceLock<VolumeRegistry>>;
@@ -46,11 +47,41 @@ impl CommandHandler {
         self
     }
 
-    /// Adds the volume of a command, if it has one, to a work directory that has its inputs.
-    pub(super) async fn add_volume(
+    /// Adds a copy of a volume's files, if the command asks for one.
+    pub(super) async fn add_snapshot(
         &self,
         ctx: &TaskContext,
         payload: &CheckedCommand,
+        mut inputs: WorkDirSnapshot,
+    ) -> Result<WorkDirSnapshot, TaskError> {
+        let Some(wanted) = &payload.snapshot else { return Ok(inputs) };
+        let Some(volumes) = self.volumes.get().filter(|_| has_variable(ctx, MEMBER_VARIABLE)) else {
+            ctx.set_device_fault(None);
+            return Err(TaskError::new(ErrorClass::PermissionDenied, "a guest's task gets no snapshot of a volume"));
+        };
+        let failed = |error: io::Error| unprovided(&wanted.name, &strip_os_error_code(&error));
+        let dir = inputs.dirs.work.join(&wanted.dir);
+        vacate(&mut inputs, &wanted.dir).and_then(|_| fs::create_dir(&dir)).map_err(failed)?;
+        system::hand_over(&dir, inputs.user).map_err(failed)?;
+
+        let copied = ctx.cancel_token().run_until_cancelled(Box::pin(volumes.copy_files(&wanted.name, &dir))).await;
+        let copy = copied.ok_or_else(TaskError::stopped)?.map_err(|cause| unprovided(&wanted.name, &cause))?;
+        if let Some(age) = copy.age.map(show_estimate) {
+            let notice =
+                format!("rc-node: the device of {} makes no snapshot now; this one is {age} old\n", wanted.name);
+            ctx.output(OutputStream::Stderr, notice.as_bytes());
+        }
+        inputs.data_usage.bytes = inputs.data_usage.bytes.saturating_add(copy.bytes);
+        inputs.data_usage.files += copy.entries;
+        inputs.snapshot_dir = Some(wanted.dir.clone());
+        Ok(inputs)
+    }
+
+    /// Adds the volume of a command, if it has one, to a work directory that has its inputs. `command` is a hash of its payload.
+    pub(super) async fn add_volume(
+        &self,
+        ctx: &TaskContext,
+        (payload, command): (&CheckedCommand, u64),
         kept_folder: Option<KeptFolder>,
         mut inputs: WorkDirSnapshot,
     ) -> Result<WorkDirSnapshot, TaskError> {
@@ -60,7 +91,7 @@ impl CommandHandler {
             let why = "`volume` must be known when the task is submitted, and the task must not be a guest's";
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));
         };
-        let lent = volumes.lend(&wanted.name, replica::key_of(ctx).unwrap_or(ctx.task()), inputs.user);
+        let lent = volumes.lend(&wanted.name, replica::key_of(ctx).unwrap_or(ctx.task()), command, inputs.user);
         let lent = ctx.cancel_token().run_until_cancelled(lent).await.ok_or_else(TaskError::stopped)?;
         let mut lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
 
@@ -69,7 +100,7 @@ impl CommandHandler {
         let link = (!is_mounted && kept_folder.is_none()).then(|| (inputs.dirs.work.clone(), path.clone()));
         let work_seen = self.dirs_seen(&inputs.dirs).work;
         if let Some(folder) = kept_folder {
-            lease.pause_snapshots().await;
+            lease.pause_snapshots(ctx.task()).await;
             Box::pin(folder.update(ctx, &inputs, lease.dir().to_owned(), work_seen.clone())).await?;
             source.push(&path);
             lease.part.clone_from(&path);
@@ -93,16 +124,22 @@ impl CommandHandler {
     }
 }
 
-/// Makes a mount point or a link for the volume. Returns whether an input was there. Blocks.
-fn place(inputs: &mut WorkDirSnapshot, source: PathBuf, path: PathBuf, is_mounted: bool) -> io::Result<bool> {
-    inputs.make_directories(path.parent().unwrap_or(&path), None)?;
-    let place = inputs.dirs.work.join(&path);
-    let has_hidden = inputs.files.extract_if(.., |file, _| file.starts_with(&path)).count() > 0;
-    inputs.directories.retain(|dir, _| !dir.starts_with(&path));
+/// Makes the directories above a path, and removes the inputs there. Returns whether there were files. Blocks.
+fn vacate(inputs: &mut WorkDirSnapshot, path: &Path) -> io::Result<bool> {
+    inputs.make_directories(path.parent().unwrap_or(path), None)?;
+    let place = inputs.dirs.work.join(path);
+    let has_hidden = inputs.files.extract_if(.., |file, _| file.starts_with(path)).count() > 0;
+    inputs.directories.retain(|dir, _| !dir.starts_with(path));
     if place.symlink_metadata().is_ok() {
         remove_path(&place)?;
     }
+    Ok(has_hidden)
+}
 
+/// Makes a mount point or a link for the volume. Returns whether an input was there. Blocks.
+fn place(inputs: &mut WorkDirSnapshot, source: PathBuf, path: PathBuf, is_mounted: bool) -> io::Result<bool> {
+    let has_hidden = vacate(inputs, &path)?;
+    let place = inputs.dirs.work.join(&path);
     if is_mounted {
         fs::create_dir(&place)?;
         system::set_mode(&place, 0o555)?;
@@ -136,21 +173,31 @@ impl CommandVolume {
     }
 
     /// Processes are about to start, or to be stopped.
-    pub(super) async fn pause_snapshots(&self) {
-        self.lease.pause_snapshots().await;
+    pub(super) async fn pause_snapshots(&self, ctx: &TaskContext) {
+        self.lease.pause_snapshots(ctx.task()).await;
     }
 
     /// These processes run.
-    pub(super) fn resume_snapshots(&self, processes: &TaskProcesses) {
-        self.lease.resume_snapshots(Some((processes.clone(), self.seen.clone())));
+    pub(super) fn resume_snapshots(&self, ctx: &TaskContext, processes: &TaskProcesses) {
+        self.lease.resume_snapshots(ctx.task(), Some((processes.clone(), self.seen.clone())));
+    }
+
+    /// This task has no processes, whether or not it has had any.
+    pub(super) fn forget_processes(&self, ctx: &TaskContext) {
+        self.lease.resume_snapshots(ctx.task(), None);
+    }
+
+    /// A client is connected to the command.
+    pub(super) async fn note_use(&self) {
+        self.lease.note_use().await;
     }
 
     /// The last process has ended.
-    pub(super) async fn processes_ended(&self) -> Result<(), TaskError> {
+    pub(super) async fn processes_ended(&self, ctx: &TaskContext) -> Result<(), TaskError> {
         let (link, dir) = (self.link.clone(), self.granted());
         let adopted =
             tokio::task::spawn_blocking(move || link.map_or(Ok(()), |link| adopt_replacement(&link, &dir))).await;
-        self.lease.resume_snapshots(None);
+        self.forget_processes(ctx);
 
         adopted.map_err(io::Error::other).flatten().map_err(|error| {
             let cause = strip_os_error_code(&error);

@@ -179,7 +179,7 @@ impl CommandHandler {
         // The process has guards of its own, which keep its software and data beyond this task.
         let (environment, data) = (self.environment(ctx, payload)?, self.data.acquire(ctx, &payload.data).await?);
         let user = self.shelter.other_user();
-        let dir = WorkDir::create(&self.work_root, user, TaskDirs::single).await?;
+        let dir = WorkDir::create(&self.work_root, user, TaskDirs::single, None).await?;
         let mut inputs =
             files::copy_inputs(ctx, &dir.dirs, payload, (data.placements(&self.shelter), &self.folders), user, umask)
                 .await?;
@@ -195,8 +195,15 @@ impl CommandHandler {
             program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));
             program.env.extend(own);
         };
-        let launched =
-            self.launch(ctx, payload, &inputs, (&data, &environment), super::ProgramAccess::Pipes, adjust).await?;
+        let launched = self
+            .launch(
+                ctx,
+                payload,
+                super::LaunchSite::new(&inputs, (&data, &environment)),
+                super::ProgramAccess::Pipes,
+                adjust,
+            )
+            .await?;
         let guards = (dir, data, environment, task.settings.pool.list(task.affinity));
         WarmProcess::new(launched, inputs, task_file, format!("RC_WARM={name}"), guards).map_err(not_prepared)
     }

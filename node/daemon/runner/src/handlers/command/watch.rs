@@ -40,6 +40,8 @@ pub(super) struct UsageLimits {
     pub(super) kept: rc_node_workdirs::KeptDirs,
     /// The program is that of a service, which mostly waits.
     pub(super) may_rest: bool,
+    /// The time that the processes of a replica have to end.
+    pub(super) stop_time: Duration,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(super) memory_kills: MemoryKills,
 }

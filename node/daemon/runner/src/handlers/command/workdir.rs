@@ -11,6 +11,7 @@ use super::system::{directory_builder, set_mode};
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::{KEPT_FIELD, ResultFiles};
 use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::TaskUser;
 use rc_node_workdirs::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptReason};
 use rc_scheduler::TaskId;
@@ -37,15 +38,18 @@ pub(super) struct WorkDir {
 }
 
 impl WorkDir {
-    /// Creates a new directory below `root`. If commands run as another user, it belongs to that user.
+    /// Creates a new directory below `root`. If commands run as another user, it belongs to that user. The
+    /// commands of a `volume` take turns, and all get the same path: servers note it in their settings.
     pub(super) async fn create(
         root: &Path,
         user: Option<TaskUser>,
         layout: fn(&Path) -> TaskDirs,
+        volume: Option<&str>,
     ) -> Result<Self, TaskError> {
         let root = root.to_owned();
+        let name = volume.map(|name| format!("volume-{:016x}", short_hash(name.as_bytes())));
         let create = move || {
-            let dir = Self { dirs: layout(&make(&root, user)?) };
+            let dir = Self { dirs: layout(&make(&root, name, user)?) };
             dir.dirs.create(user).map(|()| dir)
         };
         let made = tokio::task::spawn_blocking(create).await.map_err(io::Error::other);
@@ -145,12 +149,13 @@ pub fn sweep_work_root(root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a directory with an unused name. Names may collide with leftovers of an earlier process with the same id.
-fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
+/// Creates a directory with this name, or else with an unused one. Names may collide with leftovers of an earlier process with the same id.
+fn make(root: &Path, mut name: Option<String>, user: Option<TaskUser>) -> io::Result<PathBuf> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let mut has_root = false;
     loop {
-        let path = root.join(format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
+        let unused = || format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        let path = root.join(name.clone().unwrap_or_else(unused));
         match directory_builder(0o700).create(&path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound && !has_root => {
                 // The other user needs to pass through the root, but not to list it.
@@ -158,7 +163,7 @@ fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
                 directory_builder(mode).recursive(true).create(root)?;
                 has_root = true;
             }
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => name = None,
             made => return made.map(|()| path),
         }
     }

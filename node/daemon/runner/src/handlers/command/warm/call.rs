@@ -119,7 +119,7 @@ pub(super) async fn call(
     meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
     ctx.add_usage(meter.report());
     let end = end.unwrap_or(CallEnd::Answered { is_one_line: lines == 1 && is_whole });
-    Ok(CallOutcome { end, ended: CommandEnd { exit, why, whole, was_hit: false } })
+    Ok(CallOutcome { end, ended: CommandEnd { exit, why, whole, was_hit: false, killed_after: None } })
 }
 
 /// Writes the task as one line, and waits until the process has answered and reads on. Returns `false` if the input is

@@ -48,7 +48,7 @@ impl WarmProcess {
         mark: String,
         guards: ProcessGuards,
     ) -> io::Result<Self> {
-        let LaunchedCommand { mut process, bounds, group } = launched;
+        let LaunchedCommand { mut process, bounds, group, .. } = launched;
         let pipes = process.stdin.take().zip(process.stdout.take()).zip(process.stderr.take());
         let ((stdin, stdout), stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let (memory_kills, inputs) = (bounds.memory_kills.clone(), Arc::new(inputs));

@@ -72,11 +72,15 @@ impl CommandVolume {
         match *self {}
     }
 
-    pub(super) async fn pause_snapshots(&self) {}
+    pub(super) async fn pause_snapshots(&self, _: &TaskContext) {}
 
-    pub(super) const fn resume_snapshots(&self, _: &TaskProcesses) {}
+    pub(super) const fn resume_snapshots(&self, _: &TaskContext, _: &TaskProcesses) {}
 
-    pub(super) async fn processes_ended(&self) -> Result<(), TaskError> {
+    pub(super) const fn forget_processes(&self, _: &TaskContext) {}
+
+    pub(super) async fn note_use(&self) {}
+
+    pub(super) async fn processes_ended(&self, _: &TaskContext) -> Result<(), TaskError> {
         Ok(())
     }
 
@@ -119,7 +123,17 @@ impl CommandHandler {
         done
     }
 
-    pub(super) async fn add_volume<T>(&self, _: &TaskContext, _: &CheckedCommand, inputs: T) -> Result<T, TaskError> {
+    pub(super) async fn add_snapshot<T>(&self, _: &TaskContext, _: &CheckedCommand, inputs: T) -> Result<T, TaskError> {
+        Ok(inputs)
+    }
+
+    pub(super) async fn add_volume<T>(
+        &self,
+        _: &TaskContext,
+        _: (&CheckedCommand, u64),
+        _: Option<super::kept_folder::KeptFolder>,
+        inputs: T,
+    ) -> Result<T, TaskError> {
         Ok(inputs)
     }
 

@@ -1,0 +1,100 @@
+//! `volume restore` and `volume put`: replace the files of a volume, and say how to undo that.
+
+use super::{age, notice, tell_of_task};
+use crate::command::{breakage, kept_folder};
+use crate::error::{CliError, ExitKind};
+use crate::progress::{ProgressReporter, transfers};
+use crate::session::{NodePaths, NodeSession};
+use crate::stored::LocalSource;
+use rc_node_base::past_time::parse_past_time;
+use rc_node_base::time_zone;
+use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_client::FilesError;
+use rc_node_model::api::{SnapshotView, VolumeRestoreRequest, VolumeView};
+use rc_node_model::routes::{RESTORE_VOLUME, VOLUME};
+use rc_node_tree::{LocalTree, WalkOptions};
+use rc_scheduler::shell_word;
+use std::path::Path;
+
+pub(super) async fn restore(
+    session: &mut NodeSession,
+    name: &str,
+    at: Option<String>,
+    number: Option<u64>,
+) -> Result<(), CliError> {
+    let until = at
+        .as_ref()
+        .map(|text| parse_past_time(text, &jiff::Timestamp::now().to_zoned_datetime(time_zone::own())))
+        .transpose();
+    let until_ms =
+        until.map_err(|why| CliError::usage(why, "--snapshot takes a number"))?.map(|at| at.as_millisecond());
+    let before = session.client.call(VOLUME.of(name)).await?;
+
+    let is_meant = |it: &&SnapshotView| match it.made_at.as_deref().and_then(parse_rfc3339).zip(until_ms) {
+        Some((made_ms, until_ms)) => !it.set_aside && made_ms as i64 <= until_ms,
+        None => Some(it.number) == number,
+    };
+    let Some(snapshot) = before.snapshots.iter().find(is_meant) else {
+        let wanted = at.map_or_else(|| number.unwrap_or_default().to_string(), |at| format!("from {at} or earlier"));
+        let hint = format!("`rc-node volume ls {}` lists them", shell_word(name));
+        return Err(CliError::new(ExitKind::NotFound, format!("the volume {name} has no snapshot {wanted}"), "", hint));
+    };
+
+    let mut request = VolumeRestoreRequest::default();
+    request.snapshot = Some(snapshot.number);
+    tell_of_task(&before);
+    replace(session, name, &request, &format!("snapshot {}, made {} ago", snapshot.number, age(snapshot))).await
+}
+
+pub(super) async fn put(paths: &NodePaths, session: &mut NodeSession, name: &str, dir: &Path) -> Result<(), CliError> {
+    if !dir.metadata().map_err(|error| CliError::file("read", dir.display(), &error))?.is_dir() {
+        return Err(CliError::usage(format!("{} is not a directory", dir.display()), "name the directory that has it"));
+    }
+    // As in a snapshot, so that the volume's next one has few new pieces.
+    let mut options = WalkOptions::default();
+    (options.is_confirmed, options.is_exact, options.keeps_all_links, options.cuts_files) = (true, true, true, true);
+    options.data_dir = Some(paths.data_dir.clone());
+    let source = LocalSource::Directory(LocalTree::walk(dir, &options).map_err(FilesError::from)?);
+
+    if let Ok(before) = session.client.call(VOLUME.of(name)).await {
+        confirm_put(paths, &before).await?;
+    }
+    let stored = async { Ok::<_, CliError>(source.store(paths, String::new()).await?) };
+    let stored = transfers::storing(&ProgressReporter::stderr().with_bars(true), source.bytes(), stored).await?;
+
+    let mut request = VolumeRestoreRequest::default();
+    request.blob = Some(stored.blob);
+    replace(session, name, &request, &dir.display().to_string()).await
+}
+
+/// Asks at a terminal before files are replaced; a script goes on.
+async fn confirm_put(paths: &NodePaths, volume: &VolumeView) -> Result<(), CliError> {
+    let Some(newest) = volume.snapshots.iter().find(|it| !it.set_aside && it.bytes > 0) else { return Ok(()) };
+    if kept_folder::is_kept(paths, &newest.blob).await {
+        let what = format!("the volume {} keeps a folder of --here", volume.name);
+        return Err(CliError::usage(what, "put the files into your folder, and add its service or schedule again"));
+    }
+
+    notice(&format!("this replaces all files of {}", volume.name));
+    breakage::ask()?;
+    tell_of_task(volume);
+    Ok(())
+}
+
+async fn replace(
+    session: &mut NodeSession,
+    name: &str,
+    request: &VolumeRestoreRequest,
+    source: &str,
+) -> Result<(), CliError> {
+    let view = session.client.call(RESTORE_VOLUME.of(name).body(crate::request::to_json(request))).await?;
+    notice(&format!("{} has the files of {source}", view.name));
+    if let Some(earlier) = view.snapshots.iter().find(|it| it.before_restore) {
+        notice(&format!(
+            "to undo that, run: rc-node volume restore {} --snapshot {}",
+            shell_word(&view.name),
+            earlier.number
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,142 @@
+//! `serve exec`: runs a command beside the program of a replica, in the same directories and with the same software,
+//! variables and permissions. The replica's attempt carries it out, so it ends before those directories go.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use rc_node_base::locks::locked;
+use rc_node_handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_model::task_types::connect::ConnectedService;
+use rc_node_model::task_types::volume::MEMBER_VARIABLE;
+use rc_scheduler::service::ReplicaId;
+use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::launch::{LaunchSite, LaunchedCommand, ProgramAccess};
+use super::memory::SystemKills;
+use super::replica::{self, ReplicaRun};
+use super::supervise::supervise;
+use super::{CommandHandler, TerminalSession, conclusion, has_variable, stdin_feed, terminal};
+
+/// A command that waits for a replica to run it.
+struct BesideRequest {
+    ctx: TaskContext,
+    payload: CheckedCommand,
+    session: Option<TerminalSession>,
+    done: oneshot::Sender<Result<Value, TaskError>>,
+}
+
+/// The replicas on this device, by their tasks.
+#[derive(Default)]
+pub(super) struct BesideHosts(Mutex<BTreeMap<String, mpsc::Sender<BesideRequest>>>);
+
+fn refused(why: &str) -> TaskError {
+    TaskError::new(ErrorClass::PermissionDenied, why)
+}
+
+impl CommandHandler {
+    /// Has the replica with this task run a command, whose secrets are checked already.
+    pub(super) async fn run_beside(
+        &self,
+        ctx: TaskContext,
+        task: &str,
+        payload: CheckedCommand,
+    ) -> Result<Value, TaskError> {
+        if !has_variable(&ctx, MEMBER_VARIABLE) {
+            return Err(refused("a guest's command cannot run beside a service"));
+        }
+
+        let gone = || TaskError::task("the replica does not run on this device any more");
+        let host = locked(&self.beside.0).get(task).cloned().ok_or_else(gone)?;
+        let session = self.accept_terminal(&ctx, &payload).await?;
+        let (done, result) = oneshot::channel();
+        host.send(BesideRequest { ctx, payload, session, done }).await.map_err(|_| gone())?;
+        result.await.map_err(|_| gone())?
+    }
+
+    /// Runs the commands beside a replica until its program has `ended`, and then stops them.
+    pub(super) async fn host_commands(&self, run: &ReplicaRun<'_>, ended: &CancellationToken) {
+        let (sender, mut requests) = mpsc::channel(1);
+        {
+            let mut hosts = locked(&self.beside.0);
+            hosts.retain(|_, host| !host.is_closed());
+            hosts.insert(run.ctx.task().to_owned(), sender);
+        }
+
+        let mut running = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                () = ended.cancelled() => break,
+                Some(request) = requests.recv() => running.push(self.answer(run, request, ended)),
+                Some(()) = running.next() => {}
+            }
+        }
+        drop(requests);
+        running.collect().await
+    }
+
+    async fn answer(&self, run: &ReplicaRun<'_>, request: BesideRequest, ended: &CancellationToken) {
+        let BesideRequest { ctx, payload, session, done } = request;
+        let result = self.run_in(run, &ctx, payload, session, ended).await;
+        run.inputs.volume.iter().for_each(|volume| volume.forget_processes(&ctx));
+        // It has changed the files of the service, so it must not start again elsewhere.
+        ctx.set_device_fault(None);
+        drop(done.send(result));
+    }
+
+    async fn run_in(
+        &self,
+        run: &ReplicaRun<'_>,
+        ctx: &TaskContext,
+        mut payload: CheckedCommand,
+        session: Option<TerminalSession>,
+        ended: &CancellationToken,
+    ) -> Result<Value, TaskError> {
+        let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
+        let kills = SystemKills::now();
+        let launched = self.launch_beside(run, ctx, &mut payload, session.as_ref()).await;
+        let LaunchedCommand { process, bounds, group, routes: _routes, .. } =
+            launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
+
+        let stop = async { _ = ended.run_until_cancelled(ctx.cancelled()).await };
+        let supervised = |process| supervise((ctx, stop), process, stdin, payload.timeout, bounds, None);
+        let end = terminal::attend(ctx, session, process, supervised).await;
+        if let Some(group) = group {
+            group.remove().await;
+        }
+        if ended.is_cancelled() {
+            return Err(TaskError::task("the command was stopped, because the replica of its service has ended"));
+        }
+        conclusion::conclude(ctx, self.shelter.tier(), payload, Arc::clone(&run.inputs), end, false, kills).await
+    }
+
+    /// Adds the settings of the replica to the payload, and starts the command.
+    async fn launch_beside(
+        &self,
+        run: &ReplicaRun<'_>,
+        ctx: &TaskContext,
+        payload: &mut CheckedCommand,
+        session: Option<&TerminalSession>,
+    ) -> Result<LaunchedCommand, TaskError> {
+        if let Some(secret) =
+            run.payload.secrets.iter().find(|it| payload.secrets.iter().all(|own| own.name != it.name))
+        {
+            return Err(refused(&format!("the command could read the secret {}, and so must name it", secret.name)));
+        }
+        payload.env.splice(..0, run.payload.env.iter().cloned());
+        payload.cwd.clone_from(&run.payload.cwd);
+        payload.folder.clone_from(&run.payload.folder);
+        payload.services.clone_from(&run.payload.services);
+
+        let service = replica::key_of(run.ctx).and_then(ReplicaId::parse).map(|replica| replica.service);
+        let own =
+            service.zip(run.port).and_then(|(name, port)| ConnectedService::parse(&format!("{name}:{port}")).ok());
+        let site = LaunchSite { inputs: &run.inputs, given: run.given, beside: Some((run.ctx, own.as_ref())) };
+        self.launch(ctx, payload, site, session.map_or(ProgramAccess::Pipes, ProgramAccess::Terminal), |_| {}).await
+    }
+}
