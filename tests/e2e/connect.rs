@@ -53,7 +53,7 @@ fn a_command_reaches_the_services_that_it_names_and_no_other() {
         exec("--connect db", "ask db:80")
     ));
 
-    place.fails(&exec("--connect dbb", ""), "did you mean \"db\"");
+    place.fails(&exec("--connect othr", ""), "did you mean \"other\"");
     place.fails("rc-node serve add web --port 80 --connect db -- true", "--connect db:81");
     place.ok("rc-node serve add early -d --connect late -- sleep 999");
     serve(&place, "late", "--port 82");
@@ -117,16 +117,17 @@ fn a_program_gets_its_time_to_stop_and_a_kill_is_reported() {
     let place = Workplace::new(&node);
     let restart = |time: &str, seconds: u32| {
         let script = format!(
-            "trap \"sleep {seconds}; echo saved >> data/log; exit\" TERM; touch up; while :; do sleep 0.1; done"
+            "trap \"sleep {seconds}; echo saved >> data/log; exit\" TERM; touch data/up; while :; do sleep 0.1; done"
         );
         let add = format!("rc-node serve add s{time} --volume v{time}:data --stop-timeout {time} -- sh -c '{script}'");
-        place.ok(&format!("{add}; rc-node serve exec s{time} -- sh -c 'until [ -e up ]; do sleep 0.1; done'"));
+        place.ok(&format!("{add}; rc-node serve exec s{time} -- sh -c 'until [ -e data/up ]; do sleep 0.1; done'"));
         place.ok(&format!("rc-node serve restart s{time} 2>&1; rc-node serve exec s{time} -- ls data"))
     };
 
     let said = restart("1s", 5);
-    assert!(said.ends_with("1.0 s after SIGTERM, and was killed; --stop-timeout gives it longer\n"), "{said}");
-    assert_eq!(restart("1m", 11), "s1m is ready on attic\nlog\n");
+    assert!(said.ends_with("1.0 s after SIGTERM, and was killed; --stop-timeout gives it longer\nup\n"), "{said}");
+    let said = restart("1m", 11);
+    assert!(said.ends_with("s1m is ready on attic\nlog\nup\n"), "{said}");
 }
 
 #[test]

@@ -28,6 +28,10 @@ fn an_update_is_taken_back_in_one_step_that_can_be_undone() {
     place.fails("rc-node volume restore notes --at 12", "is not a time");
     let undo = run("rc-node volume restore notes --snapshot $(number 'before an update') 2>&1; log_is 'mine good bad'");
     let (_, undo) = undo.split_once("to undo that, run: ").expect("a line");
+    run("for try in $(seq 100); do
+            rc-node volume ls notes | grep -m 1 'before a restore' | grep attic | grep barn | grep cellar && exit; sleep 0.2
+        done; false");
+    run("for try in 1 2 3 4; do rc-node volume restore notes --snapshot $(number 'before an update'); done");
     run(&format!("{undo} log_is 'mine good bad bad bad bad bad'"));
 }
 

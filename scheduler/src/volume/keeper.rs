@@ -320,20 +320,21 @@ impl VolumeKeeper {
         steps.push((VolumeStep::TakeOver, if start.is_some() && lacking.is_none() { wait_ms } else { NOT_YET }));
     }
 
-    /// Brings the newest snapshot, and those that were set aside, to enough devices. A device that leaves also passes on
-    /// the older ones that only it has (rule 35g).
+    /// Brings the newest snapshot, the one that undoes a restore, and those that were set aside, to enough devices. A device
+    /// that leaves also passes on the older ones that only it has (rule 35g).
     fn copy(&self, state: &VolumeState, here: &VolumeSituation, now_ms: u64, steps: &mut WantedSteps) {
         let is_leaving = here.me.condition == DeviceCondition::Leaving;
         let online_holders =
             |it: &VolumeSnapshot| Vec::from_iter(it.holders().filter(|holder| here.reachable(*holder).is_some()));
         let newest = state.ledger.history().next().filter(|_| is_leaving || state.current().is_some());
+        let undo = newest.and_then(|_| state.ledger.history().find(|it| it.is_before_restore));
         let is_safe = |it: &VolumeSnapshot| here.online().any(|peer| peer.takes_copies() && it.is_on(peer.device));
         let older = state.ledger.history().skip(1).filter(|it| is_leaving && !is_safe(it));
         let aside =
             state.ledger.set_aside().filter(|it| is_leaving || online_holders(it).first() == Some(&here.me.device));
 
         let targets = self.targets(state, here, now_ms);
-        for snapshot in newest.into_iter().chain(aside).chain(older).filter(|it| it.is_on(here.me.device)) {
+        for snapshot in newest.into_iter().chain(undo).chain(aside).chain(older).filter(|it| it.is_on(here.me.device)) {
             let next = targets.iter().find(|peer| !snapshot.is_on(peer.device));
             let online = online_holders(snapshot).len();
             if let Some(peer) = next.filter(|_| online < HOLDERS_WANTED) {

@@ -16,10 +16,12 @@ use serde::{Deserialize, Serialize};
 const ANCESTORS_MAX: usize = 100;
 /// The snapshots that are kept: the newest ones, the last ones of hours and of days, and those from before updates and
 /// restores. The present hour and day count, too.
-const NEWEST_KEPT: usize = 2;
+pub(super) const NEWEST_KEPT: usize = 2;
 const HOURS_KEPT: usize = 25;
 const DAYS_KEPT: usize = 8;
 const UPDATES_KEPT: usize = 3;
+/// People try one snapshot after the other until they find the right one.
+const RESTORES_KEPT: usize = 12;
 /// The most that the files of the hourly snapshots add up to: they must leave room for new ones.
 const HOURS_BYTES_MAX: u64 = 8 << 30;
 /// The removals that are remembered, of snapshots and of the volume.
@@ -327,7 +329,7 @@ impl VolumeLedger {
             .chain(best_copied)
             .chain(hours)
             .chain(last_of_each(DAY_MS).take(DAYS_KEPT))
-            .chain(history.iter().filter(|it| it.is_before_restore).take(UPDATES_KEPT))
+            .chain(history.iter().filter(|it| it.is_before_restore).take(RESTORES_KEPT * NEWEST_KEPT))
             .chain(history.iter().filter(|it| it.is_before_update).take(UPDATES_KEPT))
             .copied()
             .chain(self.stranded())

@@ -1,6 +1,6 @@
 //! One device's state of a volume, and every change to it. The caller stores a change before it tells anybody of it.
 
-use super::ledger::{HomeNote, SnapshotFate, VolumeLedger, VolumeSettings, VolumeSnapshot};
+use super::ledger::{HomeNote, NEWEST_KEPT, SnapshotFate, VolumeLedger, VolumeSettings, VolumeSnapshot};
 use super::situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser};
 use super::split::SplitFacts;
 use crate::blob::BlobRef;
@@ -339,11 +339,13 @@ impl VolumeState {
     /// Begins a term with other files, which are in the store. The directory must be in the newest snapshot (rule 35k).
     pub fn restore(&mut self, content: StoredContent, here: &VolumeSituation) {
         let Some(directory) = self.current().cloned() else { return };
+        // The new snapshot must not push out the one that the user has meant.
+        let newest = Vec::from_iter(self.ledger.history().take(NEWEST_KEPT).cloned());
+        newest.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_restore: true, ..it }));
+
         let start = self.new_snapshot(&directory, content, here);
         self.ledger.note = Some(self.next_note(&directory.note, Some(&start), here));
         self.ledger.add(start);
-        directory.last.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_restore: true, ..it }));
-
         self.directory.iter_mut().for_each(|directory| directory.stage = DirectoryStage::Spent);
         self.ledger.prune();
     }

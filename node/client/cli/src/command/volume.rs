@@ -293,14 +293,14 @@ impl TableRow for SnapshotView {
             (self.before_restore, "before a restore"),
             (self.before_update, "before an update"),
         ];
-        let note = notes.into_iter().find_map(|(holds, note)| holds.then_some(note));
+        let notes = Vec::from_iter(notes.into_iter().filter_map(|(holds, note)| holds.then_some(note)));
         vec![
             StyledCell::new(self.id()),
             style.age(self.made_at.as_ref()),
             StyledCell::new(show_size(self.bytes)),
             StyledCell::new(&self.made_on),
             StyledCell::new(self.devices.join(", ")),
-            StyledCell::some(note),
+            StyledCell::some((!notes.is_empty()).then(|| notes.join(", "))),
             StyledCell::new(&self.blob),
         ]
     }

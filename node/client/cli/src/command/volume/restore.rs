@@ -26,8 +26,7 @@ pub(super) async fn restore(
         .as_ref()
         .map(|text| parse_past_time(text, &jiff::Timestamp::now().to_zoned_datetime(time_zone::own())))
         .transpose();
-    let until_ms =
-        until.map_err(|why| CliError::usage(why, "--snapshot takes a number"))?.map(|at| at.as_millisecond());
+    let until_ms = until.map_err(|why| CliError::usage(why, ""))?.map(|at| at.as_millisecond());
     let before = session.client.call(VOLUME.of(name)).await?;
 
     let is_meant = |it: &&SnapshotView| match it.made_at.as_deref().and_then(parse_rfc3339).zip(until_ms) {
@@ -56,8 +55,10 @@ pub(super) async fn put(paths: &NodePaths, session: &mut NodeSession, name: &str
     options.data_dir = Some(paths.data_dir.clone());
     let source = LocalSource::Directory(LocalTree::walk(dir, &options).map_err(FilesError::from)?);
 
-    if let Ok(before) = session.client.call(VOLUME.of(name)).await {
-        confirm_put(paths, &before).await?;
+    match session.client.call(VOLUME.of(name)).await.map_err(CliError::from) {
+        Ok(before) => confirm_put(paths, &before).await?,
+        Err(error) if error.exit == ExitKind::NotFound => notice(&format!("{name} is a new volume")),
+        Err(error) => return Err(error),
     }
     let stored = async { Ok::<_, CliError>(source.store(paths, String::new()).await?) };
     let stored = transfers::storing(&ProgressReporter::stderr().with_bars(true), source.bytes(), stored).await?;
