@@ -31,7 +31,7 @@ pub fn parse_past_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, Str
             _ if text.parse::<u64>().is_ok() || text.is_empty() => return None,
             _ => (now.date(), text),
         };
-        let (start, length) = match (parse_time(time), time.parse::<Time>()) {
+        let (start, length) = match (parse_time(time), format!("{time:0>8}").parse::<Time>()) {
             _ if time.is_empty() => (0, 24 * 3600),
             (Ok(minute), _) => (i64::from(minute) * 60, 60),
             (_, exact) => (exact.ok()?.duration_since(Time::midnight()).as_secs(), 1),
