@@ -112,10 +112,10 @@ fn submitting_tasks_that_no_device_may_run_warns_at_once() {
     // Also if only some tasks fit no device, and the first one does.
     let tasks = b"{\"task_type\":\"echo\"}\n{\"task_type\":\"command\",\"payload\":{\"argv\":[\"true\"]}}\n";
     let said = finish(trio.nodes[0].command(&["batch", "submit", "-", "-o", "json"]), tasks);
-    assert_snapshot!(said.lines_with("^no suitable").masking(r"match is \w+", "match is [DEVICE]"), @"
+    assert_snapshot!(said.lines_with("^no suitable").masking("attic|barn|cellar", "[DEVICE]"), @"
     exit code 7
     --- stderr
-    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner (1 of 2 tasks)
+    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner; on [DEVICE], run: rc-node allow command (1 of 2 tasks)
     ");
     assert_eq!(said.json()["unfit"][0]["task_id"], said.json()["task_ids"][1]);
 }

@@ -246,7 +246,7 @@ fn the_user_is_told_what_the_cluster_lacks() {
     restart(&mut node, &["--allow", "command"]);
     fails_with(&node, "hello", "on attic, run: rc-node allow command,software");
     restart(&mut node, &WITHOUT_MICROMAMBA);
-    fails_with(&node, "hello", "has micromamba; attic: micromamba is not at /nowhere/micromamba; install it");
+    fails_with(&node, "hello", "has micromamba; attic: micromamba is not at /nowhere/micromamba; unless --micromamba");
     assert!(node.say(&["doctor"]).out.contains("no device that is online can download software"));
     assert_eq!(channel.requests(), [""; 0]);
 
