@@ -134,7 +134,7 @@ impl Volume {
         open_task.take_if(|_| user.is_some() && !plan.serves);
         let is_offer_changed = self.plan.borrow().serves != plan.serves;
         self.plan.send_if_modified(|known| std::mem::replace(known, plan.clone()) != plan);
-        // Whoever is notified reads the plan, so that comes first.
+        // The node reads the plan when it is notified, so the plan is stored first.
         if is_offer_changed {
             self.node.offer_changed.notify_one();
         }

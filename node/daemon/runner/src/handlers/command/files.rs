@@ -48,7 +48,7 @@ pub(super) struct CopiedInput {
     _open: Option<File>,
     /// Its type, if it came with a directory.
     pub(super) in_tree: Option<FileKind>,
-    /// That directory is the folder of `--here`.
+    /// Whether the file came with the folder of `--here`.
     pub(super) is_of_folder: bool,
 }
 
