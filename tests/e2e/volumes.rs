@@ -267,11 +267,12 @@ fn users_hear_of_files_that_would_be_lost() {
     let (node, _dir) = alone();
     let place = Workplace::new(&node);
     place.ok("rc-node serve add tidy -- sh -c 'mkdir __pycache__; touch __pycache__/a a.log; sleep 1d'");
-    place.ok("rc-node serve add app -- sh -c 'echo row > app.db; sleep 1d'");
-    says(&node, &["serve", "ls"], "it has written app.db");
-    for verb in ["restart", "rm"] {
-        says(&node, &["serve", "show", "app"], "app.db");
-        assert!(must(&node, &["serve", verb, "app"]).contains("--volume NAME:DIR"), "{verb}");
+    for (verb, app) in [("rm", "one"), ("restart", "two")] {
+        place.ok(&format!("rc-node serve add {app} -- sh -c 'echo row > {app}.db; sleep 1d'"));
+        let written = format!("it has written {app}.db");
+        says(&node, &["serve", "ls"], &written);
+        says(&node, &["serve", "show", app], &written);
+        assert!(must(&node, &["serve", verb, app]).contains("--volume NAME:DIR"), "{verb}");
     }
     assert!(!must(&node, &["serve", "restart", "tidy"]).contains("--volume"));
     assert!(place.ok("rc-node schedule add s @daily --checkpoint state -- true 2>&1").contains("--volume NAME:DIR"));

@@ -26,7 +26,9 @@ fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
     assert_eq!(laptop.run("cat p/4.sum"), laptop.run("cat p/x* | cksum"));
 
     let (bytes, said) = received(2, "head -c 40M /dev/urandom > big; rc-node map --here 'sleep 0.1; :' ::: $(seq 24)");
-    assert!(bytes < 2_000_000 && said.contains("cellar could not help: it would fetch"), "{bytes} {said}");
+    // Devices with the same reason share a line.
+    let mut too_far = said.lines().filter_map(|line| line.split_once(" could not help: it would fetch"));
+    assert!(bytes < 2_000_000 && too_far.any(|(names, _)| names.contains("cellar")), "{bytes} {said}");
 
     lan.hosts[1..].iter().for_each(|host| host.hide("tac"));
     let (_, said) = received(1, "rc-node map 'sleep 0.2; tac {} > /dev/null' x00* x01*");
