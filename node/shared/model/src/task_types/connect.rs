@@ -4,6 +4,7 @@ use super::command::CheckedCommand;
 use crate::payload_fields::PayloadFields;
 use crate::serve::checked_name;
 use crate::task_error::TaskError;
+use std::net::Ipv4Addr;
 
 /// Most services of one command.
 const SERVICES_MAX: usize = 16;
@@ -26,6 +27,14 @@ impl ConnectedService {
         let port = port.map(|text| text.parse().ok().filter(|port| *port > 0).ok_or(format!("{text:?} is not a port")));
         Ok(Self { name, port: port.transpose()? })
     }
+
+    /// Its address in a command's own network. All commands agree on it, because programs pass addresses to each other.
+    #[must_use]
+    pub fn address(&self) -> Ipv4Addr {
+        let [high, middle, low, ..] = *blake3::hash(self.name.as_bytes()).as_bytes();
+        // 127.0 is left to the command, and 127.255 has the broadcast address.
+        Ipv4Addr::new(127, 1 + high % 254, middle, low)
+    }
 }
 
 pub(super) fn services_of(
@@ -45,6 +54,8 @@ pub(super) fn services_of(
         let service = ConnectedService::parse(entry).map_err(invalid)?;
         if services.iter().any(|other| other.name == service.name) {
             return Err(invalid(format!("it names {} twice", service.name)));
+        } else if let Some(other) = services.iter().find(|other| other.address() == service.address()) {
+            return Err(invalid(format!("{} and {} get the same address; rename one", other.name, service.name)));
         }
         services.push(service);
     }

@@ -66,7 +66,7 @@ impl ServiceRoutes {
         let connector = hub.connector().ok_or_else(|| failed("the node is starting or stopping"))?;
 
         let mut routes = Vec::new();
-        let others = services.iter().zip(1..).map(|(service, number)| (service, Ipv4Addr::new(127, 0, 2, number)));
+        let others = services.iter().map(|service| (service, service.address()));
         for (ConnectedService { name, port, .. }, ip) in
             own.map(|own| (own, Ipv4Addr::LOCALHOST)).into_iter().chain(others)
         {
