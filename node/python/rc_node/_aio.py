@@ -303,6 +303,8 @@ class AsyncClient:
         ready: str | None = None,
         idle: float | str | None = None,
         start_timeout: float | str | None = None,
+        stop_timeout: float | str | None = None,
+        publish: bool | None = None,
         volume: str | None = None,
         failover: float | str | None = None,
         **fields: Any,
@@ -315,6 +317,7 @@ class AsyncClient:
         payload = dict(command) if isinstance(command, Mapping) else {"argv": list(command)}
         task = _calls.task("command", {**payload, **given(volume=volume, failover=failover)}, **fields)
         terms = given(port=port, replicas=replicas, ready=ready, idle=idle, start_timeout=start_timeout)
+        terms.update(given(stop_timeout=stop_timeout, publish=publish))
         return await self._post("/v1/services", {"name": name, "task": task, **terms})
 
     async def services(self) -> list[Json]:

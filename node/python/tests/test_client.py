@@ -320,7 +320,10 @@ class Services(NodeCase):
 
         async def with_client():
             async with self.node.aio() as client:
-                added = await client.add_service("web", "true", port=8000, replicas=0, ready="/up", idle="10m")
+                added = await client.add_service(
+                    "web", "true", port=8000, replicas=0, ready="/up", idle="10m", stop_timeout="1m", publish=True
+                )
+                self.assertEqual((added["stop_timeout"], added["host"]), (60, "web.local"))
                 self.assertEqual((added["port"], added["ready"], added["idle"]), (8000, "/up", 600))
                 await client.remove_service("web")
                 self.assertEqual(await client.services(), [])
