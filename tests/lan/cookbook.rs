@@ -277,6 +277,10 @@ recipes! {
         before_kill: Some("rc-node volume ls notes -o json | jq -e '.[0].devices | length == 3'"),
         flags: ["--forward notes", "--allow serve"]
     }
-    dask: "recipe-dask" { flags: ["--allow command,serve", "--allow serve"] }
+    dask: "recipe-dask" {
+        part: "python -m dask worker --contact-address tcp://worker2:",
+        before_kill: Some("grep '^devices with a part'"),
+        flags: ["--allow command,serve", "--allow serve"]
+    }
     snakemake: "recipe-snakemake" { part: "magick photos/" }
 }

@@ -1,6 +1,6 @@
 inputs() { :; }
 
 check() {
-    sums=$(python3 -c 'print([sum(range(column, 75_000_000, 4)) for column in range(4)])')
-    grep -Fx "sums: $sums" "$REPOSITORY/node/docs/recipe-dask.md"
+    multiples=$(python3 -c 'print([len(range(0, 75_000_000, n)) for n in range(2, 12)])')
+    grep -Fx "multiples: $multiples" "$REPOSITORY/node/docs/recipe-dask.md"
 }
