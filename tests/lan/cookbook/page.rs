@@ -70,8 +70,10 @@ impl PageStep {
         let output = outage.replace(output, "");
         // The estimate and the limit at the end of a job differ from run to run, and so does the place where they wrap.
         let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices)";
-        let gain = Regex::new(&gain.replace(' ', r"\s+")).expect("valid");
-        let (page, output) = (gain.replace_all(&self.output, ""), gain.replace_all(&output, ""));
+        // A worker may or may not end a command before it is killed, or before the other one has done all.
+        let idle = r"(?-s)rc-node: (barn|cellar) could not help: .*\n(  .*\n)*";
+        let racy = Regex::new(&format!("{}|{idle}", gain.replace(' ', r"\s+"))).expect("valid");
+        let (page, output) = (racy.replace_all(&self.output, ""), racy.replace_all(&output, ""));
         let normalise = |line: &str| varying.replace_all(line, " * ").split_whitespace().collect::<Vec<_>>().join(" ");
         page.lines().map(normalise).eq(output.lines().map(normalise))
     }
@@ -83,6 +85,8 @@ fn only_varying_output_may_differ_from_the_page() {
     assert!(step.matches("12 files  done in 9.5 s on cellar\n", None));
     let gain = "; about 2m 5s on this device\n  alone; limited by the speed of the devices";
     assert!(step.matches(&format!("12 files done in 9 s on barn{gain}\n"), None));
+    let without = |device| format!("rc-node: {device} could not help: not online\n{}", step.output);
+    assert!(step.matches(&without("cellar"), None) && !step.matches(&without("attic"), None));
     for other in
         ["", "11 files done in 3s on barn", "12 files done in 3s on attic", "12 files done in 3s on barn\n1 failed"]
     {

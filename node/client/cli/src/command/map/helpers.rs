@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use crate::gain::TaskRun;
 use rc_node_model::api::{ExplainRowView, HistoryView};
-use rc_node_model::reasons::{ReasonKind, listed_words};
+use rc_node_model::reasons::ReasonKind;
 use rc_node_model::routes::{EXPLAIN, HISTORY, PEERS};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,13 @@ pub(super) struct HelpingDevices {
 
 fn obstacle(row: &ExplainRowView) -> Option<String> {
     // The job's own tasks may have caused that.
-    let is_busy = row.causes.iter().all(|cause| matches!(cause.kind(), ReasonKind::QueueFull { .. }));
-    let unmet = (!is_busy).then(|| listed_words(&row.causes, &row.unmet).join("; "));
+    let causes = row.causes.iter().filter(|cause| !matches!(cause.kind(), ReasonKind::QueueFull { .. }));
+    // A device installs software only when nothing else is in the way.
+    let (software, others): (Vec<_>, _) =
+        causes.partition(|cause| matches!(cause.kind(), ReasonKind::SoftwareNotInstalled));
+    let causes = [others, software].into_iter().find(|causes| !causes.is_empty());
+    let unmet = causes.map(|causes| Vec::from_iter(causes.iter().map(|cause| cause.text())).join("; "));
+
     let fetch = row.fetch.as_ref().filter(|fetch| fetch.seconds >= FETCH_SECONDS_MIN);
     unmet.or_else(|| row.avoided_because.clone()).or_else(|| Some(format!("it {}", fetch?.text)))
 }
