@@ -118,10 +118,12 @@ async fn a_busy_database_is_copied_whole() {
     rc_rig::needs!(Python);
     let with_journal = async |journal: &str| {
         let open = "import sqlite3, time\ndb = sqlite3.connect(\"state/db\")\n";
+        // Old rows go, because the pause between two copies grows with the database.
         let write = format!(
             "{open}db.execute(\"pragma journal_mode={journal}\"); db.execute(\"pragma cache_size=1\")\n\
              db.execute(\"create table t (n, pad)\")\nwhile True:\n for n in (1, -1):\n  \
-             db.execute(\"insert into t values (?, zeroblob(20000))\", (n,)); time.sleep(0.05)\n db.commit()"
+             db.execute(\"insert into t values (?, zeroblob(20000))\", (n,)); time.sleep(0.05)\n \
+             db.execute(\"delete from t where rowid <= last_insert_rowid() - 20\"); db.commit()"
         );
         let check = format!(
             "{open}db.execute(\"create table if not exists t (n, pad)\")\n\
