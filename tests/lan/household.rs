@@ -168,6 +168,12 @@ fn a_name_that_is_taken_stays_with_its_host() {
             .run(&format!("rc-node serve add {name} --port {port} --publish -- python3 -m http.server {port} 2>&1"))
     };
 
+    // Without a further socket, no device can send more than before.
+    let sockets = || [0, 1, 2].map(|host| home.lan.hosts[host].run("ss -Hnua4 | wc -l"));
+    home.laptop().run("rc-node serve add private --port 3002 -- python3 -m http.server 3002");
+    let quiet = sockets();
+    assert!(quiet.iter().all(|count| *count == quiet[LAPTOP]), "{quiet:?}");
+
     let said = add("taken", 3000);
     assert!(
         said.contains("another host in the network has the name taken.local") && said.ends_with("forward taken"),
@@ -178,6 +184,8 @@ fn a_name_that_is_taken_stays_with_its_host() {
 
     add("free", 3001);
     assert_eq!(resolve("free.local").code, 0);
-    home.laptop().run("rc-node serve rm free");
+    assert_ne!(sockets(), quiet);
+    home.laptop().run("for name in free twin taken; do rc-node serve rm $name; done");
+    until("no responder is left", PATIENCE, || (sockets() == quiet).then_some(()).ok_or_else(String::new));
     until("the name is gone", PATIENCE, || (resolve("free.local").code != 0).then_some(()).ok_or_else(String::new));
 }
