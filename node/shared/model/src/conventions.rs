@@ -205,7 +205,9 @@ pub fn is_followed(spec: &TaskSpec) -> bool {
 #[must_use]
 #[doc(hidden)]
 pub fn is_bulk_command(spec: &TaskSpec) -> bool {
-    let reaches_out = ["network_access", "write_files"].iter().any(|name| spec.required_permissions.contains(*name));
+    use crate::capabilities::{BESIDE_CAPABILITY, CONNECT_CAPABILITY, VOLUME_CAPABILITY};
+    let ways_out = ["network_access", "write_files", CONNECT_CAPABILITY, VOLUME_CAPABILITY, BESIDE_CAPABILITY];
+    let reaches_out = ways_out.iter().any(|name| spec.required_permissions.contains(*name));
     // A task with a key does not say whether it is followed.
     let is_of_map = || spec.idempotency_key.is_none() && !keeps_files(spec);
     spec.task_type == "command" && !reaches_out && (spec.batch.is_some() || is_of_map()) && !is_followed(spec)
@@ -251,6 +253,8 @@ mod tests {
         assert!(!with(|spec| spec.task_type = "render".to_owned()));
         assert!(!with(|spec| spec.required_permissions = ["network_access".to_owned()].into()));
         assert!(!with(|spec| spec.required_permissions = ["write_files".to_owned()].into()));
+        assert!(!with(|spec| spec.required_permissions = ["connect".to_owned()].into()));
+        assert!(!with(|spec| spec.required_permissions = ["volume".to_owned()].into()));
         assert!(TaskSpec::WAITING_TYPES.iter().all(|name| BUILT_IN_TYPES.contains(name)));
     }
 
