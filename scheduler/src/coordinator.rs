@@ -18,12 +18,14 @@ mod overtaken;
 mod place;
 mod rebalance;
 mod settle;
+mod siblings;
 mod slow_devices;
 mod straggler;
 mod tail;
 mod transfers;
 
 pub(crate) use coordinated::CoordinatedTask;
+pub use faults::DROPPED_FROM_JOB;
 pub(crate) use faults::why_avoided;
 pub(crate) use live::{handle_live, progress};
 pub(crate) use locality::{data_of, is_stored_at};
@@ -42,6 +44,7 @@ use dependencies::DependencyTracker;
 use faults::{FaultHistory, KnownNeeds};
 use jobs::JobLessons;
 use locality::{BlobSightings, KnownData};
+use siblings::SiblingOutcomes;
 use straggler::StragglerQueue;
 use tail::TailCopies;
 use transfers::PlannedTransfers;
@@ -71,6 +74,7 @@ pub(crate) struct Coordinator {
     /// Devices that could not run some kind of work.
     faults: FaultHistory,
     jobs: JobLessons,
+    siblings: SiblingOutcomes,
     transfers: PlannedTransfers,
     /// Until this time, the disks of the other devices count as slow (rule 25).
     copies_late_until: MonoTime,

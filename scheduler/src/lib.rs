@@ -55,6 +55,8 @@ pub use crate::core::{DropCounters, Scheduler};
 pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};
 pub use bytes::Bytes;
 pub use config::SchedulerConfig;
+#[doc(hidden)]
+pub use coordinator::DROPPED_FROM_JOB;
 pub use deprecated::*;
 #[doc(hidden)]
 pub use device::LISTED_BLOBS_MAX;

@@ -6,6 +6,7 @@ use super::crash::crashes;
 use super::jobs::{is_smaller, is_too_small, memory_needs};
 use super::next_action::{DecisionInputs, NextAction};
 use super::offer::{PlacementHistory, past};
+use super::siblings::SiblingEvidence;
 use crate::core::{LocalContext, PendingWork};
 use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, Epoch, TaskId};
@@ -32,6 +33,9 @@ const KILLED_PAUSE: TimeSpan = TimeSpan::from_secs(1);
 /// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
 /// a mistyped program fails that much later.
 const ABSENCE_MAX: TimeSpan = TimeSpan::from_secs(120);
+
+/// The beginning of a device's note about software that it is installing.
+const PREPARING_NOTE: &str = "preparing ";
 
 /// When devices last failed work by their own fault, by kind of work. Not stored: a new coordinator finds out again.
 #[derive(Clone, Debug, Default)]
@@ -92,20 +96,23 @@ pub(crate) struct DevicePenalties<'a> {
     since: MonoTime,
     /// The memory that the task or its job has turned out to need.
     memory_need: u64,
+    siblings: Option<SiblingEvidence<'a>>,
 }
 
 /// The owner does not grant the paths that the task uses.
-const PATHS: u8 = 32;
+const PATHS: u8 = 64;
 /// The device has less memory than the task or its job has turned out to need.
-const SMALL: u8 = 16;
+const SMALL: u8 = 32;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
-/// retried.
-const TRIED: u8 = 8;
+/// retried. Or the task has failed, and is not worth a try there.
+const TRIED: u8 = 16;
+/// It has failed commands of the job that succeeded elsewhere.
+const DROPPED: u8 = 8;
 /// It would run the task in another way.
 const OLDER: u8 = 4;
 /// It failed the task or crashed with it before.
 const BLAMED: u8 = 2;
-/// It could not run the same kind of work lately.
+/// It could not run the same kind of work lately, or has no success in the job of a failed command.
 const FAULTY: u8 = 1;
 
 impl DevicePenalties<'_> {
@@ -126,9 +133,17 @@ impl DevicePenalties<'_> {
         add(self.needs.preferred.is_some_and(|it| !record.capacity.permissions.contains(it)), OLDER);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
+        if let Some(siblings) = &self.siblings {
+            add(siblings.is_dropped(device), DROPPED);
+            add(siblings.may_move() && !siblings.is_worth_trying(record, self.env.me()), TRIED);
+            add(siblings.may_move() && !siblings.is_proven(device), FAULTY);
+        }
         all
     }
 }
+
+/// The objection to a device that gets no more commands of a job (rule 24j).
+pub const DROPPED_FROM_JOB: &str = "commands of this job failed there, and then succeeded on another device";
 
 /// Why a device with objections is chosen only if no other one fits, in words.
 pub(crate) const fn why_avoided(against: u8) -> &'static str {
@@ -136,6 +151,8 @@ pub(crate) const fn why_avoided(against: u8) -> &'static str {
         "its owner does not grant the task's files"
     } else if against & SMALL != 0 {
         "a task of this job has needed more memory than the device has"
+    } else if against & DROPPED != 0 {
+        DROPPED_FROM_JOB
     } else if against & OLDER != 0 {
         "its older rc-node would run the task in another way"
     } else if against & BLAMED != 0 {
@@ -191,6 +208,7 @@ impl Coordinator {
             memory_need: memory_needs(record)
                 .map(|(_, bytes)| bytes)
                 .fold(entry.map_or(0, |entry| self.jobs.memory_need(env, entry)), u64::max),
+            siblings: self.siblings.evidence(env, spec, record),
         }
     }
 
@@ -205,9 +223,9 @@ impl Coordinator {
         let objections = self.objections(env, peers, entry);
         let mut kept_from = objections.past.devices();
         let AllNeeds { kind, preferred } = &*objections.needs;
-        if objections.work.is_some() || objections.memory_need > 0 || !kind.paths.is_empty() || preferred.is_some() {
-            let against =
-                devices.all().filter(|record| objections.against(record) & (PATHS | SMALL | OLDER | FAULTY) != 0);
+        let has_lessons = objections.work.is_some() || objections.memory_need > 0 || objections.siblings.is_some();
+        if has_lessons || !kind.paths.is_empty() || preferred.is_some() {
+            let against = devices.all().filter(|record| objections.against(record) & !(TRIED | BLAMED) != 0);
             kept_from.extend(against.map(|record| record.device));
         }
         kept_from
@@ -245,6 +263,17 @@ impl Coordinator {
         }
     }
 
+    /// Learns from the end of an attempt for the other commands of its job. Returns whether they need another look.
+    pub(crate) fn learn_for_siblings(
+        &mut self,
+        env: &LocalContext,
+        entry: &RecordEntry,
+        holder: &DeviceRecord,
+        outcome: &AttemptOutcome,
+    ) -> bool {
+        env.is_bulk_command(entry.spec()) && self.siblings.learn(env, entry, holder, outcome)
+    }
+
     /// Whether a lease to this device hands the task over from one that was at fault, and how many losses that counts
     /// as. Otherwise it is a new attempt.
     pub(super) fn handed_over(
@@ -256,9 +285,10 @@ impl Coordinator {
         to: DeviceId,
     ) -> Option<u32> {
         let (_, outcome) = entry.record().resolve().failure()?;
-        match outcome.device_fault()? {
-            DeviceFault::Killed => Some(1),
-            DeviceFault::Unable => {
+        match outcome.device_fault() {
+            None => self.siblings.evidence(env, entry.spec(), entry.record())?.may_move().then_some(0),
+            Some(DeviceFault::Killed) => Some(1),
+            Some(DeviceFault::Unable) => {
                 let objections = self.objections(env, peers, entry);
                 (objections.against(devices.get(to)?) & TRIED == 0).then_some(0)
             }
@@ -304,6 +334,27 @@ impl DecisionInputs<'_> {
             (DeviceFault::Unable, AlternativeDevice::Absent) => Some(NextAction::Wait(now + self.env.config().dead)),
             (DeviceFault::Unable, _) => None,
         }
+    }
+
+    /// The next step for a command of a job that has failed (rule 24j); `None` if no other device should try it.
+    pub(super) fn second_try(&self) -> Option<NextAction> {
+        let (spec, own) = (self.entry.spec(), self.devices.own());
+        let evidence = self.coordinator.siblings.evidence(self.env, spec, self.entry.record());
+        let siblings = evidence.filter(SiblingEvidence::may_move)?;
+        let is_worth = |record: &DeviceRecord| siblings.is_worth_trying(record, own.device);
+
+        let is_awaited = match self.other_device() {
+            AlternativeDevice::Ready => return Some(NextAction::Lease),
+            AlternativeDevice::No => false,
+            _ => self.devices.all().any(|record| siblings.is_proven(record.device) && is_worth(record)),
+        };
+        // A phone that has a program of its own begins long before the others.
+        let mut notes = spec.required_permissions.iter().filter_map(|name| own.capacity.notes.get(name));
+        let is_installing = is_worth(own) && notes.any(|note| note.starts_with(PREPARING_NOTE));
+
+        let now = self.env.now();
+        let waits = is_installing || is_awaited && now < self.entry.seen().end() + ABSENCE_MAX;
+        waits.then(|| NextAction::Wait(now + self.env.config().dead))
     }
 
     /// The next step for a task that has run out of memory (rule 24g); `None` if no device has as much as it needs.

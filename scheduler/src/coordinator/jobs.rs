@@ -11,11 +11,12 @@ use crate::record::{AttemptOutcome, Fact, FactRecord, LeaseEnd};
 use crate::reservation::{Reservation, ReservationNote};
 use crate::service::is_replica;
 use crate::store::{RecordEntry, RecordStore};
+use crate::task::TaskSpec;
 use crate::time::MonoTime;
 use alloc::collections::BTreeMap;
 
-/// Most jobs whose need of memory is remembered.
-const JOBS_MAX: usize = 64;
+/// Most jobs that are remembered.
+pub(super) const JOBS_MAX: usize = 64;
 /// The need is halved after this many successes, because one file may be much larger than all others.
 const PATIENCE_FIRST: u32 = 8;
 
@@ -39,13 +40,16 @@ pub(super) struct JobLessons {
     timed: Option<u64>,
 }
 
+/// Identifies the batch or the `map` of a task.
+pub(super) fn named_job(env: &LocalContext, spec: &TaskSpec) -> Option<u64> {
+    let batch = spec.batch.map(|place| u128::from_le_bytes(place.batch.whole().0)).map(|id| (id ^ id >> 64) as u64);
+    batch.or_else(|| Some((env.data_reader().job)(spec)?.job))
+}
+
 /// Identifies the job of a task: its batch, its `map`, or else its kind of work.
 fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let spec = entry.spec();
-    let batch = spec.batch.map(|place| u128::from_le_bytes(place.batch.whole().0)).map(|id| (id ^ id >> 64) as u64);
-    batch
-        .or_else(|| Some((env.data_reader().job)(spec)?.job))
-        .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
+    named_job(env, spec).unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
 }
 
 /// The needs that holders have found when a task ran out of memory, since it was submitted or retried.
@@ -118,6 +122,7 @@ impl Coordinator {
         let is_bulk = |entry: &RecordEntry| env.is_bulk_command(entry.spec());
         if is_bulk(entry) && !self.leased.keys().any(|(_, task)| store.get(*task).is_some_and(is_bulk)) {
             let job = job_of(env, entry);
+            self.siblings.begin_run(job, entry);
             if self.jobs.timed.replace(job) != Some(job) {
                 self.runs.forget(&entry.spec().task_type);
             }

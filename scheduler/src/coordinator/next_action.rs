@@ -373,7 +373,7 @@ impl DecisionInputs<'_> {
         let retry = &self.entry.spec().retry;
         let is_retried = |class| retry.retries(class) && !outcome.is_over_own_limit();
         if outcome.error.as_ref().is_none_or(|(class, _)| !is_retried(*class)) || lease.attempt > retry.max_retries {
-            return NextAction::fail(closed.epoch, outcome);
+            return self.second_try().unwrap_or_else(|| NextAction::fail(closed.epoch, outcome));
         }
         if is_replica(self.entry.spec()) && outcome.run > retry.max_delay {
             return self.lease_from(self.entry.seen().end() + retry.base_delay);

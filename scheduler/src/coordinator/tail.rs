@@ -93,8 +93,15 @@ impl TailCopies {
 /// the sandbox lets the task at more than its own files.
 pub(crate) fn is_harmless_on(spec: &TaskSpec, device: &Capacity) -> bool {
     let needs = &spec.requirements;
-    let is_confined = CONFINING.iter().all(|limit| device.enforces.contains(*limit));
-    (is_confined || !spec.side_effects) && !needs.exclusive && !needs.requires_gpu && needs.requires_sensors.is_empty()
+    has_no_effects_on(spec.side_effects, device)
+        && !needs.exclusive
+        && !needs.requires_gpu
+        && needs.requires_sensors.is_empty()
+}
+
+/// Whether a command that asks for no access stays within its directory on this device.
+pub(super) fn has_no_effects_on(side_effects: bool, device: &Capacity) -> bool {
+    !side_effects || CONFINING.iter().all(|limit| device.enforces.contains(*limit))
 }
 
 /// Whether a task is of a kind that a faster device copies, and a faster one than its holder is known.

@@ -128,8 +128,13 @@ impl Scheduler {
             Fact::Settled(settled) => self.peers.see_term(settled.term, settled.by),
             Fact::Closed(closed) => {
                 if let LeaseEnd::Finished(outcome) = &closed.close {
-                    let Self { env, store, agenda, coordinator, .. } = self;
+                    let Self { env, store, agenda, coordinator, devices, .. } = self;
                     coordinator.learn_fault(env, store, agenda, task, closed.by, outcome);
+                    if let Some((entry, holder)) = store.get(task).zip(devices.get(closed.by))
+                        && coordinator.learn_for_siblings(env, entry, holder, outcome)
+                    {
+                        agenda.recheck_all(store.open().iter().copied());
+                    }
                     if closed.by != self.env.me()
                         && outcome.is_measurement()
                         && let Some(entry) = self.store.get(task).filter(|entry| !is_replica(entry.spec()))

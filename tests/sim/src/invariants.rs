@@ -65,6 +65,7 @@ pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
 pub mod nothing_runs_long_after_its_end;
 pub mod one_attempt_has_a_volume;
+pub mod one_device_spoils_no_job;
 pub mod one_fault_at_a_time_never_two_holders_at_once;
 pub mod only_real_crashes_fail_a_task;
 pub mod only_reported_tasks_are_purged;

@@ -151,6 +151,7 @@ fn without_device(scenario: &Scenario, gone: usize) -> Option<Scenario> {
         script.slow_on = script.slow_on.filter(|device| *device != gone).map(moved);
         script.fails_on = script.fails_on.filter(|device| *device != gone).map(moved);
         script.data_on = script.data_on.filter(|device| *device != gone).map(moved);
+        script.spoilt_on = script.spoilt_on.filter(|device| *device != gone).map(moved);
         script.unable_on = script.unable_on.filter(|device| *device != gone).map(moved);
         script.spec.requirements.only_devices.remove(&name);
         script.spec.requirements.exclude_devices.remove(&name);

@@ -66,6 +66,9 @@ pub struct TaskScript {
     /// The device that cannot run it and reports that this is its own fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unable_on: Option<usize>,
+    /// The device on which it fails at once, as if by its own fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spoilt_on: Option<usize>,
     /// The device that leaves for a while. The task must not suffer from that on the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub away: Option<usize>,

@@ -14,6 +14,9 @@ pub fn check(world: &SimWorld) -> CheckResult {
     for (task, accepted) in &world.oracle.accepted {
         let disturbed = |task: &TaskId| world.oracle.cancels.contains_key(task) || world.oracle.reopens.contains(task);
         let script = &world.scripts[accepted.script];
+        if script.spoilt_on.is_some() {
+            continue;
+        }
         let after = &script.spec.after;
         if world.oracle.again.contains(task) && after.is_empty() {
             began_again(world, *task, script)?;

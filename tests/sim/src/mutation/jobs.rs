@@ -33,6 +33,18 @@ mutations! {
         "coordinator/faults.rs": "self.jobs.learn(env, entry, outcome);" => "if !MUTANT { self.jobs.learn(env, entry, outcome); }";
     }
 
+    "a sibling's success earns no second try" breaks "24j" in Scene("a-spoiling-device") => {
+        "coordinator/next_action.rs": "self.second_try()" => "self.second_try().filter(|_| !MUTANT)";
+    }
+
+    "a device that fails where siblings succeed stays in the job" breaks "24j" in Scene("a-spoiling-device") => {
+        "coordinator/faults.rs": "add(siblings.is_dropped(" => "add(!MUTANT && siblings.is_dropped(";
+    }
+
+    "a sibling without retries gets a second try" breaks "24j" in Scene("a-spoiling-device") => {
+        "coordinator/siblings.rs": "spec.retry.max_retries > 0" => "(MUTANT || spec.retry.max_retries > 0)";
+    }
+
     "a file is sent although the job ends before it arrives" breaks "22c" in Scene("large-files") => {
         "coordinator/slow_devices.rs": "slots.wait.max(backlog.0 + fetch)" => "if MUTANT { slots.wait } else { slots.wait.max(backlog.0 + fetch) }";
     }

@@ -6,7 +6,7 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{COMMAND, OF_MAP, PHOTO, TaskScript, UPDATED};
+use crate::workload::{AttemptPattern, COMMAND, OF_MAP, PHOTO, TaskScript, UPDATED};
 use rc_scheduler::TaskSpec;
 use rc_scheduler::reservation::CORES_FIELD;
 
@@ -80,6 +80,25 @@ pub(super) fn hungry(seed: u64) -> Scenario {
         scenario.devices[small].free_bytes = Some(GIB / 4);
     }
     scenario.scripts.values_mut().for_each(|script| script.hunger_bytes = Some(hunger));
+    scenario
+}
+
+/// All commands of a `map` fail at once on one device, and some fail everywhere. Others may not be repeated.
+pub(super) fn spoiling_device(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = job(seed, 2 + seed as usize % 3, 2, 60);
+    let spoiler = rng.index(scenario.devices.len());
+    for (number, script) in &mut scenario.scripts {
+        script.at = BEGIN + number.saturating_sub(10) as u64 * 300 * MS;
+        script.spoilt_on = Some(spoiler);
+        script.spec.extra = OF_MAP.into();
+        script.spec.side_effects = false;
+        match (*number as u64 + seed) % 10 {
+            0 => script.plot = AttemptPattern::Final,
+            1 => script.spec.retry.max_retries = 0,
+            2 => script.spec.submitter = Some("with network".to_owned()),
+            _ => {}
+        }
+    }
     scenario
 }
 

@@ -277,7 +277,8 @@ impl SimWorld {
             error = error.or(Some(if is_away { ErrorClass::Task } else { ErrorClass::Network }));
         }
         let is_unable = self.scripts[script].unable_on == Some(device);
-        if is_unable {
+        let is_spoilt = self.scripts[script].spoilt_on == Some(device);
+        if is_unable || is_spoilt {
             error = Some(ErrorClass::Task);
         }
         let source = self.scripts[script].data_on.filter(|source| *source != device);
@@ -300,7 +301,7 @@ impl SimWorld {
         let used: u64 = neighbours.filter_map(|run| self.scripts[run.script].hunger_bytes).sum();
         let is_starved = self.scripts[script].hunger_bytes.map(|own| own + used)
             > self.devices[device].capacity.memory_available_bytes;
-        if is_unable || away.is_some() || cannot_start || is_starved {
+        if is_unable || is_spoilt || away.is_some() || cannot_start || is_starved {
             length = MS;
         }
         let overrun = self.scripts[script].plot == AttemptPattern::Overrun;

@@ -215,6 +215,9 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
             } else {
                 name_batch_files(&mut session.client, id, code).await;
             }
+            if is_over && let Some(notice) = usage::dropped_notice(&mut session, id).await {
+                ProgressReporter::stderr().notice(&notice);
+            }
             if is_over && ProgressReporter::stderr().is_terminal() {
                 let took = began.elapsed();
                 let view = look(&mut session, id, TaskSelection::None, 1).await?;

@@ -2,7 +2,7 @@
 
 use super::look;
 use crate::args::TaskSelection;
-use crate::gain::{JobTally, TaskRun};
+use crate::gain::{JobTally, TaskRun, dropped_devices};
 use crate::output::{DetailCard, OutputStyle, StyledCell, uses};
 use crate::session::NodeSession;
 use futures_util::stream::{self, StreamExt};
@@ -17,6 +17,12 @@ use std::collections::BTreeMap;
 /// Each task costs a request, so these first ones stand for all.
 const READ_MAX: u32 = 500;
 const CONNECTIONS: usize = 4;
+
+/// Names the devices that got no more tasks of a batch.
+pub(super) async fn dropped_notice(session: &mut NodeSession, batch: &str) -> Option<String> {
+    let view = look(session, batch, TaskSelection::All, 1).await.ok()?;
+    Some(dropped_devices(&mut session.client, &view.tasks.first()?.task_id).await?.1)
+}
 
 /// The runs of the tasks that have ended. Tasks that cannot be read are left out.
 pub(super) async fn tally(session: &mut NodeSession, view: &BatchView) -> JobTally {

@@ -1,7 +1,7 @@
 //! Says at the end of a `map` which devices could not help, and why.
 
 use crate::client::ApiClient;
-use crate::gain::TaskRun;
+use crate::gain::{TaskRun, dropped_devices};
 use rc_node_model::api::{ExplainRowView, HistoryView};
 use rc_node_model::reasons::ReasonKind;
 use rc_node_model::routes::{EXPLAIN, HISTORY, PEERS};
@@ -51,10 +51,12 @@ impl HelpingDevices {
         // One command needs no second device.
         let Some(task) = self.first_tasks.iter().nth(1) else { return Vec::new() };
         let mut idle = client.call(PEERS.call()).await.unwrap_or_default();
-        idle.retain(|peer| !self.ids.contains(&peer.id) && !peer.only_submits());
+        let (dropped, notice) = if idle.len() > 1 { dropped_devices(client, task).await } else { None }.unzip();
+        let dropped = dropped.unwrap_or_default();
+        idle.retain(|peer| !self.ids.contains(&peer.id) && !peer.only_submits() && !dropped.contains(&peer.name));
         idle.retain(|peer| (only.is_empty() || only.contains(&peer.name)) && !excluded.contains(&peer.name));
         if idle.is_empty() {
-            return Vec::new();
+            return Vec::from_iter(notice);
         }
 
         let rows = client.call(EXPLAIN.of(task)).await.map(|view| view.rows).unwrap_or_default();
@@ -72,6 +74,10 @@ impl HelpingDevices {
         for (why, name) in idle.into_iter().filter_map(|peer| Some((reasons.remove(&peer.id)?, peer.name))) {
             names.entry(why).or_default().push(name);
         }
-        names.iter().map(|(why, names)| format!("rc-node: {} could not help: {why}", names.join(", "))).collect()
+        names
+            .iter()
+            .map(|(why, names)| format!("rc-node: {} could not help: {why}", names.join(", ")))
+            .chain(notice)
+            .collect()
     }
 }

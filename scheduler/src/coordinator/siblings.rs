@@ -1,0 +1,182 @@
+//! Keeps one device from spoiling a job (rule 24j). A device that lacks something fails fast, and so would get most of a
+//! job's commands. Only the outcomes on other devices tell its failures from those of the commands. Nothing is stored.
+
+use super::jobs::{JOBS_MAX, named_job};
+use super::tail::has_no_effects_on;
+use crate::core::LocalContext;
+use crate::device::DeviceRecord;
+use crate::id::DeviceId;
+use crate::record::{AttemptOutcome, Fact, FactRecord, LeaseEnd};
+use crate::store::RecordEntry;
+use crate::task::{ErrorClass, TaskSpec};
+use crate::time::{MonoTime, TimeSpan};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// After this many failures and no success, a device gets no second tries: the job probably fails everywhere.
+const FAILURES_MAX: u32 = 3;
+/// Most devices that try one command. A record keeps only a few outcomes (rule 9).
+const TRIES_MAX: usize = 4;
+/// A device stays in a job while it has this many successes for each wrong failure: some commands fail by chance.
+const SUCCESSES_PER_WRONG_FAILURE: u32 = 10;
+/// A command that arrives this long after the end of all others belongs to another run of the job.
+const RUN_GAP: TimeSpan = TimeSpan::from_secs(1);
+
+/// The outcomes of one job on one device.
+#[derive(Clone, Copy, Debug, Default)]
+struct DeviceOutcomes {
+    successes: u32,
+    failures: u32,
+    /// Failures of commands that then succeeded on another device.
+    wrong_failures: u32,
+    /// The commands had no effects outside their directories.
+    is_confined: bool,
+}
+
+impl DeviceOutcomes {
+    const fn is_dropped(self) -> bool {
+        self.wrong_failures > self.successes / SUCCESSES_PER_WRONG_FAILURE
+    }
+
+    const fn is_proven(self) -> bool {
+        self.successes > 0 && !self.is_dropped()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct JobOutcomes {
+    devices: BTreeMap<DeviceId, DeviceOutcomes>,
+    last_end: MonoTime,
+    has_failures: bool,
+}
+
+/// The outcomes of the latest jobs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SiblingOutcomes(BTreeMap<u64, JobOutcomes>);
+
+/// The conclusions from a job's outcomes for one of its commands.
+pub(super) struct SiblingEvidence<'a> {
+    job: &'a JobOutcomes,
+    /// The devices on which the command has failed; empty unless another device may try it now.
+    failed_on: Vec<DeviceId>,
+    has_side_effects: bool,
+}
+
+/// Whether a command has failed in a way that says nothing about its cause.
+fn is_plain_failure(outcome: &AttemptOutcome) -> bool {
+    matches!(outcome.error, Some((ErrorClass::Task, _))) && outcome.is_measurement() && !outcome.is_over_own_limit()
+}
+
+/// The devices with such a failure since the task was submitted or retried.
+fn plain_failures(record: &FactRecord) -> impl Iterator<Item = DeviceId> {
+    record.facts().filter_map(|fact| {
+        let Fact::Closed(closed) = fact else { return None };
+        let LeaseEnd::Finished(outcome) = &closed.close else { return None };
+        (is_plain_failure(outcome) && closed.epoch > record.resolve().floor).then_some(closed.by)
+    })
+}
+
+impl SiblingOutcomes {
+    /// Learns from the end of an attempt. Returns whether that may change the decisions about other commands.
+    pub(super) fn learn(
+        &mut self,
+        env: &LocalContext,
+        entry: &RecordEntry,
+        holder: &DeviceRecord,
+        outcome: &AttemptOutcome,
+    ) -> bool {
+        let Some(id) = named_job(env, entry.spec()).filter(|_| !outcome.waits_for_data()) else { return false };
+        if self.0.len() >= JOBS_MAX
+            && !self.0.contains_key(&id)
+            && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, job)| job.last_end)
+        {
+            self.0.remove(&oldest);
+        }
+        let job = self.0.entry(id).or_default();
+        job.last_end = env.now();
+
+        let own = job.devices.entry(holder.device).or_default();
+        if !outcome.is_ok() {
+            own.is_confined = has_no_effects_on(entry.spec().side_effects, &holder.capacity);
+            own.failures = own.failures.saturating_add(1);
+            job.has_failures = true;
+            return own.successes == 0 && own.failures == FAILURES_MAX;
+        }
+        own.successes = own.successes.saturating_add(1);
+
+        let mut is_news = own.successes == 1 && job.has_failures;
+        for device in plain_failures(entry.record()).filter(|device| *device != holder.device) {
+            let other = job.devices.entry(device).or_default();
+            let was_dropped = other.is_dropped();
+            other.wrong_failures = other.wrong_failures.saturating_add(1);
+            is_news |= other.is_dropped() != was_dropped;
+        }
+        is_news
+    }
+
+    /// Forgets an earlier run of a job whose command arrives while none runs: the user may have fixed something.
+    pub(super) fn begin_run(&mut self, job: u64, entry: &RecordEntry) {
+        if self.0.get(&job).is_some_and(|earlier| entry.seen().round() > earlier.last_end + RUN_GAP) {
+            self.0.remove(&job);
+        }
+    }
+
+    /// `None` unless a command of the task's job has failed.
+    pub(super) fn evidence(
+        &self,
+        env: &LocalContext,
+        spec: &TaskSpec,
+        record: &FactRecord,
+    ) -> Option<SiblingEvidence<'_>> {
+        // Finding the job takes longer.
+        self.0.values().find(|job| job.has_failures)?;
+        let job = self.0.get(&named_job(env, spec)?).filter(|job| job.has_failures)?;
+
+        let state = record.resolve();
+        let may_move = state.settled.is_none()
+            && state.failure().is_some_and(|(_, outcome)| is_plain_failure(outcome))
+            && spec.retry.max_retries > 0
+            && !spec.retry.retries(ErrorClass::Task)
+            && env.is_bulk_command(spec);
+        let failed_on = if may_move { plain_failures(record).collect() } else { Vec::new() };
+        Some(SiblingEvidence { job, failed_on, has_side_effects: spec.side_effects })
+    }
+}
+
+impl SiblingEvidence<'_> {
+    fn on(&self, device: DeviceId) -> DeviceOutcomes {
+        self.job.devices.get(&device).copied().unwrap_or_default()
+    }
+
+    /// Whether the command has just failed, and may be tried on another device.
+    pub(super) const fn may_move(&self) -> bool {
+        !self.failed_on.is_empty()
+    }
+
+    /// Whether a device fails commands of the job that succeed elsewhere.
+    pub(super) fn is_dropped(&self, device: DeviceId) -> bool {
+        self.on(device).is_dropped()
+    }
+
+    /// Whether commands of the job succeed on a device.
+    pub(super) fn is_proven(&self, device: DeviceId) -> bool {
+        self.on(device).is_proven()
+    }
+
+    /// Whether the failed command is worth a try on a device. `me` is the coordinator.
+    pub(super) fn is_worth_trying(&self, record: &DeviceRecord, me: DeviceId) -> bool {
+        let there = self.on(record.device);
+        let is_confined = has_no_effects_on(self.has_side_effects, &record.capacity);
+        let may_repeat_effects = !is_confined && self.failed_on.iter().any(|device| !self.on(*device).is_confined);
+        if may_repeat_effects || self.failed_on.contains(&record.device) || self.failed_on.len() >= TRIES_MAX {
+            return false;
+        }
+        if self.failed_on.iter().any(|device| self.is_proven(*device)) {
+            return there.is_proven() && self.failed_on.len() == 1;
+        }
+
+        // The first failures come before any success, which may take hours.
+        let is_unknown = there.failures < FAILURES_MAX && !there.is_dropped();
+        there.is_proven() || is_unknown && (is_confined || record.device == me)
+    }
+}
