@@ -73,6 +73,12 @@ fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
     state.requests.lock().expect("no panic").push(if is_known { format!("check {path}") } else { path.to_owned() });
     if state.is_down.load(Ordering::Relaxed) {
         return Ok(());
+    } else if let Some(kind) = path.strip_prefix("/latest/") {
+        return write!(stream, "HTTP/1.1 302 Found\r\nLocation: /release/{kind}/{}\r\n\r\n", tag.trim_matches('"'));
+    } else if path.starts_with("/release/") {
+        let status = if header("if-none-match").is_some() { 304 } else { 200 };
+        let same = if path.contains("tag") { "ETag: \"1\"" } else { "Last-Modified: Mon, 01 Jan 2024 00:00:00 GMT" };
+        return write!(stream, "HTTP/1.1 {status} OK\r\n{same}\r\nContent-Length: {}\r\n\r\n{path}", path.len());
     } else if is_known && path != "/moved" {
         return write!(stream, "HTTP/1.1 304 Not Modified\r\n\r\n");
     }
@@ -396,4 +402,18 @@ pub fn through_release(old: &std::path::Path) {
     });
     let said = [(); 2].map(|()| exec(&trio.nodes[0], &server.url("/a"), "./a"));
     assert_eq!(said.map(|said| (said.code, said.err.contains("using an earlier download"))), [(0, false), (0, true)]);
+}
+
+#[test]
+fn a_redirect_to_another_file_with_the_same_date_or_tag_is_noticed() {
+    let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access", "--http-allow", &server.address]);
+    node.start();
+    for is_changed in [false, false, true] {
+        server.state.is_changed.store(is_changed, Ordering::Relaxed);
+        for kind in ["date", "tag"] {
+            let said = exec(&node, &server.url(&format!("/latest/{kind}:d")), "cat d");
+            assert_eq!(said.out, format!("/release/{kind}/{is_changed}"), "{said:?}");
+        }
+    }
 }

@@ -30,6 +30,8 @@ const RESUME_PAUSES: [u64; 6] = [0, 1, 2, 4, 15, 45];
 /// Longest wait for a server that answers with `Retry-After`, in all.
 const PATIENCE: Duration = Duration::from_secs(900);
 const VALIDATOR_BYTES_MAX: usize = 256;
+/// Neither an `ETag` nor a date contains this.
+const PREFIX_END: &str = " @ ";
 
 /// The parts that all requests of one download have.
 struct DownloadSource {
@@ -72,6 +74,15 @@ fn validator_of(answer: &StreamingResponse) -> Option<String> {
     let is_settled = date(answer, header::LAST_MODIFIED) != date(answer, header::DATE);
     let validator = text(answer, header::ETAG).or(text(answer, header::LAST_MODIFIED).filter(|_| is_settled));
     validator.filter(|text| text.len() <= VALIDATOR_BYTES_MAX).map(str::to_owned)
+}
+
+/// A validator holds only for the resource that has sent it (RFC 9110, section 8.8.1), so after a redirect it is stored
+/// behind this prefix. Mirrors differ in their hosts, and signed addresses in their queries.
+fn resource_prefix(answer: &StreamingResponse) -> String {
+    let Some(url) = &answer.redirected_to else { return String::new() };
+    let has_tag = answer.response.status() == StatusCode::NOT_MODIFIED || text(answer, header::ETAG).is_some();
+    let query = if has_tag { "" } else { url.query().unwrap_or_default() };
+    format!("{:.16}{PREFIX_END}", blake3::hash(format!("{}?{query}", url.path()).as_bytes()).to_hex())
 }
 
 /// Whether a copy must not stand in for a server that is out of reach (RFC 9111, section 4.2.4).
@@ -142,10 +153,16 @@ impl UrlOpener for HttpRequest {
         let source = DownloadSource { dialler: self.dialler.clone().with_proxies(), url, authorization };
 
         // `If-Modified-Since` would overlook a file that is replaced by an older one, so dates are compared here.
-        let tag = known.filter(|known| known.ends_with('"')).map(|tag| (header::IF_NONE_MATCH, tag));
-        let answer = source.request(tag.as_slice()).await?;
-        let validator = validator_of(&answer);
-        if answer.response.status() == StatusCode::NOT_MODIFIED || (known.is_some() && validator.as_deref() == known) {
+        let tag = known.and_then(|known| known.rsplit(PREFIX_END).next()).filter(|known| known.ends_with('"'));
+        let mut answer = source.request(tag.map(|tag| (header::IF_NONE_MATCH, tag)).as_slice()).await?;
+        if answer.response.status() == StatusCode::NOT_MODIFIED {
+            if known.and_then(|known| known.strip_prefix(&resource_prefix(&answer))) == tag {
+                return Ok(None);
+            }
+            answer = source.request(&[]).await?;
+        }
+        let validator = validator_of(&answer).map(|validator| resource_prefix(&answer) + &validator);
+        if known.is_some() && validator.as_deref() == known {
             return Ok(None);
         }
 
@@ -154,8 +171,8 @@ impl UrlOpener for HttpRequest {
         let hasher = source.url.sha256.is_some().then(|| Context::new(&SHA256));
         let body = ArrivingBody {
             source,
+            validator: validator_of(&answer),
             answer,
-            validator: validator.clone(),
             bytes,
             bytes_done: 0,
             bytes_repeated: 0,

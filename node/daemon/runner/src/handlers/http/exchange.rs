@@ -46,6 +46,8 @@ struct RedirectHop {
 /// A response whose body is still arriving. `driver` runs the connection and is aborted with it.
 pub(super) struct StreamingResponse {
     pub(super) response: Response<Incoming>,
+    /// The URL that has answered a download, unless it is the requested one.
+    pub(super) redirected_to: Option<Url>,
     driver: JoinHandle<()>,
 }
 
@@ -82,7 +84,9 @@ pub(super) async fn get(
         headers,
         body: Bytes::new(),
     };
-    Ok(follow(None, dialler, hop).await?.1)
+    let (url, mut answer) = follow(None, dialler, hop).await?;
+    answer.redirected_to = (url != data.url).then_some(url);
+    Ok(answer)
 }
 
 /// Returns the first response that is no redirect, with its URL.
@@ -188,7 +192,7 @@ impl RedirectHop {
             Err(error) => Err(error),
         };
         match sent {
-            Ok(response) => Ok(StreamingResponse { response, driver }),
+            Ok(response) => Ok(StreamingResponse { response, redirected_to: None, driver }),
             Err(error) => {
                 driver.abort();
                 Err(error)
