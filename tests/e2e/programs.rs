@@ -27,6 +27,8 @@ const AT_EVERY_LEVEL: &[ProgramCase] = &[
     ("python3", include_str!("../programs/psutil.sh")),
     ("timeout", include_str!("../programs/timeout.sh")),
     ("mktemp", include_str!("../programs/mktemp.sh")),
+    ("python3", FORK_SERVER),
+    ("python3", READ_CHILD),
     ("sh", "ulimit -n 2048; ulimit -n"),
     // It collects the output with `tmpfile`.
     ("make", "echo 'all: ; echo collected' > Makefile; make -j2 --output-sync"),
@@ -83,6 +85,25 @@ def test_server(tmp_path):
     print(mimetypes.guess_type("a.flac"))
 END
 pytest-3 -qs > report || { cat report; exit 1; }; sed 's/ in .*s$//' report"#;
+
+/// The default since Python 3.14.
+const FORK_SERVER: &str = r#"cat > pool.py <<'END'
+import concurrent.futures, multiprocessing
+def double(n): return 2 * n
+if __name__ == "__main__":
+    multiprocessing.set_start_method("forkserver")
+    with multiprocessing.Pool(2) as pool, concurrent.futures.ProcessPoolExecutor(1) as executor:
+        print(pool.map(double, [1, 2]), executor.submit(double, 3).result())
+END
+python3 pool.py"#;
+
+/// As the ranks of MPICH exchange large messages.
+const READ_CHILD: &str = r#"python3 -c 'import ctypes, os, signal
+text = ctypes.create_string_buffer(b"sent")
+child = os.fork() or signal.pause()
+text.value, part = b"lost", (ctypes.c_size_t * 2)(ctypes.addressof(text), 4)
+print(ctypes.CDLL(None).process_vm_readv(child, part, 1, part, 1, 0), text.value)
+os.kill(child, 9)'"#;
 
 const UNIX_SOCKETS: &str = r#"cat > pool.py <<'END'
 import multiprocessing

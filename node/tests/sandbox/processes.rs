@@ -31,6 +31,11 @@ attempt("seize", lambda: call(libc.ptrace, 0x4206, {other}, None, None))
 attempt("trace its parent", lambda: call(libc.ptrace, 16, os.getppid(), None, None))
 attempt("trace itself", lambda: call(libc.ptrace, 0, 0, None, None))
 attempt("read", lambda: call(libc.process_vm_readv, {other}, ctypes.byref(vector), 1, ctypes.byref(vector), 1, 0))
+def read_parent():
+    try: call(libc.process_vm_readv, os.getppid(), ctypes.byref(vector), 1, ctypes.byref(vector), 1, 0)
+    except PermissionError: raise
+    except OSError: pass  # It was allowed, and only the address was wrong.
+attempt("read its parent", read_parent)
 attempt("write", lambda: call(libc.process_vm_writev, {other}, ctypes.byref(vector), 1, ctypes.byref(vector), 1, 0))
 attempt("take a file", lambda: call(libc.syscall, 438, os.pidfd_open(os.getpid()), 0, 0))
 attempt("limits of another", lambda: call(libc.prlimit, {other}, 7, ctypes.create_string_buffer(b"\0" * 16, 16), None))
@@ -41,7 +46,7 @@ attempt("disk priority of another", lambda: call(libc.syscall, 251 if os.uname()
 "#
             ))
             .await;
-        all_refused(cell.tier, &seen, 20);
+        all_refused(cell.tier, &seen, 21);
         assert!(victim.is_alive());
         // By user instead of by process id: in a namespace this succeeds, but affects only the program itself.
         cell.attack(r#"attempt("everybody", lambda: os.setpriority(os.PRIO_USER, 0, 19))"#).await;

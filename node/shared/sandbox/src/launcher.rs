@@ -1,5 +1,6 @@
 //! Runs untrusted programs, isolated as well as this device can. Test runs at the start find out what works.
 
+mod python_pools;
 mod trial;
 
 use rc_node_base::locks::locked;
@@ -237,7 +238,7 @@ impl Sandbox {
     #[doc(hidden)]
     pub async fn launch_with_channels(
         &self,
-        program: ProgramSpec,
+        mut program: ProgramSpec,
         hold: &AccessPolicy,
         umask: u32,
         channels: ProgramChannels,
@@ -254,6 +255,11 @@ impl Sandbox {
         let writes_proc = channels.writes_proc && self.user.uid != 0;
         let channels =
             ProgramChannels { writes_proc, guards: self.own_paths().guards(&hold.read, &hold.write), ..channels };
+        // If that fails, as on a full disk, all other programs still run.
+        let adapted =
+            (self.tier == SandboxTier::Filters).then(|| python_pools::adapt(&mut program, hold, self.work_root()));
+        let hold = adapted.iter().flatten().next().unwrap_or(hold);
+
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
         match spawner.launch(program.clone(), hold, self.tier, processes, umask, channels.clone()).await {
@@ -340,6 +346,7 @@ async fn prepare_retry(why: &str, time_limit: &mut Duration) {
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(python_pools::directory(self.work_root()));
         // Only succeeds if it is empty. The next start removes the rest.
         let _ = std::fs::remove_dir(&self.config.work_root);
     }

@@ -8,9 +8,8 @@ pub(super) const ALWAYS_REFUSED: &[c_long] = &[
     libc::SYS_io_uring_setup,
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,
-    // Access to other processes.
+    // Access to other processes. MPI reads their memory, which the namespace or Landlock limits to the same command.
     libc::SYS_ptrace,
-    libc::SYS_process_vm_readv,
     libc::SYS_process_vm_writev,
     libc::SYS_pidfd_getfd,
     libc::SYS_kcmp,
@@ -118,6 +117,7 @@ const IOPRIO_WHO_USER: u32 = 3;
 
 /// Calls that a pure computation does not need.
 pub(super) const REFUSED_TO_WORKERS: &[c_long] = &[
+    libc::SYS_process_vm_readv,
     libc::SYS_socket,
     libc::SYS_socketpair,
     libc::SYS_connect,
