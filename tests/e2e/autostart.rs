@@ -153,7 +153,7 @@ fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
     user.calls();
     let removed = user.service("remove", &[]);
     assert_eq!(removed.code, 0, "{removed:?}");
-    assert_eq!(user.calls()[0], "systemctl --user disable --now rc-node.service");
+    assert_eq!(user.calls()[..2], ["disable", "stop"].map(|verb| format!("systemctl --user {verb} rc-node.service")));
     fs::remove_dir_all(user.home().join(".local")).expect("the node's data stays");
     assert_eq!(user.files(), before);
 }

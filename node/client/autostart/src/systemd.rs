@@ -28,7 +28,8 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
         ],
         settle: Vec::new(),
         restart: vec![must(&call(&["daemon-reload"])), must(&call(&["restart", FILE]))],
-        stop: vec![must(&call(&["disable", "--now", FILE]))],
+        // The systemd of a Synology NAS has no `--now`.
+        stop: vec![must(&call(&["disable", FILE])), must(&call(&["stop", FILE]))],
         is_loaded: None,
         forget: vec![may(&call(&["daemon-reload"]))],
         is_running: Some(words(&call(&["is-active", "--quiet", FILE]))),

@@ -4,6 +4,9 @@ use super::host::AutostartHost;
 use super::unit::{AutostartUnit, BootPrerequisite, NAME, UnitLaunch, UnitLog, may, must, shell_line};
 use rc_scheduler::shell_word;
 
+/// The job by which Android starts the script again. Any number does that the owner's own jobs are unlikely to have.
+const JOB: &str = "termux-job-scheduler --job-id 726633";
+
 pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> AutostartUnit {
     let file = host.home.join(".termux/boot").join(NAME);
     // Holds the pid of the script that is in charge. Termux:Boot would run a file in its own directory.
@@ -16,14 +19,18 @@ pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> A
         is_executable: true,
         comment: ("# ", ""),
         text: text(&shell, &claim, start),
-        start: vec![must(&["sh", "-c", start_now, &file.display().to_string()])],
+        start: vec![may(&["rm", "-f", &claim]), must(&["sh", "-c", start_now, &file.display().to_string()])],
         // The script of an earlier release unlocks when it ends, perhaps after this one has begun.
         settle: vec![may(&["termux-wake-lock"])],
         restart: Vec::new(),
         // Android has no service manager; the node is told to stop, and the script ends with it.
         stop: vec![may(&["rm", "-f", &claim])],
         is_loaded: None,
-        forget: vec![may(&["termux-wake-unlock"])],
+        // Without the app Termux:API, its commands never end.
+        forget: vec![
+            may(&["termux-wake-unlock"]),
+            may(&["sh", "-c", &format!("timeout 10 {JOB} --cancel >/dev/null 2>&1")]),
+        ],
         is_running: None,
         log: UnitLog::File(None),
         needs: BootPrerequisite::Always(
@@ -38,6 +45,8 @@ fn text(shell: &str, claim: &str, start: &UnitLaunch) -> String {
     format!(
         r#"#!{shell}
 claim={claim}
+other=$(cat "$claim" 2>/dev/null)
+if [ "${{other:-$$}}" != $$ ] && grep -qsF boot/{NAME} "/proc/$other/cmdline"; then exit; fi
 echo $$ >"$claim"
 in_charge() {{ [ "$(cat "$claim" 2>/dev/null)" = $$ ]; }}
 # Keeps the phone from sleeping while the node runs.
@@ -51,13 +60,18 @@ done
 log={log}
 [ ! -e "$log" ] || mv -f "$log" "$log.old"
 exec >"$log" 2>&1 </dev/null
+# Android kills the oldest process first, which is this script. It runs a job at most every 15 minutes.
+timeout 90 {JOB} --script "$0" --period-ms 900000 --network none --persisted true >/dev/null 2>&1 &
 # Android may kill the node at any time. It ends without an error when it is told to stop.
 until {command}; do
   sleep 10
   in_charge && [ -e "$0" ] || exit
 done
 # Termux has one lock for all, and the script that replaces this one needs it.
-if in_charge; then termux-wake-unlock; fi
+if in_charge; then
+  termux-wake-unlock
+  timeout 90 {JOB} --cancel >/dev/null 2>&1
+fi
 "#,
         claim = shell_word(claim),
         log = shell_word(&start.log),

@@ -38,9 +38,9 @@ pub fn archives_in(dir: &Path) -> io::Result<PackageFiles> {
 }
 
 /// This program, if it is for a system on which `install.sh` works.
-pub fn own_program() -> Option<(String, PathBuf)> {
+pub fn own_program(file: PathBuf) -> Option<(String, PathBuf)> {
     let name = format!("rc-node-{}-{}.bin", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
-    cfg!(any(target_os = "linux", target_os = "android")).then(|| (name, "/proc/self/exe".into()))
+    cfg!(any(target_os = "linux", target_os = "android")).then_some((name, file))
 }
 
 fn checksum(mut content: impl Read) -> io::Result<String> {

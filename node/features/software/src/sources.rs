@@ -125,7 +125,7 @@ impl PackageSources {
         let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
         // Installers put programs there, and a service's PATH lacks these directories.
         let dirs = dirs.chain(self.variables.home().map(|home| home.join(".local/bin")));
-        let own = std::env::current_exe().unwrap_or_default();
+        let own = rc_node_base::own_program::path().unwrap_or_default();
         // Our packages keep their micromamba apart, so that it conflicts with no other package.
         let packaged = own.ancestors().nth(2).map(|prefix| prefix.join("libexec/rc-node"));
         let runs_here = |_: &PathBuf| GLIBC_LOADERS.iter().any(|loader| Path::new(loader).exists());

@@ -103,15 +103,19 @@ pub const fn are_comparable(one_ms: u64, other_ms: u64) -> bool {
 }
 
 /// Uses a clock that also runs during suspend, so that a device knows how long it slept.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(any(target_os = "linux", target_os = "android", target_os = "macos"))]
 fn mono() -> MonoTime {
+    #[cfg(not(target_os = "macos"))]
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    // Unlike the clock of `Instant`, this one runs while a Mac sleeps: clock_gettime(3).
+    #[cfg(target_os = "macos")]
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     MonoTime(seconds * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000)
 }
 
 /// Other systems offer no such clock here; a device that slept may learn from its peers how long.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(any(target_os = "linux", target_os = "android", target_os = "macos")))]
 fn mono() -> MonoTime {
     use std::sync::OnceLock;
     use std::time::Instant;

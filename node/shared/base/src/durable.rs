@@ -24,16 +24,32 @@ pub fn sync(path: &Path) -> io::Result<()> {
         ErrorKind::Unsupported,
         ErrorKind::ReadOnlyFilesystem,
     ];
-    match File::options().read(true).write(cfg!(windows)).open(path).and_then(|file| file.sync_all()) {
+    match File::options().read(true).write(cfg!(windows)).open(path).and_then(|file| sync_file(&file)) {
         Err(error) if harmless.contains(&error.kind()) => Ok(()),
         synced => synced,
     }
 }
 
+/// Waits until an open file is on the disk, or on the server of its share.
+pub fn sync_file(file: &File) -> io::Result<()> {
+    let synced = file.sync_all();
+    #[cfg(unix)]
+    {
+        /// `ENOTSUP` of macOS, which has no `ErrorKind`. No sync on Linux fails with this number.
+        const NOT_SUPPORTED: i32 = 45;
+        // On a Mac, the call above also flushes the disk's cache, which a share cannot do.
+        if synced.as_ref().is_err_and(|error| error.raw_os_error() == Some(NOT_SUPPORTED)) {
+            let error = rustix::fs::fsync(file).err().filter(|error| error.raw_os_error() != NOT_SUPPORTED);
+            return error.map_or(Ok(()), |error| Err(error.into()));
+        }
+    }
+    synced
+}
+
 /// Waits until the names in one of the node's own directories are on the disk. Unlike [`sync`], it reports every
 /// error. Only Unix can sync directories.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+    if cfg!(unix) { sync_file(&File::open(dir)?) } else { Ok(()) }
 }
 
 /// Syncs files and directories as a group.
@@ -95,7 +111,7 @@ pub fn replace_with(
         prepare(&file)?;
         file.write_all(content)?;
         if survives == Survives::PowerCut {
-            file.sync_all()?;
+            sync_file(&file)?;
         }
         fs::rename(&draft, path)
     });

@@ -18,6 +18,8 @@ pub mod local;
 pub mod names;
 pub mod network;
 pub mod outgoing;
+pub mod own_program;
+pub mod package_manager;
 pub mod pairs;
 pub mod parse_error;
 pub mod past_time;

@@ -21,6 +21,8 @@ mod groups;
 #[cfg(unix)]
 mod launcher;
 #[cfg(unix)]
+mod lifeline;
+#[cfg(unix)]
 mod limits;
 #[cfg(all(
     target_os = "linux",
@@ -371,8 +373,7 @@ pub trait ProcessLauncher: Send + Sync {
 /// # Errors
 /// The system does not report the path.
 pub fn own_executable() -> std::io::Result<PathBuf> {
-    let link = PathBuf::from("/proc/self/exe");
-    if cfg!(unix) && link.exists() { Ok(link) } else { std::env::current_exe() }
+    rc_node_base::own_program::running_version()
 }
 
 /// The variables of this process without which the system's programs fail. On Android, Termux's preloaded library

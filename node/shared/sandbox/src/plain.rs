@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -74,10 +75,14 @@ impl PlainLauncher {
     /// # Errors
     /// The system cannot create a thread.
     pub(super) fn for_programs(work_root: &Path) -> io::Result<Self> {
-        // Uses the full path, because two nodes may use the same relative one.
-        let whole = work_root.canonicalize().unwrap_or_else(|_| work_root.to_owned());
-        let tags = ProcessTags::of(whole.as_os_str().as_encoded_bytes());
-        tags.sweep(Path::new("/proc"));
+        // Uses the full path, because two nodes may use the same relative one. It may not exist yet.
+        let whole = crate::own_paths::trace(work_root).0;
+        let path = whole.as_os_str().as_encoded_bytes();
+        // Nodes in two containers may have the same path, and see each other's processes.
+        let place = whole.with_file_name("").metadata().map_or([0; 2], |above| [above.dev(), above.ino()]);
+        let tags = ProcessTags::of(&[path, place.map(u64::to_le_bytes).as_flattened()].concat());
+        // Up to 0.3.0, only the path counted.
+        tags.sweep(Path::new("/proc"), &ProcessTags::of(path));
         Ok(Self { tags: Some(tags), ..Self::new()? })
     }
 }

@@ -15,6 +15,7 @@ use tokio::task::spawn_blocking;
 
 use super::family::ProcessFamily;
 use super::freeze::{SPARE_GROUP, TaskProcesses};
+use super::lifeline::GroupLifeline;
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
@@ -54,6 +55,7 @@ pub struct SandboxedProcess {
     tier: SandboxTier,
     exit: Option<ProcessExit>,
     parent: ProcessParent,
+    lifeline: Option<GroupLifeline>,
     /// The other processes are not killed when the leader ends.
     is_spared: bool,
     /// The master of its pseudo-terminal, if it has one.
@@ -106,6 +108,7 @@ impl SandboxedProcess {
             tier,
             exit: None,
             parent,
+            lifeline: None,
             is_spared: false,
             terminal: None,
             sockets: None,
@@ -131,6 +134,7 @@ impl SandboxedProcess {
             tier: SandboxTier::Limits,
             exit: None,
             parent,
+            lifeline: None,
             is_spared: false,
             terminal: None,
             sockets: None,
@@ -138,6 +142,9 @@ impl SandboxedProcess {
             stdout: None,
             stderr: None,
         };
+        if !TaskProcesses::are_visible() {
+            process.lifeline = Some(GroupLifeline::new(process.id())?);
+        }
         process.stdin = stdin.map(ChildStdin::from_std).transpose()?;
         process.stdout = stdout.map(ChildStdout::from_std).transpose()?;
         process.stderr = stderr.map(ChildStderr::from_std).transpose()?;

@@ -30,10 +30,10 @@ fn variable<'a>(program: &'a ProgramSpec, name: &str) -> Option<&'a OsStr> {
     program.env.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_os_str())
 }
 
-/// Termux's place for a path that Android lacks.
+/// Termux's place for a program. Android's own `/bin` has other programs: its shell computes with 32 bits.
 fn moved(program: &ProgramSpec, path: &OsStr) -> Option<PathBuf> {
     let path = Path::new(path);
-    let name = path.strip_prefix("/usr/bin").or_else(|_| path.strip_prefix("/bin")).ok().filter(|_| !path.exists())?;
+    let name = path.strip_prefix("/usr/bin").or_else(|_| path.strip_prefix("/bin")).ok()?;
     Some(Path::new(variable(program, "PREFIX")?).join("bin").join(name)).filter(|moved| moved.exists())
 }
 

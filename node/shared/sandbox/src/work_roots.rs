@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The usual place for nodes of root. No system cleans it, and backups leave it out.
 const CACHE_DIR: &str = "/var/cache/rc-node";
+const USUAL_PLACES: [&str; 2] = [CACHE_DIR, "/var/tmp"];
 
 /// The directory for the `data` of commands: the work root, unless that is root's and on another file system than the
 /// blobs, where the data could not be linked.
@@ -13,7 +14,7 @@ pub fn data_base(data_dir: &Path, work_root: &Path) -> PathBuf {
     if !rustix::process::geteuid().is_root() || device(data_dir) == device(work_root) {
         return work_root.to_owned();
     }
-    create_in_first(places_on_disk(data_dir), data_dir).unwrap_or_else(|_| work_root.to_owned())
+    create_in_first(places_on_disk(&USUAL_PLACES, data_dir), data_dir).unwrap_or_else(|_| work_root.to_owned())
 }
 
 /// The directory for work directories: below the data directory. For root it is elsewhere, because programs then run as
@@ -77,19 +78,19 @@ pub fn all(data_dir: &Path) -> Vec<PathBuf> {
 fn places(data_dir: &Path) -> Vec<PathBuf> {
     let temp = std::env::temp_dir();
     let chosen = (!temp.starts_with("/tmp")).then(|| temp.clone());
-    chosen.into_iter().chain(places_on_disk(data_dir)).chain([temp]).collect()
+    chosen.into_iter().chain(places_on_disk(&USUAL_PLACES, data_dir)).chain([temp]).collect()
 }
 
-/// Prefers the disk of the data directory, because the system of a NAS has little room.
-fn places_on_disk(data_dir: &Path) -> Vec<PathBuf> {
+/// The `usual` directories and the top of the data directory's disk. Those on that disk come first, because the system of a
+/// NAS has little room.
+pub fn places_on_disk(usual: &[&str], data_dir: &Path) -> Vec<PathBuf> {
     let disk = device(data_dir);
     let real = data_dir.canonicalize().unwrap_or_default();
     let is_open = |dir: &Path| dir.metadata().is_ok_and(|dir| dir.mode() & 0o001 != 0);
     let top = real.ancestors().skip(1).take_while(|dir| device(dir) == disk).last();
     let top = top.filter(|top| !top.starts_with("/tmp") && top.ancestors().all(is_open) && runs_programs(top));
 
-    let mut places =
-        Vec::from_iter([Path::new(CACHE_DIR), Path::new("/var/tmp")].into_iter().chain(top).map(Path::to_owned));
+    let mut places = Vec::from_iter(usual.iter().map(Path::new).chain(top).map(Path::to_owned));
     places.sort_by_key(|place| device(place) != disk);
     places
 }

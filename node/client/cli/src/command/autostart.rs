@@ -187,7 +187,7 @@ fn is_setting(name: &str) -> bool {
 
 /// How the unit starts the node: with the directory and the configuration file of this call, and what was typed.
 fn start(place: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
-    let program = std::env::current_exe().map_err(|error| CliError::file("find", "this program", &error))?;
+    let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
     // A directory that was made for the node says who runs it.
     let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
     let mut args = vec!["run".to_owned()];
@@ -371,6 +371,6 @@ fn as_root() -> String {
     if cfg!(windows) {
         return "run it in a terminal that you have opened with \"Run as administrator\"".to_owned();
     }
-    let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from(unit::NAME));
+    let program = rc_node_base::own_program::path().unwrap_or_else(|_| PathBuf::from(unit::NAME));
     format!("run it as root: sudo {} service …", shell_word(&program.display().to_string()))
 }

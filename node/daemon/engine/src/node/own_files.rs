@@ -60,8 +60,12 @@ pub(crate) fn find(config: &NodeConfig, private: Vec<PathBuf>) -> OwnPaths {
     // It may be a link into the user's dotfiles.
     let units = units.chain(Some(home.join(".config/systemd/user/rc-node.service")).filter(|unit| unit.exists()));
     let called_as = env::args_os().next().map(PathBuf::from);
-    let programs =
-        [env::current_exe().ok(), called_as, config.worker_program.clone(), config.packages.micromamba.clone()];
+    let programs = [
+        rc_node_base::own_program::path().ok(),
+        called_as,
+        config.worker_program.clone(),
+        config.packages.micromamba.clone(),
+    ];
     let scripts = config.scripts.values().flatten().map(PathBuf::from).filter(|word| word.is_absolute());
     let programs = programs.into_iter().flatten().filter(|file| file.is_file());
     let read_only = units.chain(programs).filter(|path| path.is_absolute());

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rc_node_sandbox::removal::remove_path;
+use rc_node_sandbox::work_roots::places_on_disk;
 use rc_node_sandbox::{SOFTWARE_DIR, Sandbox, SandboxTier};
 
 /// Directories outside the data directory that survive a restart, the best first. Only root can write to the first.
@@ -29,7 +30,8 @@ impl SoftwareRoot {
     pub(super) fn choose(data_dir: &Path, sandbox: &Sandbox) -> io::Result<Self> {
         let (data_dir, temp) = (data_dir.canonicalize()?, std::env::temp_dir());
         let name = format!("{SOFTWARE_DIR}-{}", &blake3::hash(data_dir.as_os_str().as_encoded_bytes()).to_hex()[..16]);
-        let mut shared: Vec<_> = SHARED.iter().map(Path::new).chain([&*temp]).flat_map(Path::canonicalize).collect();
+        let lasting = places_on_disk(&SHARED, &data_dir).into_iter().filter(|dir| dir.parent().is_some());
+        let mut shared: Vec<_> = lasting.chain([temp]).flat_map(fs::canonicalize).collect();
         // The software of a temporary node must not outlast its data.
         shared.sort_by_key(|dir| !data_dir.starts_with(dir));
         let own = data_dir.join(SOFTWARE_DIR);

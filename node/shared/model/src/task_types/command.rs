@@ -417,10 +417,13 @@ fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
     Ok(globs.into_iter().map(out_pattern).collect())
 }
 
-/// Android before 10 has no `/bin/sh`; its shell is in `/system/bin`.
+/// Android's `/bin/sh` computes with 32 bits, and is missing before Android 10. Termux has an ordinary shell.
 fn shell_path(arg: &str) -> String {
-    let is_missing = arg == "/bin/sh" && rc_node_base::android::is_android() && !std::path::Path::new(arg).exists();
-    if is_missing { "/system/bin/sh" } else { arg }.to_owned()
+    if arg != "/bin/sh" || !rc_node_base::android::is_android() {
+        return arg.to_owned();
+    }
+    let shell = rc_node_base::android::termux_prefix().join("bin/sh");
+    if shell.exists() { shell.display().to_string() } else { "/system/bin/sh".to_owned() }
 }
 
 fn check_variable(name: &str, value: &str) -> Result<(), TaskError> {

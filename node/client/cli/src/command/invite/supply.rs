@@ -13,8 +13,9 @@ use std::time::Duration;
 /// The files to serve.
 pub(super) fn files(dir: Option<&Path>) -> Result<PackageFiles, CliError> {
     let hint = "name a directory with archives such as rc-node-VERSION-aarch64-musl.tar.gz; see `rc-node help getting-started`";
+    let own = rc_node_base::own_program::running_version().ok().and_then(own_program);
     let Some(dir) = dir else {
-        let own = own_program().ok_or_else(|| CliError::usage("only programs for Linux can be served", hint))?;
+        let own = own.ok_or_else(|| CliError::usage("only programs for Linux can be served", hint))?;
         return Ok([own].into());
     };
 
@@ -22,7 +23,7 @@ pub(super) fn files(dir: Option<&Path>) -> Result<PackageFiles, CliError> {
     if archives.is_empty() {
         return Err(CliError::usage(format!("{} has no archive of rc-node", dir.display()), hint));
     }
-    Ok(archives.into_iter().chain(own_program()).collect())
+    Ok(archives.into_iter().chain(own).collect())
 }
 
 pub(super) async fn serve(

@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 pub(super) async fn start(paths: &NodePaths, host: &AutostartHost, state: &mut SetupRecord) -> Result<(), CliError> {
-    let program = std::env::current_exe().map_err(|error| CliError::file("find", "this program", &error))?;
+    let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
     let at_boot = state.starts_at_boot == Some(true);
     match autostart::serving(paths) {
         Some(unit) if at_boot => {

@@ -82,6 +82,10 @@ pub(super) async fn conclude(
         ctx.set_device_fault(Some(DeviceFault::Unable));
         return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
     }
+    if has_exited && code == 0 && payload.agent.is_none() && surroundings::has_missed_tmp(tier, &result.output.stderr) {
+        let hint = "commands have no /tmp on this device; use $TMPDIR, or `mktemp` without a path";
+        return Err(with_hint(TaskError::task("the command could not write a file"), &result, hint));
+    }
 
     let error = match ended.why {
         CommandEndCause::Exited if let Some(signal) = ended.exit.signal() => signal_error(ctx, signal),

@@ -1,6 +1,7 @@
 //! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
 //! has killed for that reason in a control group, but not which.
 
+use rc_node_base::android::is_android;
 use rc_node_base::locks::locked;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
@@ -108,7 +109,8 @@ impl KillWatch {
     }
 }
 
-/// The error of a command that has ended with this code for lack of memory. `before` is from its start, and
+/// The error of a command that has ended with this code for lack of memory, or by another kill of Android.
+/// `before` is from its start, and
 /// `was_hit` from its [`KillWatch`].
 pub(super) fn shortage(
     ctx: &TaskContext,
@@ -123,6 +125,8 @@ pub(super) fn shortage(
         format!("the system killed it at {} MB", peak / 1_000_000)
     } else if ctx.limits().memory_bytes_max.is_none() && code != 0 && ends_with_failed_allocation(stderr) {
         format!("it exited with code {code}")
+    } else if is_android() && has_shell_reported_kill(stderr) {
+        return Some(TaskError::task("Android has killed one of the command's programs"));
     } else {
         return None;
     };
@@ -132,7 +136,17 @@ pub(super) fn shortage(
 /// A shell goes on without a killed child, and may even succeed.
 fn was_killed(code: i32, stderr: &str, has_system_killed: impl Fn() -> Option<bool>) -> bool {
     let is_killed = code == KILLED_CODE;
-    (is_killed || CHILD_KILLED.iter().any(|word| stderr.contains(word))) && has_system_killed().unwrap_or(is_killed)
+    (is_killed || CHILD_KILLED.iter().any(|word| stderr.contains(word)))
+        && has_system_killed().unwrap_or_else(|| is_killed || has_shell_reported_kill(stderr))
+}
+
+/// Dash writes only `Killed`. Bash writes `bash: line 1: 4711 Killed   sort`, with `Killed: 9` on a Mac.
+fn has_shell_reported_kill(stderr: &str) -> bool {
+    stderr.lines().filter_map(|line| line.split_once("Killed")).any(|(before, after)| {
+        let after = after.trim_start_matches(": 9");
+        let follows_pid = before.trim_end().ends_with(|last: char| last.is_ascii_digit());
+        before.is_empty() && after.trim().is_empty() || follows_pid && after.starts_with("  ")
+    })
 }
 
 fn ends_with_failed_allocation(stderr: &str) -> bool {
@@ -166,9 +180,13 @@ mod tests {
 
     #[test]
     fn a_kill_counts_if_the_system_has_killed_or_does_not_say() {
-        for (code, stderr, expected) in
-            [(137, "", [true, false, true]), (0, "Killed\n", [true, false, false]), (1, "no such file", [false; 3])]
-        {
+        for (code, stderr, expected) in [
+            (137, "", [true, false, true]),
+            (0, "Killed\n", [true, false, true]),
+            (0, "sh: line 1: 47 Killed: 9      sort", [true, false, true]),
+            (0, "Killed 3 mutants\n12:00 Killed it", [true, false, false]),
+            (1, "no such file", [false; 3]),
+        ] {
             assert_eq!(
                 [Some(true), Some(false), None].map(|system| was_killed(code, stderr, || system)),
                 expected,

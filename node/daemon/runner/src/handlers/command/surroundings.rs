@@ -75,6 +75,20 @@ pub(super) fn lacks_instruction(code: i32, stderr: &str) -> bool {
     code == 128 + Signal::ILL.as_raw() || ends_with_any(stderr, &OLD_CPU_WORDS)
 }
 
+/// Whether a shell or `mktemp` could not make a file in `/tmp`, on a device where no command can. A script then goes on
+/// without that file, and may succeed with a wrong result.
+pub(super) fn has_missed_tmp(tier: SandboxTier, stderr: &str) -> bool {
+    let is_report = |(before, after): (&str, &str)| {
+        let is_of_bash = before.contains(": line ") && before.trim_end_matches(": ").ends_with(char::is_numeric);
+        let is_of_others = before.ends_with("t create ")
+            || after.contains(": create: ")
+            || before.starts_with("mktemp: ") && !before.contains('/');
+        after.starts_with('/') && (is_of_bash || is_of_others)
+    };
+    let lacks_tmp = tier == SandboxTier::Filters || rc_node_base::android::is_android();
+    lacks_tmp && stderr.lines().filter_map(|line| line.split_once("/tmp")).any(is_report)
+}
+
 /// Says what the sandbox refuses and what allows it, if a failed command has reported such an error.
 pub(super) fn sandbox_hint(tier: SandboxTier, has_network: bool, output: &str) -> Option<&'static str> {
     match tier {
@@ -108,6 +122,21 @@ mod tests {
             (139, "Segmentation fault\n", false),
         ] {
             assert_eq!(lacks_instruction(code, stderr), expected, "{stderr}");
+        }
+    }
+
+    #[test]
+    fn only_the_reports_of_shells_show_that_tmp_was_missed() {
+        for (stderr, expected) in [
+            ("./a: 2: cannot create /tmp/s: Directory nonexistent", true),
+            ("./a: line 2: /tmp/s: Permission denied", true),
+            ("W: ./a[2]: /tmp/s: create: No such file or directory", true),
+            ("mktemp: failed to create file via template '/tmp/s.XXX': Permission denied", true),
+            ("./a: 2: cannot create out/tmp/s: Directory nonexistent", false),
+            ("warning: no cache in /tmp/s: Permission denied", false),
+        ] {
+            assert_eq!(has_missed_tmp(SandboxTier::Filters, stderr), expected, "{stderr}");
+            assert!(!has_missed_tmp(SandboxTier::Namespaces, stderr));
         }
     }
 

@@ -159,9 +159,14 @@ fn adopt_replacement((work, path): &(PathBuf, PathBuf), volume: &Path) -> io::Re
     let Some(parent) = parent.ok().filter(is_replaced) else { return Ok(()) };
 
     let earlier = volume.with_extension("earlier");
-    renameat_with(&parent, name, CWD, volume, RenameFlags::EXCHANGE)?;
     drop(remove_path(&earlier));
-    renameat(&parent, name, CWD, &earlier)?;
+    if renameat_with(&parent, name, CWD, volume, RenameFlags::EXCHANGE).is_ok() {
+        renameat(&parent, name, CWD, &earlier)?;
+    } else {
+        // Linux before 3.15, as on a Synology NAS, and some file systems cannot do it in one step.
+        fs::rename(volume, &earlier)?;
+        renameat(&parent, name, CWD, volume).inspect_err(|_| drop(fs::rename(&earlier, volume)))?;
+    }
     symlinkat(volume, &parent, name)?;
     remove_path(&earlier)
 }

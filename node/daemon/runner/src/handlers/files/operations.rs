@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::roots::{ResolvedPath, too_long};
 use crate::handlers::removal::remove_tree;
+use rc_node_base::durable::sync_file;
 use rc_node_handler::TaskContext;
 
 /// Most entries in the list of a directory.
@@ -106,7 +107,7 @@ impl<'a> TempFile<'a> {
     }
 
     fn keep(mut self, name: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
+        sync_file(&self.file.try_clone()?.into_std())?;
         if let Some(draft) = &self.name {
             self.dir.rename(draft, self.dir, name)?;
             self.name = None;
@@ -135,7 +136,7 @@ fn go_on(ctx: &TaskContext) -> io::Result<()> {
 /// Makes a new or changed name in `dir` durable.
 fn sync(dir: &Dir) -> io::Result<()> {
     // The handle of `dir` may be a path handle, which cannot be synced.
-    dir.open(".")?.sync_all()
+    sync_file(&dir.open(".")?.into_std())
 }
 
 /// Checks that a target is free, or is a regular file that may be replaced.
@@ -185,7 +186,7 @@ pub(super) fn append(
         return Err(too_long(bytes_max, "--max-file-size"));
     }
     let written = io::copy(&mut source.take(bytes), &mut file)?;
-    file.sync_all()?;
+    sync_file(&file.into_std())?;
     Ok(json!({"bytes_written": written, "size": before + written}))
 }
 
