@@ -307,7 +307,7 @@ fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
     assert_eq!(run(attic, &on("pixel", task(&["whereami"], "echo provided"))), "provided");
     assert_eq!(run(attic, &on("pixel", task(&["pip:pure"], "pure"))), "pure 1.0");
     let why = waits_with(attic, &lacking, "software_unavailable");
-    assert!(why.contains("pixel: no hello for android") && why.contains("provides"), "{why}");
+    assert!(why.contains("pixel: no hello for android") && why.contains("install"), "{why}");
     let explained = trio.nodes[1].say(&["explain", &lacking]).out;
     assert!(explained.lines().any(|line| line.starts_with("pixel") && line.contains("no hello")), "{explained}");
     assert!(pixel.say(&["doctor"]).out.contains("no conda packages exist for this device"));

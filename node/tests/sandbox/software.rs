@@ -155,8 +155,12 @@ async fn a_phone_uses_its_own_python_and_what_its_owner_provides() {
     pack.section.provided = vec!["sed".to_owned()];
     let dir = TestDirectory::new();
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Limits);
-    let lacks = "no sed for android-aarch64; install it in Termux and add sed to `provides`";
-    assert_eq!(home.start().await.install(&pack).await, Err(InstallError::Lacks(lacks.to_owned())));
+    // The remedy depends on the machine's package manager; `plan.rs` tests its words.
+    let refused = home.start().await.install(&pack).await;
+    assert!(
+        matches!(&refused, Err(InstallError::Lacks(why)) if why.starts_with("no sed for android-aarch64; ")),
+        "{refused:?}"
+    );
 
     home.settings.provides = vec!["sed".to_owned(), "pip:json".to_owned()];
     let device = home.start().await;

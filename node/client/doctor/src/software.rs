@@ -20,7 +20,11 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     }
     if !own.has_packages {
         let cause = format!("no conda packages exist for this device ({}), so it gets only wheels", own.platform);
-        found.push(DoctorFinding::note(CHECK, cause, "install programs yourself, and name them with --provides"));
+        found.push(DoctorFinding::note(
+            CHECK,
+            cause,
+            "install programs with its own package manager; `rc-node setup` offers them to the cluster",
+        ));
     }
     for activity in facts.software.activities.iter().filter(|activity| activity.device == own.device) {
         let name = if activity.with.is_empty() { "software".to_owned() } else { activity.with.join(" ") };

@@ -74,13 +74,17 @@ struct LocalSoftware {
     has_reached: Mutex<Option<bool>>,
     extending: tokio::sync::Mutex<()>,
     shelf: PackShelf,
-    platform: SoftwarePlatform,
+    platform: Mutex<SoftwarePlatform>,
     provides: Vec<String>,
     #[cfg(unix)]
     installer: OnceLock<installer::SoftwareInstaller>,
 }
 
 impl LocalSoftware {
+    fn platform(&self) -> SoftwarePlatform {
+        locked(&self.platform).clone()
+    }
+
     fn sources(&self) -> PackageSources {
         locked(&self.sources).clone()
     }
@@ -123,14 +127,18 @@ impl SoftwareProvisioner {
         environments: Option<LocalEnvironments>,
     ) -> Result<(), tokio::task::JoinError> {
         let is_allowed = config.allow.contains(Capacity::SOFTWARE_PERMISSION);
-        if is_allowed && self.local.get().is_none() {
+        if let Some(local) = self.local.get() {
+            // `setup` may have installed Python.
+            let platform = tokio::task::spawn_blocking(SoftwarePlatform::detect).await?;
+            *locked(&local.platform) = platform;
+        } else if is_allowed {
             let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
             let open = move || LocalSoftware {
                 sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba).into(),
                 has_reached: Mutex::default(),
                 extending: tokio::sync::Mutex::default(),
                 shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
-                platform: SoftwarePlatform::detect(),
+                platform: SoftwarePlatform::detect().into(),
                 provides: settings.provides,
                 #[cfg(unix)]
                 installer: OnceLock::new(),
@@ -146,7 +154,9 @@ impl SoftwareProvisioner {
             let sources = local.sources().with_builder(environments.clone());
             *locked(&local.sources) = sources;
             if let Some(environments) = environments {
-                local.installer.get_or_init(|| installer::SoftwareInstaller::new(environments));
+                let is_offered = config.allow.contains(rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION);
+                environments.offer_system_packages(is_offered && !local.platform().has_packages());
+                local.installer.get_or_init(|| installer::SoftwareInstaller::new(environments)).forget_failures();
             }
         }
         self.is_allowed.send_replace(is_allowed);
@@ -177,7 +187,7 @@ impl SoftwareProvisioner {
     pub(crate) fn offer(&self) -> SoftwareOffer {
         #[cfg(unix)]
         if let Some((local, installer)) = self.installer() {
-            return installer.offer(&local.platform);
+            return installer.offer(&local.platform());
         }
         SoftwareOffer::default()
     }

@@ -12,10 +12,12 @@ mod files;
 mod guard;
 mod installer;
 mod location;
+mod own_software;
 mod plan;
 mod room;
 mod sharing;
 mod steps;
+mod system_packages;
 mod unpacked_size;
 
 use rc_node_base::locks::locked;
@@ -110,7 +112,7 @@ pub struct EnvironmentStore {
     root: SoftwareRoot,
     sandbox: Arc<Sandbox>,
     bytes_max: u64,
-    own: OwnSoftware,
+    own: Mutex<OwnSoftware>,
     programs: OnceLock<DevicePrograms>,
     table: Mutex<EnvironmentTable>,
     /// Held while the environments of earlier runs are checked.
@@ -136,7 +138,7 @@ impl EnvironmentStore {
             sandbox,
             bytes_max: settings.bytes_max,
             comparing: tokio::sync::Mutex::default(),
-            own: OwnSoftware::new(&settings.provides),
+            own: Mutex::new(OwnSoftware::new(&settings.provides)),
             programs: OnceLock::new(),
             table: Mutex::default(),
             loading: Arc::default(),
@@ -155,7 +157,7 @@ impl EnvironmentStore {
         let fits = |stored: &StoredEnvironment| {
             // The sandbox may have another level than at the installation.
             stored.record.prefix == self.sandbox.read_seen(stored.dir.path()).join(directory::PREFIX)
-                && stored.record.provides.as_ref().is_none_or(|provides| *provides == self.own)
+                && stored.record.provides.as_ref().is_none_or(|provides| *provides == locked(&self.own).names)
         };
         for (stored, locks, last_used) in directory::load(self.root.path(), fits) {
             self.add(stored, locks, last_used);
@@ -263,7 +265,7 @@ impl EnvironmentStore {
     /// This device cannot have the software, so the pack need not be fetched.
     pub async fn prepare(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Result<bool, InstallError> {
         self.loaded().await;
-        match self.own.need(lock, device).map_err(InstallError::Lacks)? {
+        match self.own_software().await.need(lock, device).map_err(InstallError::Lacks)? {
             DeviceNeed::Nothing => {
                 if self.table().provided.insert(lock.id.clone()) {
                     self.changes.send_replace(());

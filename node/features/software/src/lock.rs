@@ -67,7 +67,7 @@ pub struct LockSection {
     /// The wheel of pip, which installs the other wheels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pip: Option<LockedPackage>,
-    /// The conda requirements that a device without packages must provide.
+    /// The requirements that a device without packages must provide.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub provided: Vec<String>,
     /// The projects that are installed from the files of each command.

@@ -1,5 +1,6 @@
 //! The properties of a device that decide which packages run on it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,6 +9,10 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::SoftwareLock;
+
+/// Most installed projects that a platform names, and the longest name or version.
+const PROJECTS_MAX: usize = 512;
+const WORD_BYTES_MAX: usize = 64;
 
 /// The first two numbers of a version: 3.12, 2.36.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,6 +50,8 @@ pub struct SoftwarePlatform {
     own_python: Option<MinorVersion>,
     /// Its packages are not used.
     is_bare: bool,
+    /// The versions of the projects in its own Python, which stand in for those without a wheel: `pip:numpy=2.2.5`.
+    pub(crate) projects: BTreeMap<String, String>,
 }
 
 impl SoftwarePlatform {
@@ -83,7 +90,19 @@ impl SoftwarePlatform {
             cuda: None,
             own_python: None,
             is_bare: false,
+            projects: BTreeMap::new(),
         }
+    }
+
+    /// The same with these installed projects and their versions. Leaves out those that are not safe in a file for uv.
+    pub(crate) fn with_projects<'a>(self, projects: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+        let is_plain = |word: &str| {
+            word.len() <= WORD_BYTES_MAX
+                && word.starts_with(|first: char| first.is_ascii_alphanumeric())
+                && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-+".contains(&byte))
+        };
+        let plain = projects.filter(|(name, version)| is_plain(name) && is_plain(version)).take(PROJECTS_MAX);
+        Self { projects: plain.map(|(name, version)| (name.to_owned(), version.to_owned())).collect(), ..self }
     }
 
     /// The properties that decide about the packages of a lock.
@@ -124,6 +143,7 @@ impl SoftwarePlatform {
         (&self.system, &self.arch, self.python) == (&device.system, &device.arch, device.python)
             && self.has_packages() == device.has_packages()
             && self.cuda == device.cuda
+            && self.projects == device.projects
             && self.version <= device.version
     }
 
@@ -192,6 +212,7 @@ impl fmt::Display for SoftwarePlatform {
         for (name, version) in [("python", self.python), ("own-python", self.own_python), ("cuda", self.cuda)] {
             version.map_or(Ok(()), |version| write!(f, " {name}={version}"))?;
         }
+        self.projects.iter().try_for_each(|(name, version)| write!(f, " pip:{name}={version}"))?;
         f.write_str(if self.is_bare { " bare" } else { "" })
     }
 }
@@ -218,7 +239,7 @@ impl FromStr for SoftwarePlatform {
         } else {
             platform.python = named("python=");
         }
-        Ok(platform)
+        Ok(platform.with_projects(words.filter_map(|word| word.strip_prefix("pip:")?.split_once('='))))
     }
 }
 
@@ -250,6 +271,7 @@ mod tests {
             ("linux-x86_64 2.12", "linux-x86_64 2.36", false),
             ("android-aarch64 python=3.12", "android-aarch64 python=3.12", true),
             ("android-aarch64 python=3.12", "android-aarch64 python=3.13", false),
+            ("android-aarch64 python=3.12 pip:numpy=2.2.5", "android-aarch64 python=3.12", false),
         ] {
             let platform: SoftwarePlatform = chosen_for.parse().unwrap();
             assert_eq!(platform.to_string(), chosen_for);

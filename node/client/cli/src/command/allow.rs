@@ -23,8 +23,8 @@ Examples:
 A change applies at once, and is saved in the configuration file. Tasks that need a removed permission are stopped, and \
 start again on a device that grants it.")]
 pub(crate) struct AllowArgs {
-    /// The permissions to add: command, software, serve, network_access, read_files, write_files, file_operation,
-    /// http_request, gpu, camera and other sensors
+    /// The permissions to add: command, software, system_packages, serve, publish, network_access, read_files, write_files,
+    /// file_operation, http_request, gpu, camera and other sensors
     #[arg(value_name = "NAMES", value_delimiter = ',', group = "change")]
     names: Vec<String>,
     /// A file or directory for read_files and write_files; may be repeated

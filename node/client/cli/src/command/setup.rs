@@ -1,6 +1,7 @@
 //! `setup`: takes a device from the installed program to a member that works. Puts `join`, `name`, `allow`,
 //! `service install`, `submit` and `invite` together, and decides nothing that they do not.
 
+mod packages;
 mod proof;
 mod questions;
 mod start;
@@ -18,6 +19,7 @@ use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use questions::SetupQuestions;
 use rc_node_autostart::host::AutostartHost;
+use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_device::identity::{self, JoinError};
 use rc_node_model::routes::{CLUSTER, INVITATION};
 use std::time::{Duration, Instant};
@@ -36,7 +38,7 @@ task. Run it again to change your answers.";
 #[command(mut_arg("ticket", |arg| arg.help("The three words or the ticket of the cluster to join; - reads them from standard input")))]
 #[command(mut_arg("force", |arg| arg.help("The --force of `join`, or with --undo that of `leave`")))]
 pub(crate) struct SetupArgs {
-    /// Ask nothing: keep earlier answers, or else allow command and software, and start at boot
+    /// Ask nothing: keep earlier answers, or else allow command and software (on a phone also system_packages), and start at boot
     #[arg(short, long)]
     yes: bool,
     /// The device's name in the cluster [default: its host name]
@@ -79,10 +81,12 @@ pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliE
     choose_name(paths, args.name, questions).await?;
 
     let saved = allow::saved(paths, &StoredSettings::find(paths)?)?.allow;
+    let has_named_permissions = allowed.is_some();
+    let is_first = record.starts_at_boot.is_none();
     let mut change = PermissionChange::default();
     change.added.allow = match allowed {
         Some(allowed) => allowed,
-        None => questions.permissions(&saved, record.starts_at_boot.is_none())?,
+        None => questions.permissions(&saved, is_first)?,
     };
     change.removed.allow = &(&saved | &questions::asked_words()) - &change.added.allow;
     let at_boot =
@@ -99,6 +103,11 @@ pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliE
     }
 
     let mut session = NodeSession::daemon(paths).await?;
+    if permissions.allow.contains("command") {
+        let default = permissions.allow.contains(SYSTEM_PACKAGES_PERMISSION) || is_first && !has_named_permissions;
+        let questions = SetupQuestions { asks: questions.asks && !has_named_permissions };
+        packages::offer(paths, &mut session, &host, questions, default).await?;
+    }
     proof::run_task(&mut session, permissions.allow.contains("command")).await?;
     proof::check_downloader(&mut session).await;
     if !has_joined {

@@ -93,10 +93,16 @@ impl SoftwareInstaller {
         }
     }
 
+    /// The owner has changed something, so all may be worth another try.
+    pub(super) fn forget_failures(&self) {
+        locked(&self.asked).retain(|state| !state.has_failed());
+    }
+
     /// Adds the installed software, and the failures with their whole texts.
     pub(super) async fn described(&self, mut status: DeviceSoftware) -> DeviceSoftware {
         // A node that has just started would list nothing.
         self.environments.loaded().await;
+        status.offers_system_packages = self.environments.offers_system_packages();
         let all = self.environments.list();
         let bytes = |id: &String| all.iter().find(|known| known.locks.contains(id)).map_or(0, |known| known.bytes);
         status.installed = self.environments.ready().iter().map(|id| (id.clone(), bytes(id))).collect();
@@ -223,7 +229,10 @@ impl Installation<'_> {
             Ok(()) => self.installer.set(self.id, with, None, false),
             Err(InstallObstacle { note, is_lasting }) => {
                 tracing::warn!(software = self.id, ?note, "cannot install software");
-                self.installer.set(self.id, with, Some(note), is_lasting);
+                // The owner may install what is missing at any time.
+                let may_pass =
+                    matches!(note, SoftwareNote::Lacks(_)) && self.installer.environments.offers_system_packages();
+                self.installer.set(self.id, with, Some(note), is_lasting && !may_pass);
             }
         }
     }
@@ -233,8 +242,21 @@ impl Installation<'_> {
         self.installer.set(self.id, Vec::new(), Some(SoftwareNote::Preparing(step)), false);
     }
 
+    /// Prefers the versions that all devices of this kind get. Where those lack a wheel, an installed project may help.
     async fn install(&self, lock: Option<BlobHash>) -> Result<(), InstallObstacle> {
-        let (environments, platform, blobs) = (&self.installer.environments, &self.local.platform, self.node.blobs());
+        let platform = self.local.platform();
+        match Box::pin(self.install_for(lock, &platform)).await {
+            Err(InstallObstacle { note: SoftwareNote::Lacks(_), .. })
+                if let Some(own) = self.installer.environments.with_own_projects(&platform).await =>
+            {
+                Box::pin(self.install_for(lock, &own)).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn install_for(&self, lock: Option<BlobHash>, platform: &SoftwarePlatform) -> Result<(), InstallObstacle> {
+        let (environments, blobs) = (&self.installer.environments, self.node.blobs());
         if environments.ready().iter().any(|id| id == self.id) {
             return Ok(());
         }
@@ -249,15 +271,17 @@ impl Installation<'_> {
             return Ok(());
         }
         if lock.section(platform).is_none() {
-            from = self.extended().await?;
+            from = self.extended(platform).await?;
             lock = RequestedLock::load(blobs, &from).await?.lock;
             if environments.prepare(&lock, platform).await? {
                 return Ok(());
             }
         }
         let _lock = blobs.pin([from.blob]);
-        let digest = lock.section(platform).ok_or_else(SoftwareFailure::wrong_answer)?.digest();
-        let (root, _pack) = self.fetch(&from, &digest).await?;
+        let too_old =
+            || SoftwareFailure::of_device("the device that downloads software needs a newer rc-node for this one");
+        let digest = lock.section(platform).ok_or_else(too_old)?.digest();
+        let (root, _pack) = self.fetch(&from, platform, &digest).await?;
         self.local.shelf.keep(from, digest, root).await;
         self.step("installing the software".to_owned());
         self.progress.step("installing".to_owned(), 0, 0);
@@ -272,8 +296,8 @@ impl Installation<'_> {
     }
 
     /// A version of the lock that has this device's platform.
-    async fn extended(&self) -> Result<LockRef, SoftwareFailure> {
-        let call = SoftwareCall::Extend { id: self.id.to_owned(), platform: self.local.platform.clone() };
+    async fn extended(&self, platform: &SoftwarePlatform) -> Result<LockRef, SoftwareFailure> {
+        let call = SoftwareCall::Extend { id: self.id.to_owned(), platform: platform.clone() };
         let asking = |source: &str| self.step(format!("waiting for {source} to choose versions of the software"));
         match ask_sources(self.node, self.id, &call, &asking).await? {
             SoftwareAnswer::Lock(lock) if lock.id == self.id => Ok(lock),
@@ -285,10 +309,11 @@ impl Installation<'_> {
     async fn fetch(
         &self,
         lock: &LockRef,
+        platform: &SoftwarePlatform,
         digest: &str,
     ) -> Result<(BlobHash, rc_node_store::blobs::PinGuard), SoftwareFailure> {
         let (blobs, mut tries) = (self.node.blobs(), 0);
-        let call = SoftwareCall::Pack { lock: lock.clone(), platform: self.local.platform.clone() };
+        let call = SoftwareCall::Pack { lock: lock.clone(), platform: platform.clone() };
         let asking = |source: &str| self.step(format!("waiting for {source} to download the software"));
         loop {
             let root = match self.local.shelf.root_of(digest) {

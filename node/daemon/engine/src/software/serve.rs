@@ -82,11 +82,12 @@ fn local(node: &NodeHandle) -> Result<&LocalSoftware, SoftwareFailure> {
 async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     let (local, jobs) = (local(node)?, &node.software().jobs);
     let status = DeviceSoftware {
-        platform: Some(local.platform.clone()),
+        platform: Some(local.platform()),
         cannot_download: local.sources().micromamba().err().map(|error| error.to_string()),
         builds: Some(local.sources().can_build()),
         has_reached: *locked(&local.has_reached),
         provides: local.provides.clone(),
+        offers_system_packages: false,
         installed: Vec::new(),
         packs: local.shelf.list(),
         jobs: jobs.keys(),
@@ -190,11 +191,15 @@ async fn solve(
         Ok(lock) => return Ok(lock),
         Err(error) => error,
     };
+    // They have nothing to download, and each says by itself what it lacks.
+    let has_only_phones = !platforms.iter().any(SoftwarePlatform::has_packages);
     let provides = |status: &DeviceSoftware| {
-        with.entries()
-            .iter()
-            .filter(|entry| *entry != GPU_BUILD)
-            .all(|entry| status.provides.iter().any(|own| rc_node_software::provided_name(own) == *entry))
+        status.offers_system_packages && has_only_phones
+            || with
+                .entries()
+                .iter()
+                .filter(|entry| *entry != GPU_BUILD)
+                .all(|entry| status.provides.iter().any(|own| rc_node_software::provided_name(own) == *entry))
     };
     let is_provided =
         peers::survey(node, &members).await.iter().any(|(_, status)| status.as_ref().is_some_and(provides));

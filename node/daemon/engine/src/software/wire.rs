@@ -67,6 +67,7 @@ pub(crate) struct DeviceSoftware {
     /// Whether its last try reached the package sources.
     pub(crate) has_reached: Option<bool>,
     pub(crate) provides: Vec<String>,
+    pub(crate) offers_system_packages: bool,
     /// The ids of the locks that are ready, with their bytes on disk.
     pub(crate) installed: Vec<(String, u64)>,
     /// Its packs, each with its digest.

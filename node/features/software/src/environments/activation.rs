@@ -80,6 +80,9 @@ fn cut_at(value: &str, home: &str) -> Vec<String> {
 /// Reads any bytes as the output of an activation.
 #[doc(hidden)]
 pub fn fuzz_activation(bytes: &[u8]) {
+    for (name, version) in super::system_packages::read_database(&String::from_utf8_lossy(bytes)) {
+        crate::python_version::admits_release(name, version);
+    }
     let (prefix, path, home) = (Path::new("/env"), OsStr::new("/bin"), Path::new("/task"));
     if let Ok(variables) = ActivationVariables::read(bytes, prefix, path, home) {
         let all = variables.for_command(path, home);

@@ -25,7 +25,6 @@ use serde::{Deserialize, Serialize};
 
 use super::activation::ActivationVariables;
 use super::files::{self, FileSummary};
-use super::plan::OwnSoftware;
 
 /// The name of the directory into which packages are installed.
 pub(super) const PREFIX: &str = "env";
@@ -117,7 +116,7 @@ pub(super) struct EnvironmentRecord {
     /// The path under which commands see the packages, and which the files hold.
     pub(super) prefix: PathBuf,
     /// The owner's packages, if the environment builds on them.
-    pub(super) provides: Option<OwnSoftware>,
+    pub(super) provides: Option<BTreeSet<String>>,
     pub(super) files: FileSummary,
     pub(super) variables: ActivationVariables,
     /// Commands start through `project.py`.

@@ -45,6 +45,7 @@ impl EnvironmentGuard {
 impl EnvironmentStore {
     /// Returns a lock's software for a command, or `None` if it is not ready or has vanished.
     pub fn acquire(&self, lock: &str) -> Option<EnvironmentGuard> {
+        self.check_system_packages();
         let mut table = self.table();
         if table.provided.contains(lock) {
             return Some(EnvironmentGuard(None));

@@ -46,7 +46,7 @@ impl EnvironmentStore {
         if self.prepare(lock, device).await? {
             return Ok(());
         }
-        match self.own.need(lock, device).map_err(InstallError::Lacks)? {
+        match self.own_software().await.need(lock, device).map_err(InstallError::Lacks)? {
             DeviceNeed::Environment(plan) => self.install_plan(&lock.id, &plan, pack, progress).await,
             _ => Err(InstallError::Failed(format!("the software has not been resolved for {}", device.name()))),
         }
@@ -191,7 +191,7 @@ impl EnvironmentStore {
         let record = EnvironmentRecord {
             digest: plan.digest.clone(),
             prefix: self.sandbox.read_seen(dir.path()).join(PREFIX),
-            provides: plan.uses_own_python().then(|| self.own.clone()),
+            provides: plan.uses_own_python().then(|| rc_node_base::locks::locked(&self.own).recorded()),
             files,
             variables,
             has_projects: !plan.section.projects.is_empty(),

@@ -1,10 +1,12 @@
 //! Decides what a device must install for a lock, given the software that its owner provides. Reads no file.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
-use crate::python_version::admits;
+use super::system_packages::{SystemPackages, comparable};
+use crate::python_version::{admits, admits_release};
 use crate::{LockSection, SoftwareLock, SoftwarePlatform};
 
 const PYTHON: &str = "python";
@@ -40,18 +42,51 @@ pub(super) enum DeviceNeed {
 }
 
 /// The packages that the owner provides.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct OwnSoftware(BTreeSet<String>);
+#[derive(Clone, Debug)]
+pub(super) struct OwnSoftware {
+    /// The setting `provides`. Nobody knows the versions of these packages.
+    pub(super) names: BTreeSet<String>,
+    pub(super) is_system_offered: bool,
+    /// `None` unless they are offered, and until they are needed.
+    pub(super) system: Option<Arc<SystemPackages>>,
+    manager: Option<PackageManager>,
+}
 
 impl OwnSoftware {
     pub(super) fn new(provides: &[String]) -> Self {
-        Self(provides.iter().map(|entry| crate::provided_name(entry)).collect())
+        let names = provides.iter().map(|entry| crate::provided_name(entry)).collect();
+        Self { names, is_system_offered: false, system: None, manager: PackageManager::detect() }
     }
 
-    /// Whether the device meets a requirement by itself. Nobody knows the versions of the owner's packages.
+    /// For the record of an environment, which outlasts a restart only if this equals `names`. The system's packages may
+    /// change while no node runs.
+    pub(super) fn recorded(&self) -> BTreeSet<String> {
+        self.names
+            .iter()
+            .cloned()
+            .chain(self.is_system_offered.then(|| SYSTEM_PACKAGES_PERMISSION.to_owned()))
+            .collect()
+    }
+
+    fn installed(&self, name: &str) -> Option<&String> {
+        self.system.as_ref()?.versions.get(&comparable(name))
+    }
+
+    /// A Python project stands in for the conda package of its name.
+    fn version_of(&self, name: &str) -> Option<&String> {
+        self.installed(name).or_else(|| self.installed(&format!("pip:{name}")))
+    }
+
+    /// Whether the device meets a requirement by itself.
     fn has(&self, requirement: &str, device: &SoftwarePlatform) -> bool {
-        (name_of(requirement) == PYTHON && device.python().is_some_and(|own| admits(&requirement[PYTHON.len()..], own)))
-            || (name_of(requirement) == requirement && self.0.contains(requirement))
+        let (name, versions) = requirement.split_at(name_of(requirement).len());
+        let is_installed = match name {
+            PYTHON => device.python().is_some_and(|own| admits(versions, own)),
+            _ => self
+                .version_of(name)
+                .is_some_and(|own| admits_release(versions, own) || versions.strip_prefix("==") == Some(own)),
+        };
+        is_installed || (versions.is_empty() && self.names.contains(name))
     }
 
     /// # Errors
@@ -60,13 +95,16 @@ impl OwnSoftware {
         let device = &device.for_lock(lock);
         let has = |requirement: &String| self.has(requirement, device);
         let wheels: Vec<_> = lock.pip.iter().map(|requirement| format!("pip:{requirement}")).collect();
-        let needs_python = !wheels.is_empty() || lock.conda.iter().any(|asked| name_of(asked) == PYTHON);
+        let is_of_python = |name: &str| name == PYTHON || self.installed(&format!("pip:{name}")).is_some();
+        let needs_python = !wheels.is_empty() || lock.conda.iter().any(|asked| is_of_python(name_of(asked)));
         let plan = |digest, section| DeviceNeed::Environment(Box::new(InstallPlan { digest, section }));
         // The virtual environment adds the name `python`, which many systems lack.
         let without_pack =
             || if needs_python { plan(String::new(), LockSection::new(device.clone())) } else { DeviceNeed::Nothing };
         if needs_python && !device.has_packages() && device.python().is_none() {
-            return Err(format!("no Python for {}; {} and restart the node", device.name(), how_to_install(device)));
+            let install =
+                self.manager.map_or("install it".to_owned(), |it| format!("run `{}`", it.install_line(&[PYTHON])));
+            return Err(format!("no Python for {}; on that device, {install} and restart the node", device.name()));
         }
         if lock.conda.iter().chain(&wheels).all(has)
             && lock.files.is_none()
@@ -74,23 +112,53 @@ impl OwnSoftware {
         {
             return Ok(without_pack());
         }
-        let Some(section) = lock.section(device) else { return Ok(DeviceNeed::Section) };
-        if let Some(missing) = section.provided.iter().find(|requirement| !has(requirement)) {
+
+        let section = lock.section(device);
+        let unpackaged = lock.conda.iter().filter(|_| !device.has_packages());
+        let mut own_parts = unpackaged.chain(section.iter().flat_map(|section| &section.provided));
+        if let Some(missing) = own_parts.find(|requirement| !has(requirement)) {
             let reason = format!("no {missing:.100} for {}", device.name());
             return Err(match device.python().filter(|_| name_of(missing) == PYTHON) {
                 Some(own) => {
                     format!("{reason}, which has only its own Python {own}; ask for `python` or `python={own}`")
                 }
-                None => with_remedy(&reason, &[missing], device),
+                None => shortened(&reason, &self.remedy(&[missing], device)),
             });
         }
+
+        let Some(section) = section else { return Ok(DeviceNeed::Section) };
         match &section.unsolved {
+            // The project without a wheel may be one that the request only depends on.
+            Some(why) if why.starts_with("pip:") && self.manager.is_some() && !device.has_packages() => {
+                Err(shortened(why, &self.remedy(&[name_of(why)], device)))
+            }
             Some(why) => {
-                let missing: Vec<_> = lock.conda.iter().chain(&wheels).filter(|asked| !has(asked)).collect();
-                Err(with_remedy(why, &missing, device))
+                let missing = lock.conda.iter().chain(&wheels).filter(|asked| !has(asked)).map(String::as_str);
+                Err(shortened(why, &self.remedy(&Vec::from_iter(missing), device)))
             }
             None if section.files().next().is_none() => Ok(without_pack()),
             None => Ok(plan(section.digest(), section.clone())),
+        }
+    }
+
+    /// The advice to the owner about these requirements.
+    fn remedy(&self, missing: &[&str], device: &SoftwarePlatform) -> String {
+        let names: Vec<_> = missing.iter().map(|requirement| name_of(requirement)).collect();
+        let list = Some(names.join(",")).filter(|list| (1..=64).contains(&list.len()));
+        if let [name] = names[..]
+            && let Some(version) = self.version_of(name)
+        {
+            return format!("; it has version {version:.32}");
+        }
+
+        match self.manager.filter(|_| list.is_some() && !device.has_packages()).map(|it| it.install_line(&names)) {
+            Some(line) if self.is_system_offered => format!("; on that device, run: {line:.128}"),
+            Some(line) => format!("; on that device, run: {line:.128}; rc-node allow {SYSTEM_PACKAGES_PERMISSION}"),
+            None => {
+                let request = if names == missing { "" } else { ", then ask for it without a version" };
+                let list = list.as_deref().unwrap_or("the packages");
+                format!("; install it on the device and add {list} to `provides`{request}")
+            }
         }
     }
 }
@@ -100,24 +168,14 @@ fn name_of(requirement: &str) -> &str {
     requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._-".contains(c)).next().unwrap_or_default()
 }
 
-fn how_to_install(device: &SoftwarePlatform) -> &'static str {
-    if device.name().starts_with("android") { "install it in Termux" } else { "install it on the device" }
-}
-
-/// Appends to a reason what the owner can do, and shortens the reason so that both fit into a device record.
-fn with_remedy(reason: &str, missing: &[&String], device: &SoftwarePlatform) -> String {
-    let names: Vec<_> = missing.iter().map(|requirement| name_of(requirement)).collect();
-    let names = Some(names.join(",")).filter(|names| (1..=64).contains(&names.len()));
-    let names = names.as_deref().unwrap_or("the packages");
-    let has_version = missing.iter().any(|requirement| name_of(requirement) != *requirement);
-    let request = if has_version { ", then ask for it without a version" } else { "" };
-    let remedy = format!("; {} and add {names} to `provides`{request}", how_to_install(device));
+/// Appends a remedy to a reason, and shortens the reason so that both fit into a device record.
+fn shortened(reason: &str, remedy: &str) -> String {
     let mut reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     if reason.len() + remedy.len() > REASON_BYTES_MAX {
         reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX - remedy.len() - '…'.len_utf8()));
         reason.push('…');
     }
-    reason + &remedy
+    reason + remedy
 }
 
 #[cfg(test)]
@@ -129,6 +187,7 @@ mod tests {
     const LAPTOP: &str = "linux-x86_64 2.36";
 
     /// The need of a device for a request, whose section has a wheel for `pip:six` and none for other projects.
+    /// `NAME@VERSION` in `provides` stands for a package of the system.
     fn need(device: &str, provides: &str, request: &str) -> String {
         let words = |text: &str| text.split_whitespace().map(String::from).collect::<Vec<_>>();
         let device: SoftwarePlatform = device.parse().unwrap();
@@ -143,7 +202,16 @@ mod tests {
             section.unsolved = pip.iter().find(|name| *name != "six").map(|name| format!("{name} has\nno wheel"));
         }
         let lock = SoftwareLock::new(&conda, &pip, &[], vec![section]);
-        match OwnSoftware::new(&words(provides)).need(&lock, &device) {
+        let mut own = OwnSoftware {
+            manager: device.python().and(Some(PackageManager::Termux)),
+            ..OwnSoftware::new(&words(provides))
+        };
+        if let Some((name, version)) = provides.split_once('@') {
+            let mut system = SystemPackages::default();
+            system.versions.insert(name.to_owned(), version.to_owned());
+            (own.is_system_offered, own.system) = (true, Some(system.into()));
+        }
+        match own.need(&lock, &device) {
             Ok(DeviceNeed::Environment(plan)) => (if plan.has_pack() { "pack" } else { "own Python" }).to_owned(),
             Ok(need) => format!("{need:?}"),
             Err(why) => why,
@@ -152,11 +220,11 @@ mod tests {
 
     #[test]
     fn a_device_takes_part_where_it_can_and_otherwise_says_what_it_lacks() {
-        let no_ffmpeg = "no ffmpeg for android-aarch64; install it in Termux and add ffmpeg to `provides`";
+        let no_ffmpeg =
+            "no ffmpeg for android-aarch64; on that device, run: pkg install ffmpeg; rc-node allow system_packages";
         let no_python =
             "no python=3.13 for android-aarch64, which has only its own Python 3.12; ask for `python` or `python=3.12`";
-        let no_version = "no ffmpeg=7 for android-aarch64; install it in Termux and add ffmpeg to `provides`, then ask \
-                          for it without a version";
+        let no_version = &no_ffmpeg.replace("no ffmpeg", "no ffmpeg=7");
         for (device, provides, request, expected) in [
             (LAPTOP, "", "ffmpeg", "pack"),
             (LAPTOP, "FFmpeg", "ffmpeg", "Nothing"),
@@ -172,12 +240,17 @@ mod tests {
             (PHONE, "pip:Scikit_Learn", "pip:scikit-learn", "own Python"),
             (PHONE, "", "ffmpeg pip:six", no_ffmpeg),
             (PHONE, "ffmpeg", "ffmpeg=7", no_version),
-            (PHONE, "", "pip:numpy", "numpy has no wheel; install it in Termux and add pip:numpy to `provides`"),
+            (PHONE, "ffmpeg@7.1.1", "ffmpeg=7", "Nothing"),
+            (PHONE, "ffmpeg@7.1.1", "ffmpeg<7", "no ffmpeg<7 for android-aarch64; it has version 7.1.1"),
+            (PHONE, "llama-cpp@0.0.0", "llama.cpp", "Nothing"),
+            (PHONE, "pip:numpy@2.2.5", "numpy pip:numpy>=2", "own Python"),
+            (PHONE, "sox@1", "pip:numpy", "numpy has no wheel; on that device, run: pkg install python-numpy"),
+            ("musl-armv7 1.2", "", "sox", "no sox for musl-armv7; install it on the device and add sox to `provides`"),
             (
                 "musl-armv7 1.2",
                 "",
                 "pip:six",
-                "no Python for musl-armv7; install it on the device and restart the node",
+                "no Python for musl-armv7; on that device, install it and restart the node",
             ),
         ] {
             assert_eq!(need(device, provides, request), expected, "{device} with {provides:?} for {request}");

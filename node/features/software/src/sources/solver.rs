@@ -1,5 +1,7 @@
 //! Finds the section of one platform: conda packages, a version of Python, and wheels that fit both.
 
+use rc_node_base::pip_files::ProjectBuild;
+
 use super::conda::{self, CondaRecord, name_of};
 use super::failure::WheelProblem;
 use super::tool::ToolSession;
@@ -100,6 +102,8 @@ impl SectionSolver<'_, '_> {
                 solution = dynamic_versions::solve(self.session, self.query(python, &[], &[])).await??;
                 // A wheel would hide the project that the owner provides.
                 solution.wheels.retain(|wheel| !self.lock.conda.iter().any(|it| name_of(it) == wheel.name));
+                let installed = self.platform.projects.iter().filter(|(name, _)| solution.projects.contains(name));
+                section.provided.extend(installed.map(|(name, version)| format!("pip:{name}=={version}")));
             }
         }
 
@@ -109,11 +113,28 @@ impl SectionSolver<'_, '_> {
         section.wheels = solution.wheels;
         if let Some(python) = section.python().filter(|_| !section.wheels.is_empty() || !section.projects.is_empty()) {
             solution.notices.extend(self.avoid_cuda(&mut section, python).await?);
-            let backends: Vec<_> = section.projects.iter().flat_map(|build| build.requires.clone()).collect();
-            section.backends = self.tools(python, &backends, &self.guide.backends).await?;
+            section.backends = self.backends(python, &mut section.projects).await?;
             section.pip = self.tools(python, &["pip".to_owned()], self.guide.pip.as_slice()).await?.pop();
         }
         Ok((section, solution.notices))
+    }
+
+    /// The wheels that build the projects. uv's backend is compiled; where it has no wheel, Hatchling takes its place,
+    /// which expects the same layout.
+    async fn backends(
+        &self,
+        python: MinorVersion,
+        projects: &mut [ProjectBuild],
+    ) -> Result<Vec<LockedPackage>, SoftwareError> {
+        let is_of_uv = |build: &&mut ProjectBuild| build.build_backend.as_deref() == Some("uv_build");
+        let has_wheel = self.platform.conda_subdir().is_some()
+            || self.platform.system == "musl" && self.platform.arch.ends_with("64");
+        for build in projects.iter_mut().filter(is_of_uv).filter(|_| !has_wheel) {
+            build.build_backend = Some("hatchling.build".to_owned());
+            build.requires = ["hatchling", "editables"].map(String::from).into();
+        }
+        let requirements: Vec<_> = projects.iter().flat_map(|build| build.requires.clone()).collect();
+        self.tools(python, &requirements, &self.guide.backends).await
     }
 
     /// The wheels of tools that are installed apart from the others.
@@ -126,8 +147,15 @@ impl SectionSolver<'_, '_> {
         if requirements.is_empty() {
             return Ok(Vec::new());
         }
-        let query =
-            WheelQuery { requirements, constraints: &[], files: None, preferred, ..self.query(python, &[], &[]) };
+        let platform = &self.platform.clone().with_projects(std::iter::empty());
+        let query = WheelQuery {
+            requirements,
+            constraints: &[],
+            files: None,
+            preferred,
+            platform,
+            ..self.query(python, &[], &[])
+        };
         Ok(wheels::solve(self.session, query).await??.wheels)
     }
 
@@ -273,9 +301,11 @@ impl SectionSolver<'_, '_> {
         });
         let oldest = if is_fixed { newest } else { PYTHON_MINOR_MIN.min(newest) };
         let (mut found, mut problem) = (Vec::new(), None::<WheelProblem>);
+        let mut last_resort = None;
         for python in (oldest..=newest).rev().map(|minor| MinorVersion(major, minor)) {
             let answer: WheelAnswer = dynamic_versions::solve(self.session, WheelQuery { python, ..query }).await?;
             match answer {
+                Ok(wheels) if query.is_for_other_pythons(&wheels) => _ = last_resort.get_or_insert((python, wheels)),
                 Ok(wheels) => found.push((python, wheels)),
                 Err(_) if !found.is_empty() => break,
                 Err(why @ WheelProblem::Unknown(_)) => return Ok(Err(why)),
@@ -296,6 +326,7 @@ impl SectionSolver<'_, '_> {
             all.iter().any(|other| other.name == wheel.name && release(&other.version) > release(&wheel.version))
         };
         found.sort_by_cached_key(|(_, it)| (it.notices.len(), it.wheels.iter().filter(is_outdated).count()));
+        found.extend(last_resort.filter(|_| problem.is_none()));
         Ok(problem.filter(|_| found.is_empty()).map_or(Ok(found), Err))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
-use rc_node_base::pip_files::PipFiles;
+use rc_node_base::pip_files::{LocalProject, PipFiles};
 
 use super::conda::{self, CondaRecord};
 use super::download::fetch_for_resolving;
@@ -115,8 +115,24 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
     let mut built = Vec::new();
     // For each such project, a sentence with the reason.
     let mut limited = BTreeMap::<String, String>::new();
+    // A project of the device's own Python is like a local one that needs no installation.
+    let mut files = query.files.cloned().unwrap_or_default();
     let answer = loop {
-        let releases = match run_uv(session, &query, &limited).await? {
+        let outcome = run_uv(session, &query, &files, &limited).await?;
+        let mut takes_installed = |name: &String| {
+            let version =
+                query.platform.projects.get(name).filter(|_| files.projects.iter().all(|it| it.name != *name));
+            let project = |version: &String| LocalProject {
+                name: name.clone(),
+                version: version.clone(),
+                ..LocalProject::default()
+            };
+            files.projects.extend(version.map(project));
+            version.is_some()
+        };
+        let releases = match outcome {
+            UvOutcome::Ended(Err(WheelProblem::NoWheel(name))) if takes_installed(&name) => continue,
+            UvOutcome::Lacks(releases) if releases.iter().any(|(name, _)| takes_installed(name)) => continue,
             UvOutcome::Ended(answer) => break answer,
             UvOutcome::Lacks(releases) => releases,
         };
@@ -144,14 +160,28 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
         };
         let named = solution.wheels.iter().filter(|wheel| is_named(&wheel.name)).take(NAMED_MAX);
         let named = Vec::from_iter(named.map(|wheel| format!("{} {}", wheel.name, wheel.version))).join(", ");
-        WheelSolution {
-            notices: limited.values().map(|why| format!("{why}; so older releases are used ({named})")).collect(),
-            ..solution
+        let mut notices =
+            Vec::from_iter(limited.values().map(|why| format!("{why}; so older releases are used ({named})")));
+        if query.is_for_other_pythons(&solution) {
+            notices
+                .push(format!("most requirements are left out, because their markers exclude Python {}", query.python));
         }
+        WheelSolution { notices, ..solution }
     }))
 }
 
 impl WheelQuery<'_> {
+    /// Whether markers have kept most requirements out of a solution. Poetry writes the Pythons of a project behind each.
+    pub(super) fn is_for_other_pythons(&self, solution: &WheelSolution) -> bool {
+        let is_left_out = |requirement: &&String| {
+            let mut present =
+                solution.wheels.iter().map(|it| &it.name).chain(self.stand_ins.iter().map(|it| &it.project));
+            requirement.split_once(';').is_some_and(|(_, marker)| marker.contains("python_"))
+                && !present.any(|name| name == conda::name_of(requirement))
+        };
+        2 * self.requirements.iter().filter(is_left_out).count() > self.requirements.len()
+    }
+
     fn lack(&self, release: &str) -> String {
         format!("pip:{release} has no wheel for Python {} on {}", self.python, self.platform.name())
     }
@@ -180,10 +210,10 @@ fn write_query(query: &WheelQuery<'_>, files: &PipFiles, dir: &Path) -> Result<(
 async fn run_uv(
     session: &ToolSession<'_>,
     query: &WheelQuery<'_>,
+    files: &PipFiles,
     limited: &BTreeMap<String, String>,
 ) -> Result<UvOutcome, SoftwareError> {
-    let (dir, no_files) = (session.lane.scratch()?, PipFiles::default());
-    let files = query.files.unwrap_or(&no_files);
+    let dir = session.lane.scratch()?;
     write_query(query, files, &dir)?;
 
     let target = uv_platform(query.platform, query.python);

@@ -47,6 +47,13 @@ async fn wheels_get_a_python_that_has_them() {
         ("hello pip:binary", "musl-aarch64 1.2 python=REAL", "pip:binary=1.0 own:hello"),
         ("arrays pip:science", "android-aarch64 python=3.13", "pip:science=1.0 own:arrays"),
         ("pip:lagging", "linux-armv7 2.36 python=REAL", "pip:lagging=1.0"),
+        (
+            "pip:binary pip:pure",
+            "linux-armv7 2.36 python=REAL pip:binary=0.9 pip:pure=1",
+            "pip:pure=2.0 own:pip:binary==0.9",
+        ),
+        ("pip:pure;python_version<'NEXT'", X86, "python=REAL.0 pip:pure=2.0"),
+        ("pip:extra pip:pure;python_version<'NEXT'", X86, "python=NEXT.0 pip:extra=1.0"),
     ];
     check(&TestChannel::start(), &rows).await;
 }
