@@ -481,7 +481,9 @@ impl<'a> ResultCommit<'a> {
             LocalContent::OtherResult if self.layout.has_folder() && self.work.command.mirror.is_none() => {
                 "was also created by another command (if they add lines to it, create it first)"
             }
-            LocalContent::Stale if self.layout.has_folder() => "was also changed by another command",
+            LocalContent::Stale if self.layout.has_folder() => {
+                "was also changed by another command (to change it in turn, run a loop with exec --here)"
+            }
             LocalContent::OtherResult => "is already the result of another file",
             LocalContent::NewerResult => "is the result of a newer file",
             LocalContent::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",

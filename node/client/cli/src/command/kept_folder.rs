@@ -181,8 +181,8 @@ async fn check_update(
     if !update.conflicts.is_empty() {
         let why = format!("both you and the program have changed {}", named(&update.conflicts));
         let hint = format!(
-            "`rc-node volume get {word}` brings the program's version here, and keeps yours aside; then add it again. \
-             Files that .rcignore names are left to the program"
+            "`rc-node volume get {word}` brings the program's version here, and keeps yours aside; copy yours back if it \
+             should win, and add it again. Files that .rcignore names are left to the program"
         );
         return Err(CliError::new(ExitKind::Failed, format!("{name} was not updated"), why, hint));
     }

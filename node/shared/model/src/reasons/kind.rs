@@ -216,6 +216,7 @@ fn sandbox_limit(name: &str) -> String {
         "file_size" => "--max-file-size".to_owned(),
         "network" => "a ban on the network".to_owned(),
         "filesystem" => "a ban on the device's own files".to_owned(),
+        "own_network" => "a private network for --port or --connect (--allow-network needs none)".to_owned(),
         name => escaped(name),
     }
 }
