@@ -60,6 +60,7 @@ mod stores;
 mod submit;
 mod task;
 mod template;
+mod temporary_nodes;
 mod volume;
 mod wait;
 mod workdir;

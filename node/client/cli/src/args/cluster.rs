@@ -134,9 +134,13 @@ pub(crate) struct NameArgs {
 Examples:
   rc-node doctor
   rc-node doctor -o json
+  rc-node doctor --self-test
 Works with and without a running node. Asks the other devices of the cluster, and nobody else. \
 Exits with 0 if nothing is wrong, and with 1 if something is; notes do not count.")]
 pub(crate) struct DoctorArgs {
+    /// Try a command, files, a kill, software and a volume in a temporary node, and print a report without private data
+    #[arg(long)]
+    pub(crate) self_test: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
 }

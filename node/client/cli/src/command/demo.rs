@@ -1,13 +1,11 @@
 //! `demo`: runs three nodes on this device, as child processes in a temporary directory, and submits a few tasks.
 
-mod nodes;
-
+use super::temporary_nodes::{NAMES, TemporaryCluster};
 use crate::args::DemoArgs;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
-use nodes::{DemoCluster, NAMES};
 use rc_node_model::api::{AcceptedView, DeviceState, PeerView};
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{PEERS, RESULT, ResultQuery, SUBMIT};
@@ -22,7 +20,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 pub(super) async fn demo(args: DemoArgs) -> Result<u8, CliError> {
     let mut interrupt = InterruptListener::arm()?;
-    let mut nodes = DemoCluster::new()?;
+    let mut nodes = TemporaryCluster::new(&[])?;
     let answer = tokio::select! {
         answer = story(&mut nodes, args.keep) => answer,
         () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
@@ -31,7 +29,7 @@ pub(super) async fn demo(args: DemoArgs) -> Result<u8, CliError> {
     answer
 }
 
-async fn story(nodes: &mut DemoCluster, keep: bool) -> Result<u8, CliError> {
+async fn story(nodes: &mut TemporaryCluster, keep: bool) -> Result<u8, CliError> {
     let mut out = FormatPrinter::stdout(OutputFormat::Table);
     out.text("Starting three nodes on this device, each with its own data directory …\n")?;
     nodes.start(0, None).await?;
@@ -86,7 +84,7 @@ async fn submit(client: &mut ApiClient, task_type: &str, payload: serde_json::Va
 }
 
 /// Waits until every node sees all others as idle and knows their capabilities.
-async fn meet(nodes: &mut DemoCluster) -> Result<Vec<PeerView>, CliError> {
+async fn meet(nodes: &mut TemporaryCluster) -> Result<Vec<PeerView>, CliError> {
     let everyone = async {
         loop {
             let mut seen = Vec::new();

@@ -1,5 +1,7 @@
 //! `doctor`: finds out, with the help of the other devices, why this one is not seen or gets no work.
 
+mod self_test;
+
 use crate::args::DoctorArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle};
@@ -18,6 +20,9 @@ use tokio::time::timeout;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
 
 pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, CliError> {
+    if args.self_test {
+        return Box::pin(self_test::run(args.output.output)).await;
+    }
     let mut progress = ProgressReporter::terminal_only();
     progress.tell("asking the other devices", "");
     let (written, mut found) = (here::write(&place.data_dir), Vec::new());

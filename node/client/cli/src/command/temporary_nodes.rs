@@ -1,4 +1,4 @@
-//! The nodes of `demo`: child processes that end with this one, in a temporary directory.
+//! The nodes of `demo` and `doctor --self-test`: child processes that end with this one, in a temporary directory.
 
 use crate::client::ApiClient;
 use crate::command::join;
@@ -25,8 +25,9 @@ const NO_FILE: &str = if cfg!(windows) { "NUL" } else { "/dev/null" };
 const NEW_PROCESS_GROUP: u32 = 0x200;
 
 /// The running nodes and their directory.
-pub(super) struct DemoCluster {
-    dir: PathBuf,
+pub(super) struct TemporaryCluster {
+    pub(super) dir: PathBuf,
+    flags: &'static [&'static str],
     children: Vec<Child>,
 }
 
@@ -40,13 +41,13 @@ fn create(dir: &Path) -> std::io::Result<()> {
     builder.recursive(false).create(dir)
 }
 
-impl DemoCluster {
-    /// Creates the directory; no node runs yet.
-    pub(super) fn new() -> Result<Self, CliError> {
+impl TemporaryCluster {
+    /// Creates the directory; no node runs yet. Each will get these flags of `run`.
+    pub(super) fn new(flags: &'static [&'static str]) -> Result<Self, CliError> {
         let dir = std::env::temp_dir().join(format!("rc-node-demo-{}", std::process::id()));
         // An existing directory may have been prepared by another user of this device.
         create(&dir).map_err(|error| failed("cannot create a directory", format!("{}: {error}", dir.display())))?;
-        Ok(Self { dir, children: Vec::new() })
+        Ok(Self { dir, flags, children: Vec::new() })
     }
 
     pub(super) fn data_dir(&self, index: usize) -> PathBuf {
@@ -68,6 +69,26 @@ impl DemoCluster {
         Ok(self.client(0).call(INVITE.call()).await?.ticket)
     }
 
+    /// This program, for a node's directory and without the user's settings.
+    pub(super) fn command(&self, index: usize) -> Result<Command, CliError> {
+        let program = rc_node_base::own_program::path().map_err(|error| failed("cannot find rc-node", error))?;
+        let mut command = Command::new(program);
+        let settings = std::env::vars_os().map(|(name, _)| name);
+        for name in settings.filter(|name| name.to_string_lossy().starts_with("RC_NODE_")) {
+            command.env_remove(name);
+        }
+        command.args(["--config", NO_FILE, "--data-dir"]).arg(self.data_dir(index));
+        command.stdin(Stdio::null()).kill_on_drop(true);
+        Ok(command)
+    }
+
+    /// Kills the node that was started last, as a system does.
+    pub(super) async fn kill_last(&mut self) {
+        if let Some(mut child) = self.children.pop() {
+            drop(child.kill().await);
+        }
+    }
+
     /// Starts a node and waits until it answers.
     pub(super) async fn start(&mut self, index: usize, ticket: Option<&str>) -> Result<(), CliError> {
         let data_dir = self.data_dir(index);
@@ -77,12 +98,7 @@ impl DemoCluster {
         }
         let log = File::create(self.log(index)).and_then(|log| Ok((log.try_clone()?, log)));
         let (out, err) = log.map_err(|error| failed("cannot write a log", error))?;
-        let program = std::env::current_exe().map_err(|error| failed("cannot find rc-node", error))?;
-        let mut command = Command::new(program);
-        let settings = std::env::vars_os().map(|(name, _)| name);
-        for name in settings.filter(|name| name.to_string_lossy().starts_with("RC_NODE_")) {
-            command.env_remove(name);
-        }
+        let mut command = self.command(index)?;
         let role = ["worker", "mobile", "storage"][index];
         // Ctrl-C must reach only this process, which then stops its nodes in order.
         #[cfg(unix)]
@@ -93,14 +109,11 @@ impl DemoCluster {
             .arg("run")
             .args(["--name", NAMES[index], "--role", role])
             .args(["--listen", "127.0.0.1:0", "--http", "off", "--no-mdns"])
-            .args([Path::new("--config"), Path::new(NO_FILE)])
             // The demo has to run tasks on battery, too.
             .args(["--policy", "battery.min=off", "--policy", "charge_only=off", "--policy", "temp.max=off"])
-            .args([Path::new("--data-dir"), &data_dir])
-            .stdin(Stdio::null())
+            .args(self.flags)
             .stdout(out)
             .stderr(err)
-            .kill_on_drop(true)
             .spawn()
             .map_err(|error| failed("cannot start a node", error))?;
         self.children.push(child);
@@ -149,7 +162,7 @@ impl DemoCluster {
     }
 }
 
-impl Drop for DemoCluster {
+impl Drop for TemporaryCluster {
     fn drop(&mut self) {
         for child in &mut self.children {
             let _ = child.start_kill();
