@@ -36,6 +36,8 @@ install_tools() {
         wg-quick:wireguard-tools wireguard-go
         # The oracles of `map` and of unit files, the terminal for `exec -t`, and a share for `watch`.
         parallel systemd-analyze:systemd tmux bindfs rsync
+        # The shell of Android.
+        mksh
         # The disks of libraries.
         setfacl:acl mkfs.exfat:exfatprogs mount.exfat-fuse:exfat-fuse
         # `install.sh` works with these, too.

@@ -42,8 +42,8 @@ fn a_command_reaches_the_services_that_it_names_and_no_other() {
     assert_eq!(place.ok(&exec("--connect other,db:99", "ask db:99")), "db a\n");
     assert_eq!(place.ok(&exec("--connect db --allow-network", "ask '{db.host}:{db.port}'")), "db a\n");
     assert_eq!(place.ok("rc-node map -k --in p.py --connect db 'python3 p.py ask {db} {}' ::: b"), "db a b\n");
-    let [other, reordered] = ["other,db", "db,other"]
-        .map(|list| place.ok(&format!("rc-node exec --connect {list} -- printf '{{other}}'")));
+    let [other, reordered] =
+        ["other,db", "db,other"].map(|list| place.ok(&format!("rc-node exec --connect {list} -- printf '{{other}}'")));
     assert_eq!(other, reordered);
     for address in ["other:81", &other, "127.0.0.1:81", "db:81"] {
         place.fails(&exec("--connect db", &format!("ask {address}")), "in create_connection");

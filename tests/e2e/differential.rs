@@ -35,7 +35,10 @@ pub fn number(variable: &str, default: u32) -> u32 {
 }
 
 fn compare(count: u32, cases: impl Strategy<Value = Case>, remote: Remote) {
-    let trio = Trio::start(&["--allow", "command"]);
+    compare_on(&Trio::start(&["--allow", "command"]), count, cases, remote);
+}
+
+fn compare_on(trio: &Trio, count: u32, cases: impl Strategy<Value = Case>, remote: Remote) {
     let count = number("RC_DIFFERENTIAL_CASES", count);
     let rng_seed = RngSeed::Fixed(number("RC_DIFFERENTIAL_SEED", 1).into());
     let config =
@@ -87,6 +90,14 @@ fn map_command(node: &Device, case: &Case, here: &Path, more: &[&str]) -> Comman
 #[test]
 fn map_does_what_a_loop_in_the_shell_does() {
     compare(40, cases(3, true), |node, case, here| finish(map_command(node, case, here, &[]), b"").err);
+}
+
+#[test]
+fn so_does_map_on_a_phone() {
+    let Some(trio) = crate::devices::trio_with_phone(&["--allow", "command"], |_| ()) else { return };
+    compare_on(&trio, 12, cases(3, true), |node, case, here| {
+        finish(map_command(node, case, here, &["--only-device", "cellar"]), b"").err
+    });
 }
 
 #[test]

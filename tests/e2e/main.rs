@@ -14,6 +14,7 @@ mod crowd;
 mod damage;
 mod data;
 mod departures;
+mod devices;
 mod differential;
 mod directories;
 mod directory_clients;

@@ -15,7 +15,7 @@ fn check(script: &str, argument: impl AsRef<OsStr>) {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn a_program_for_linux_works_on_android() {
-    rc_rig::needs!(UserNamespaces);
+    rc_rig::needs!(UserNamespaces, Program("mksh"));
     check("android.py", rc_rig::device::tested_program());
 }
 

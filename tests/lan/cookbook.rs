@@ -3,7 +3,7 @@
 //!
 //! `cookbook/PAGE.sh` has two functions, which run on the machine, in the user's directory: `inputs` makes the files that
 //! the page starts from, and `check` does the same job without a cluster and compares the results. `DEVICES` is
-//! the directory with the files of all hosts.
+//! the directory with the files of all hosts. With `RC_TEST_PHONES`, both workers are phones.
 
 mod page;
 
@@ -96,18 +96,29 @@ fn contents(screen: &Screen) -> String {
 impl RecipeSetup {
     /// Three devices that differ. Only the first has programs and reaches the package sources; it runs no commands.
     fn start(&self, lan: &mut Lan) {
-        for host in &lan.hosts[1..] {
-            HIDDEN.split(' ').for_each(|program| host.hide(program));
+        let has_phones = std::env::var_os("RC_TEST_PHONES").is_some();
+        for host in 1..3 {
+            if has_phones {
+                lan.make_phone(host).expect("a phone");
+                lan.hosts[host].run("pkg install python ffmpeg imagemagick");
+            } else {
+                HIDDEN.split(' ').for_each(|program| lan.hosts[host].hide(program));
+            }
         }
         lan.net.shape(2, Link { mbit: Some(200), ..Link::default() });
         lan.hosts[0].run_as_root(&format!("install -d -o {USER_ID} {SOFTWARE_CACHE}"));
+        // Phones have no mDNS.
+        let peers = [0, 1, 2].map(|host| format!("--peer {}:4001", lan.net.address(host))).join(" ");
+        let meeting = if has_phones { format!("--listen 4001 {peers}") } else { String::new() };
         lan.start_cluster(|name| {
             let flags = match name {
                 "attic" => format!("--allow software {}", self.flags[0]),
-                "barn" => format!("--allow command,software --max-concurrent-tasks 2 {}", self.flags[1]),
-                _ => format!("--allow command,software --max-concurrent-tasks 1 {}", self.flags[1]),
+                "barn" => {
+                    format!("--allow command,software,system_packages --max-concurrent-tasks 2 {}", self.flags[1])
+                }
+                _ => format!("--allow command,software,system_packages --max-concurrent-tasks 1 {}", self.flags[1]),
             };
-            flags.split_whitespace().map(str::to_owned).collect()
+            flags.split_whitespace().chain(meeting.split_whitespace()).map(str::to_owned).collect()
         });
         lan.hosts[0].run(&format!("ln -sT {SOFTWARE_CACHE} .local/share/rc-node/software-cache"));
     }

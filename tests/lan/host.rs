@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// The home directory of the user, on every host.
-const HOME: &str = "/home/user";
+pub const HOME: &str = "/home/user";
 /// The id of the user and of its group. The machine is unlikely to have an account with it.
 pub const USER_ID: u32 = 4242;
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin";
@@ -61,6 +61,8 @@ pub struct Traffic {
 pub struct Host {
     /// The process through which the namespaces are entered.
     anchor: Child,
+    /// A command that root starts, and that runs each program as the user.
+    pub wrapper: Vec<String>,
 }
 
 impl Host {
@@ -71,7 +73,10 @@ impl Host {
         let mut setup = Command::new("ip");
         setup.args(["netns", "exec", network, "unshare", "--mount", "--uts", "sh", "-c", SETUP, "sh", name]);
         setup.arg(USER_ID.to_string()).arg(tested_program()).arg(shared).current_dir(dir);
-        let mut host = Self { anchor: setup.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts") };
+        let mut host = Self {
+            wrapper: Vec::new(),
+            anchor: setup.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts"),
+        };
         let mut line = String::new();
         BufReader::new(host.anchor.stdout.take().expect("piped")).read_line(&mut line).expect("a pipe");
         assert_eq!(line, "ready\n", "cannot make the mounts of {name}");
@@ -86,7 +91,9 @@ impl Host {
     /// The words that start a program as the user, in the home directory. The program replaces the started process.
     pub fn login(&self) -> Vec<String> {
         let mut words = self.enter();
-        words.extend([format!("--setuid={USER_ID}"), format!("--setgid={USER_ID}")]);
+        if self.wrapper.is_empty() {
+            words.extend([format!("--setuid={USER_ID}"), format!("--setgid={USER_ID}")]);
+        }
         words.extend(["env", "--chdir", HOME].map(String::from));
         // These name directories of the machine.
         let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
@@ -94,6 +101,7 @@ impl Host {
             names.filter(|name| name.starts_with("XDG_")).chain(["TMPDIR", "RC_NODE_DATA_DIR"].map(String::from));
         words.extend(names.map(|name| format!("--unset={name}")));
         words.extend([format!("HOME={HOME}"), "USER=user".to_owned(), format!("PATH={PATH}")]);
+        words.extend(self.wrapper.clone());
         words
     }
 

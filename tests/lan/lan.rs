@@ -59,6 +59,13 @@ impl Lan {
         Some(lan)
     }
 
+    /// Runs the node and the user's lines of a host in the stand-in of Android. `None` if this machine cannot.
+    pub fn make_phone(&mut self, host: usize) -> Option<()> {
+        self.hosts[host].wrapper = rc_rig::phone::on_phone(crate::host::HOME.as_ref())?;
+        self.devices[host].prefix = self.hosts[host].login();
+        Some(())
+    }
+
     /// The only directory that the test and all hosts have in common.
     pub fn shared(&self) -> PathBuf {
         self.dir.path().join("shared")

@@ -103,3 +103,38 @@ fn the_first_device_supplies_one_that_lacks_the_program() {
     users.screens[0].shows("nothing is served any more");
     barn.run(&format!("! wget -qO- '{url}'"));
 }
+
+#[test]
+fn after_setup_a_phone_has_the_usual_programs_and_comes_back_when_android_kills_it() {
+    rc_rig::needs!(Program("convert"));
+    let Some(mut users) = Newcomers::new(1) else { return };
+    let Some(()) = users.lan.make_phone(0) else { return };
+    let phone = &users.lan.hosts[0];
+    phone.run(r#"cd $PREFIX/bin; printf '#!/bin/sh\necho "$*" >>~/jobs' >termux-job-scheduler; chmod +x termux-job*"#);
+    let words = Vec::from_iter(phone.wrapper.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''"))));
+    phone.write("termux.sh", format!("exec {} \"$@\"", words.join(" ")));
+
+    let shown = users.type_line(0, "sh termux.sh rc-node setup", &[]);
+    assert!(shown.contains("pkg install python ffmpeg imagemagick"), "{shown}");
+    let shrink = "rc-node map --with imagemagick --with python 'magick {} -resize 4x4 small/{/}' a.jpg";
+    phone.run(&format!("mkdir -p job/small; cd job; magick -size 8x8 xc:red a.jpg; {shrink} && test -s small/a.jpg"));
+
+    // Android runs the job whether or not the script still runs.
+    let job = phone.run(r"sed -n 's/.*--script \([^ ]*\) --period-ms.*/\1/p' jobs");
+    phone.run(&format!("timeout 60 {job}"));
+    phone.run("script=$(cat .termux/rc-node.pid); kill -9 $script $(pgrep -P $script)");
+    phone.run("timeout 60 sh -c 'while rc-node status; do sleep 0.1; done'");
+    phone.run(&format!("{job} >/dev/null 2>&1 &"));
+    users.lan.see_each_other(&[0], PATIENCE);
+    phone.run("rc-node setup --undo && tail -n 1 jobs | grep -e --cancel");
+}
+
+#[test]
+fn root_keeps_software_on_the_disk_of_its_data() {
+    let Some(users) = Newcomers::new(1) else { return };
+    users.lan.hosts[0].run_as_root(
+        "mount -t tmpfs -o mode=755 volume /srv; export RC_NODE_DATA_DIR=/srv/rc-node
+        rc-node --allow command,software >/dev/null 2>&1 &
+        timeout 60 sh -c 'until rc-node status; do sleep 0.1; done'; ls -d /srv/rc-node-software-*",
+    );
+}

@@ -1,15 +1,11 @@
 """Runs a program for x86_64 Linux in a stand-in of Android with Termux: `android.py PROGRAM`. Needs no root.
 
-The stand-in has Android's directories, time zone files, resolver and refusals, as bionic's sources describe them, and no
-/bin, /etc, /tmp or /usr. Its shell and tools are this machine's.
+It adds Android's time zone files, resolver and fatal system calls to `tests/rig/phone.py`, as bionic's sources describe them.
 """
 
-import ctypes
 import fcntl
 import http.server
-import json
 import os
-import shutil
 import socket
 import socketserver
 import struct
@@ -21,9 +17,12 @@ import time
 import unittest
 from pathlib import Path
 
-LIBC = ctypes.CDLL(None, use_errno=True)
-PREFIX, HOME = "/data/data/com.termux/files/usr", "/data/data/com.termux/files/home"
-VARIABLES = {"ANDROID_ROOT": "/system", "PREFIX": PREFIX, "HOME": HOME, "PATH": f"{PREFIX}/bin", "TMPDIR": f"{PREFIX}/tmp"}
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "rig"))
+import phone
+from phone import HOME, PREFIX
+
+VARIABLES = {**phone.VARIABLES, "HOME": HOME}
 NODE = ["--http", "off", "--allow", "command,http_request", "--http-allow", "127.0.0.1,[::1]"]
 HOSTS = {"nas.home": ["127.0.0.1"], "six.home": ["::1"], "twice.home": ["::1", "127.0.0.1"]}
 # The calls that Android 9 answers with SIGSYS in a 32-bit app, by their numbers on x86_64 (bionic's SYSCALLS.TXT and
@@ -33,38 +32,12 @@ ROOT_CALLS = dict(setuid=105, setgid=106, setgroups=116, setresgid=119, chroot=1
 NEW_CALLS = [324, 332, *(call for call in range(424, 480) if call not in (435, 439))]
 
 
-def call(function, *args):
-    if function(*args) != 0:
-        raise OSError(ctypes.get_errno(), f"{function.__name__}{args}")
-
-
 def enter_app():
-    """Runs between fork and exec. SELinux denies hard links and netlink."""
-    os.chroot(ROOT)
-    os.chdir(HOME)
-    load, jump, give, trap, denied, allow = 0x20, 0x15, 0x06, 0x30000, 0x5000D, 0x7FFF0000
-    steps = [(load, 0, 0, 0)]
-    for number in [*OLD_CALLS.values(), *ROOT_CALLS.values(), *NEW_CALLS]:
-        steps += [(jump, 0, 1, number), (give, 0, 0, trap)]
-    steps += [(jump, 3, 0, 265), (jump, 0, 3, 41), (load, 0, 0, 16), (jump, 0, 1, socket.AF_NETLINK)]
-    steps += [(give, 0, 0, denied), (give, 0, 0, allow)]
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    call(LIBC.prctl, 22, 2, struct.pack("HP", len(steps), ctypes.addressof(code)), 0, 0)
+    phone.enter_app(ROOT, HOME, [*OLD_CALLS.values(), *ROOT_CALLS.values(), *NEW_CALLS])
 
 
-def put(path, content=b"", mode=0o755):
-    file = Path(ROOT + path)
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_bytes(content.encode() if isinstance(content, str) else content)
-    file.chmod(mode)
-
-
-def mount(source, path, kind=None):
-    if kind or os.path.isdir(source):
-        os.makedirs(ROOT + path, exist_ok=True)
-    elif not os.path.exists(ROOT + path):
-        put(path)
-    call(LIBC.mount, source.encode(), (ROOT + path).encode(), kind, 0 if kind else 0x5000, None)
+def put(path, content, mode=0o755):
+    phone.put(ROOT + path, content, mode)
 
 
 def tzdata(*zones):
@@ -105,28 +78,11 @@ def serve(server):
     return server.server_address[1]
 
 
-def make_phone(program):
+def add_services():
     socket.sethostname("localhost")
-    mount("tmpfs", "", b"tmpfs")
-    mount("proc", "/proc", b"proc")
-    for hidden in ["stat", "loadavg", "uptime", "version"]:
-        mount("/dev/null", f"/proc/{hidden}")
-    for path in ["/lib", "/lib64", "/dev/null", "/dev/urandom"]:
-        mount(path, path)
-    mount(program, f"{PREFIX}/bin/rc-node")
-    mount("/bin/sh", "/system/bin/sh")
-    for tool in ["sh", "env", "cat", "cp", "mkdir", "sleep", "uname"]:
-        mount(shutil.which(tool), f"{PREFIX}/bin/{tool}")
-    for path in [HOME, f"{PREFIX}/tmp", "/dev/socket"]:
-        os.makedirs(ROOT + path)
-    put("/system/build.prop")
+    os.makedirs(ROOT + "/dev/socket")
     put("/system/usr/share/zoneinfo/tzdata", tzdata("Asia/Tokyo"))
     put("/apex/com.android.tzdata/etc/tz/tzdata", tzdata("Asia/Tokyo", "Asia/Kathmandu"))
-    properties = "persist.sys.timezone) echo Asia/Kathmandu ;; ro.product.model) echo Pixel ;; *release) echo 9 ;;"
-    for path in ["/system", PREFIX]:
-        put(f"{path}/bin/getprop", f"#!/system/bin/sh\ncase $1 in {properties} esac")
-    battery = json.dumps({"percentage": 84, "plugged": "PLUGGED_AC", "status": "CHARGING", "temperature": 25.0})
-    put(f"{PREFIX}/bin/termux-battery-status", f"#!{PREFIX}/bin/sh\necho '{battery}'")
     with socket.socket() as any_socket:
         fcntl.ioctl(any_socket, 0x8914, struct.pack("16sH14x", b"lo", 1))
     serve(socketserver.ThreadingUnixStreamServer(ROOT + "/dev/socket/dnsproxyd", Resolver))
@@ -216,15 +172,14 @@ class Phone(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    uid, gid = os.getuid(), os.getgid()
-    with tempfile.TemporaryDirectory() as ROOT:
+    with tempfile.TemporaryDirectory() as directory:
         if child := os.fork():
             sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
         # New users, mounts, network, processes and host name. The end of the next child ends all that it has started.
-        call(LIBC.unshare, 0x10000000 | 0x20000 | 0x40000000 | 0x20000000 | 0x4000000)
-        for name, text in [("setgroups", "deny"), ("uid_map", f"10123 {uid} 1"), ("gid_map", f"10123 {gid} 1")]:
-            Path("/proc/self", name).write_text(text)
+        phone.unshare(0x40000000 | 0x20000000 | 0x4000000)
         if child := os.fork():
             os._exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
-        make_phone(os.path.realpath(sys.argv.pop(1)))
+        phone.mount("proc", "/proc", b"proc")
+        ROOT = phone.make_root(directory, os.path.realpath(sys.argv.pop(1)))
+        add_services()
         os._exit(not unittest.main(exit=False, warnings="ignore").result.wasSuccessful())

@@ -1,13 +1,13 @@
 """A tiny conda channel and wheel index on loopback; see channel.rs. Prints its port, and ends with its input.
 
 The directory in the first argument receives `requests`, a line for each request. Its file `control` has lines that
-change the answers: `VERB TEXT` applies to the paths that contain the text. The second directory outlasts the test.
+change the answers: `VERB TEXT` applies to the paths that contain the text. A second directory, if any, outlasts the test.
 """
 
 import ensurepip, glob, hashlib, http.server, importlib.util, io, json, marshal, os, pathlib, shutil, struct, sys
 import tarfile, threading, zipfile
 
-DIRECTORY, CACHE = sys.argv[1:]
+DIRECTORY, CACHE = sys.argv[1], sys.argv[-1]
 PYTHON = "/usr/bin/python3"
 MINOR = int(os.path.realpath(PYTHON).rsplit(".", 1)[1])
 PREFIX = "/opt/" + "placeholder_" * 20

@@ -11,6 +11,7 @@ pub mod eventually;
 pub mod executable;
 pub mod own_process;
 pub mod pace;
+pub mod phone;
 mod prerequisite;
 #[cfg(unix)]
 mod program;

@@ -1,0 +1,153 @@
+//! Phones, Macs and NAS, as far as Linux can imitate them: they help, and spoil no job.
+
+use crate::shared_software::assign_part;
+use crate::trio::{Trio, device};
+use rc_rig::channel::TestChannel;
+use rc_rig::device::Device;
+use rc_rig::phone::on_phone;
+use rc_rig::sandbox_level::at_level;
+use rc_rig::shell::Workplace;
+
+/// `cellar` is the phone, and has Python.
+pub fn trio_with_phone(flags: &[&str], mut change: impl FnMut(&mut Device)) -> Option<Trio> {
+    on_phone("/".as_ref())?;
+    Some(Trio::start_with(flags, |node| {
+        change(node);
+        if node.name == "cellar" {
+            make_phone(node);
+        }
+    }))
+}
+
+fn make_phone(node: &mut Device) -> Option<()> {
+    node.prefix = on_phone(node.dir.parent()?)?;
+    type_on(node, "pkg install python");
+    Some(())
+}
+
+fn type_on(phone: &Device, line: &str) {
+    let mut shell = std::process::Command::new(&phone.prefix[0]);
+    assert!(shell.args(&phone.prefix[1..]).args(["sh", "-ec", line]).status().expect("Python").success(), "{line}");
+}
+
+#[test]
+fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
+    let Some(trio) = trio_with_phone(&["--allow", "command,network_access", "--max-concurrent-tasks", "2"], |_| ())
+    else {
+        return;
+    };
+    rc_rig::needs!(SandboxLevel(2, trio.nodes[0].sandbox_level()));
+    let place = Workplace::new(&trio.nodes[0]);
+    place.ok("echo 'echo $1 > /tmp/scratch; sleep 0.3; cat /tmp/scratch | cat; rm -f /tmp/scratch' > job");
+    let flags = "--in job --exclude-device barn";
+    let map = |more: &str| place.run(&format!("rc-node map -k {flags} {more} 'sh job {{}}' ::: $(seq 30)"));
+
+    for forbidding in ["--max-retries 0", "--allow-network"] {
+        let said = map(forbidding);
+        assert!(said.code != 0 && said.err.contains("/tmp/scratch"), "{said:?}");
+    }
+    let (mapped, batch) = (map(""), place.run(&format!("rc-node batch submit --wait --array 1-30 {flags} -- sh job")));
+    assert_eq!(mapped.out, place.ok("seq 30"), "{mapped:?}");
+    for said in [mapped, batch] {
+        assert!(said.code == 0 && said.err.contains("cellar got no more work"), "{said:?}");
+    }
+    place.fails("rc-node map 'echo damaged {} >&2; test {} != 3' ::: $(seq 6)", "1 failed");
+}
+
+#[test]
+fn a_phone_passes_the_self_test_and_returns_no_half_result() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut phone = device(&dir, "pixel", &["--allow", "command"]);
+    let Some(()) = make_phone(&mut phone) else { return };
+    let report = phone.say(&["doctor", "--self-test"]);
+    assert!(
+        report.code == 0 && report.out.contains("android") && report.out.matches(" ok\n").count() == 5,
+        "{report:?}"
+    );
+
+    phone.start();
+    let place = Workplace::new(&phone);
+    place.fails(
+        r#"touch a; rc-node map --crash-limit 1 'sh -c "echo half; kill -9 \$\$" | cat > {}.out' a"#,
+        "Android has killed",
+    );
+    place.ok("test ! -e a.out");
+}
+
+#[test]
+fn a_phone_offers_its_installed_packages_with_their_versions() {
+    rc_rig::needs!(PackageManagers);
+    let channel = TestChannel::start();
+    let Some(trio) = trio_with_phone(&[], |node| assign_part(node, &channel)) else { return };
+    let (place, phone) = (Workplace::new(&trio.nodes[0]), &trio.nodes[2]);
+    let exec = |with: &str| format!("rc-node exec --only-device cellar --with {with} -- true");
+
+    type_on(phone, "pkg install hello");
+    place.fails(&exec("hello"), "rc-node allow system_packages");
+    Workplace::new(phone).ok("touch settings; rc-node --config settings allow system_packages");
+    place.ok(&exec("'hello>=1'"));
+    place.fails(&exec("'hello<7'"), "it has version 7.1.2");
+    type_on(phone, "echo > $PREFIX/var/lib/dpkg/status");
+    place.ok(&exec("'hello>=1' --detach"));
+    place.ok("timeout 60 sh -c 'until rc-node explain last | grep \"pkg install hello\"; do sleep 0.3; done'");
+    type_on(phone, "pkg install hello");
+    place.ok("timeout 100 rc-node wait last");
+
+    let mixed =
+        "rc-node exec --only-device cellar --with pip:binary --with pip:pure -- python -c 'import binary, pure'";
+    place.fails(mixed, "run: pkg install python-binary");
+    type_on(
+        phone,
+        r"cd $PREFIX/site-packages; touch binary.py; mkdir binary-1.0.dist-info
+        printf 'Name: binary\nVersion: 1.0\n' > binary-1.0.dist-info/METADATA",
+    );
+    place.ok(mixed);
+}
+
+#[test]
+fn the_commands_of_a_killed_node_end_without_proc() {
+    rc_rig::needs!(Python, UserNamespaces, Program("flock"));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut mac = device(&dir, "mac", &["--allow", "command"]);
+    let hide = r#"for last; do case $last in */rc-node) own=$last; esac; done
+        mount -t tmpfs none /proc; mkdir /proc/self; ln -s "$own" /proc/self/exe; exec "$@""#;
+    let unshare = ["unshare", "--map-user=501", "--map-group=20", "--keep-caps", "--mount", "sh", "-ec", hide, "sh"];
+    mac.prefix = [unshare.map(String::from).into(), at_level(0)].concat();
+    mac.start();
+
+    // The signal at the parent's death, which a Mac lacks, does not reach the child of `flock`.
+    let lock = dir.path().join("lock").display().to_string();
+    Workplace::new(&mac).ok(&format!(
+        "rc-node exec -d -- flock {lock} sh -c 'echo held > {lock}; sleep 100'
+        timeout 60 sh -c 'until test -s {lock}; do sleep 0.1; done'"
+    ));
+    mac.kill();
+    Workplace::new(&mac).ok(&format!("flock -w 30 {lock} true"));
+}
+
+#[test]
+fn a_share_without_syncs_and_a_kernel_without_exchanges_keep_files() {
+    rc_rig::needs!(Python, Program("strace"));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut nas = device(&dir, "nas", &["--allow", "command"]);
+    let refusing = |call: &str, error: &str| {
+        format!("/usr/bin/strace -Dfqo/dev/null -etrace={call} -einject={call}:error={error}")
+    };
+    nas.prefix = [at_level(0), refusing("renameat2", "ENOSYS").split(' ').map(String::from).collect()].concat();
+    nas.start();
+
+    let place = Workplace::new(&nas);
+    place.ok("rc-node exec --volume v:data -- sh -c 'rm -rf data; mkdir data; echo new > data/a'");
+    let fetch = "rc-node exec --volume v:data --out a -- cp data/a a; cat a";
+    assert_eq!(place.ok(&format!("{} {fetch}", refusing("fsync", "45"))), "new\n");
+}
+
+#[test]
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+fn a_node_that_the_linker_has_started_finds_its_program() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "pixel", &[]);
+    node.prefix = vec!["/lib64/ld-linux-x86-64.so.2".to_owned()];
+    node.start();
+    assert!(Workplace::new(&node).ok("rc-node submit python_eval -p 'expression=6*7' --wait").contains(":42"));
+}
