@@ -177,6 +177,6 @@ impl SiblingEvidence<'_> {
 
         // The first failures come before any success, which may take hours.
         let is_unknown = there.failures < FAILURES_MAX && !there.is_dropped();
-        there.is_proven() || is_unknown && (is_confined || record.device == me)
+        there.is_proven() || is_unknown && (is_confined && self.failed_on.len() == 1 || record.device == me)
     }
 }
