@@ -33,9 +33,10 @@ fn obstacle(row: &ExplainRowView) -> Option<String> {
 }
 
 impl HelpingDevices {
-    pub(super) fn add(&mut self, run: &TaskRun) {
+    pub(super) fn add(&mut self, run: &TaskRun, has_succeeded: bool) {
         self.ids.insert(run.device.clone());
-        self.first_tasks.insert(run.task.clone());
+        // A command that fails everywhere says nothing about a device.
+        self.first_tasks.extend(has_succeeded.then(|| run.task.clone()));
         if self.first_tasks.len() > READ_MAX {
             self.first_tasks.pop_last();
         }

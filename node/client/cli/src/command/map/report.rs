@@ -252,7 +252,7 @@ impl MapReport {
     ) -> Result<Vec<JournalEntry>, CliError> {
         let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
         if let Some((run, bytes)) = run {
-            self.helpers.add(&run);
+            self.helpers.add(&run, failure.is_none());
             self.tally.add(run, 1.0);
             self.tally.bytes = self.tally.bytes.saturating_add(bytes);
         }
