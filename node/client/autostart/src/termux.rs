@@ -70,7 +70,7 @@ done
 # Termux has one lock for all, and the script that replaces this one needs it.
 if in_charge; then
   termux-wake-unlock
-  timeout 90 {JOB} --cancel >/dev/null 2>&1
+  timeout 90 {JOB} --cancel >/dev/null 2>&1 || true
 fi
 "#,
         claim = shell_word(claim),
