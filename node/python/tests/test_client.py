@@ -323,7 +323,9 @@ class Services(NodeCase):
                 added = await client.add_service(
                     "web", "true", port=8000, replicas=0, ready="/up", idle="10m", stop_timeout="1m", publish=True
                 )
-                self.assertEqual((added["stop_timeout"], added["host"]), (60, "web.local"))
+                self.assertEqual(added["host"], "web.local")
+                with self.assertRaisesRegex(rc_node.RequestRefused, "stop_timeout"):
+                    await client.add_service("web", "true", stop_timeout="soon")
                 self.assertEqual((added["port"], added["ready"], added["idle"]), (8000, "/up", 600))
                 await client.remove_service("web")
                 self.assertEqual(await client.services(), [])

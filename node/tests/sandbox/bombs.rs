@@ -132,7 +132,12 @@ async fn a_tree_too_deep_to_have_a_path_hides_nothing_and_is_removed() {
         let error = done.unwrap_err();
         assert_eq!(error.class, ErrorClass::ResourceExhausted, "{}: {}", cell.tier.text(), error.message);
         assert!(error.message.contains("nested too deep"), "{}", error.message);
-        let left = std::fs::read_dir(cell.shelter.work_root()).unwrap().count();
+        // At level 1, the sandbox keeps a module for Python there.
+        let left = std::fs::read_dir(cell.shelter.work_root())
+            .unwrap()
+            .flatten()
+            .filter(|it| it.file_name() != "python")
+            .count();
         assert_eq!(left, 0, "{}", cell.tier.text());
     }
 }

@@ -13,6 +13,9 @@ async fn a_program_is_nobody_in_particular_and_inherits_nothing() {
         let text = done["stdout"].as_str().unwrap();
         let mut names: Vec<_> = text.lines().map(|line| line.split_once('=').unwrap().0).collect();
         names.sort_unstable();
+        if cell.tier == SandboxTier::Filters {
+            assert_eq!(names.remove(4), "PYTHONPATH");
+        }
         assert_eq!(
             names,
             ["HOME", "LANG", "MINE", "PATH", "PYTHONUNBUFFERED", "RC_TASK_EPOCH", "RC_TASK_ID", "TMPDIR"]

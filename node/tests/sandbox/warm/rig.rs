@@ -109,7 +109,7 @@ impl WarmRig {
     /// Waits until no process is left, nor a work directory, nor a key.
     pub(super) async fn ends(&self, why: &str) {
         let root = self.cell.shelter.work_root();
-        let is_work = |entry: std::fs::DirEntry| entry.file_name() != "rc-node-data";
+        let is_work = |entry: std::fs::DirEntry| entry.file_name() != "rc-node-data" && entry.file_name() != "python";
         eventually(&format!("{:?}: it ends, because {why}", self.cell.tier), async || {
             let has_files = std::fs::read_dir(root).expect("a directory").flatten().any(is_work);
             !has_files && self.state.keys().borrow().is_empty() && alive_with(&self.word).is_empty()

@@ -256,6 +256,6 @@ mod tests {
             assert_eq!(need(device, provides, request), expected, "{device} with {provides:?} for {request}");
         }
         let long = need(PHONE, "", &format!("pip:{}", "é".repeat(300)));
-        assert!(long.len() <= REASON_BYTES_MAX && long.contains("…; install it"), "{long}");
+        assert!(long.len() <= REASON_BYTES_MAX && long.contains("…; on that device"), "{long}");
     }
 }
