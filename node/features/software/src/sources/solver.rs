@@ -113,28 +113,12 @@ impl SectionSolver<'_, '_> {
         section.wheels = solution.wheels;
         if let Some(python) = section.python().filter(|_| !section.wheels.is_empty() || !section.projects.is_empty()) {
             solution.notices.extend(self.avoid_cuda(&mut section, python).await?);
-            section.backends = self.backends(python, &mut section.projects).await?;
+            section.projects.iter_mut().for_each(|build| replace_compiled_backend(build, self.platform));
+            let backends: Vec<_> = section.projects.iter().flat_map(|build| build.requires.clone()).collect();
+            section.backends = self.tools(python, &backends, &self.guide.backends).await?;
             section.pip = self.tools(python, &["pip".to_owned()], self.guide.pip.as_slice()).await?.pop();
         }
         Ok((section, solution.notices))
-    }
-
-    /// The wheels that build the projects. uv's backend is compiled; where it has no wheel, Hatchling takes its place,
-    /// which expects the same layout.
-    async fn backends(
-        &self,
-        python: MinorVersion,
-        projects: &mut [ProjectBuild],
-    ) -> Result<Vec<LockedPackage>, SoftwareError> {
-        let is_of_uv = |build: &&mut ProjectBuild| build.build_backend.as_deref() == Some("uv_build");
-        let has_wheel = self.platform.conda_subdir().is_some()
-            || self.platform.system == "musl" && self.platform.arch.ends_with("64");
-        for build in projects.iter_mut().filter(is_of_uv).filter(|_| !has_wheel) {
-            build.build_backend = Some("hatchling.build".to_owned());
-            build.requires = ["hatchling", "editables"].map(String::from).into();
-        }
-        let requirements: Vec<_> = projects.iter().flat_map(|build| build.requires.clone()).collect();
-        self.tools(python, &requirements, &self.guide.backends).await
     }
 
     /// The wheels of tools that are installed apart from the others.
@@ -326,7 +310,7 @@ impl SectionSolver<'_, '_> {
             all.iter().any(|other| other.name == wheel.name && release(&other.version) > release(&wheel.version))
         };
         found.sort_by_cached_key(|(_, it)| (it.notices.len(), it.wheels.iter().filter(is_outdated).count()));
-        found.extend(last_resort.filter(|_| problem.is_none()));
+        found.extend(last_resort);
         Ok(problem.filter(|_| found.is_empty()).map_or(Ok(found), Err))
     }
 }
@@ -334,4 +318,22 @@ impl SectionSolver<'_, '_> {
 /// The numbers at the start of a version.
 fn release(version: &str) -> Vec<u64> {
     version.split('.').map_while(|part| part.parse().ok()).collect()
+}
+
+/// Where uv's backend has no wheel, Hatchling takes its place, which expects the same layout.
+fn replace_compiled_backend(build: &mut ProjectBuild, platform: &SoftwarePlatform) {
+    let has_wheel = platform.conda_subdir().is_some() || platform.system == "musl" && platform.arch.ends_with("64");
+    if build.build_backend.as_deref() == Some("uv_build") && !has_wheel {
+        build.build_backend = Some("hatchling.build".to_owned());
+        build.requires = ["hatchling", "editables"].map(String::from).into();
+    }
+}
+
+#[test]
+fn only_a_device_without_the_wheel_of_uv_gets_another_backend() {
+    for (platform, backend) in [("android-aarch64", "hatchling.build"), ("linux-x86_64 2.36 bare", "uv_build")] {
+        let mut build = ProjectBuild { build_backend: Some("uv_build".to_owned()), ..ProjectBuild::default() };
+        replace_compiled_backend(&mut build, &platform.parse().expect("a platform"));
+        assert_eq!(build.build_backend.as_deref(), Some(backend));
+    }
 }
