@@ -72,6 +72,9 @@ fn a_phone_passes_the_self_test_and_returns_no_half_result() {
         "Android has killed",
     );
     place.ok("test ! -e a.out");
+    for line in ["echo > /tmp/scratch", "echo > /tmp/scratch; true"] {
+        place.fails(&format!("rc-node exec -- sh -c '{line}'"), "use $TMPDIR");
+    }
 }
 
 #[test]

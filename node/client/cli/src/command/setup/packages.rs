@@ -29,6 +29,7 @@ pub(super) async fn offer(
     let mut change = PermissionChange::default();
     if questions.confirm("rc-node cannot download programs for this system. May it use the installed ones?", default)? {
         install_usual(host, questions)?;
+        say(&format!("also allowed: {SYSTEM_PACKAGES_PERMISSION}"));
         change.added.allow.insert(SYSTEM_PACKAGES_PERMISSION.to_owned());
     } else {
         say(&format!(

@@ -83,8 +83,7 @@ pub(super) async fn conclude(
         return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
     }
     if has_exited && code == 0 && payload.agent.is_none() && surroundings::has_missed_tmp(tier, &result.output.stderr) {
-        let hint = "commands have no /tmp on this device; use $TMPDIR, or `mktemp` without a path";
-        return Err(with_hint(TaskError::task("the command could not write a file"), &result, hint));
+        return Err(with_hint(TaskError::task("the command could not write a file"), &result, surroundings::NO_TMP));
     }
 
     let error = match ended.why {

@@ -20,6 +20,9 @@ const OLD_CPU_WORDS: [&str; 7] = [
 /// The lines at the end of the output in which words count. Node.js prints a stack after its message.
 pub(super) const LAST_LINES: usize = 25;
 
+/// The advice for a command that [`has_missed_tmp`].
+pub(super) const NO_TMP: &str = "commands have no /tmp on this device; use $TMPDIR, or `mktemp` without a path";
+
 const OFFLINE_WORDS: [&str; 7] = [
     "Network is unreachable",
     "failure in name resolution",
@@ -92,7 +95,7 @@ pub(super) fn has_missed_tmp(tier: SandboxTier, stderr: &str) -> bool {
 /// Says what the sandbox refuses and what allows it, if a failed command has reported such an error.
 pub(super) fn sandbox_hint(tier: SandboxTier, has_network: bool, output: &str) -> Option<&'static str> {
     match tier {
-        SandboxTier::Limits => None,
+        SandboxTier::Limits => has_missed_tmp(tier, output).then_some(NO_TMP),
         _ if !has_network && ends_with_any(output, &OFFLINE_WORDS) => Some(OFFLINE),
         _ if ends_with_any(output, &TRACING_WORDS) => Some(TRACING),
         _ if ends_with_any(output, &PHP_WORDS) => Some(PHP),
