@@ -51,7 +51,7 @@ fn a_granted_home_lacks_the_files_of_the_node() {
 
     let search = "grep -rlI -e PRIVATE -e ^photo";
     assert_eq!(host.run(&format!("rc-node exec --allow-filesystem -- {search} /home/user")), "/home/user/Photos/a");
-    host.run(&format!("rc-node map 'cp {{}} {{}}.b' nas:/home/user/Photos/a; echo PRIVATE > {DATA}/work/agents/x"));
+    host.run(&format!("rc-node map 'cp {{}} {{}}.b' nas:$HOME/Photos/a; echo PRIVATE > {DATA}/work/agents/x"));
     assert_eq!(host.run("rc-node exec --in nas:/home/user/.local -- find . -type f"), "");
     for flag in ["--allowed-path ", "--in nas:"] {
         refused(host, &format!("exec {flag}/home/user/Photos/link/share/rc-node/key -- true"), "the node itself");
