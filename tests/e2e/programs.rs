@@ -240,3 +240,12 @@ fn a_command_cannot_pretend_to_change_its_device() {
     }
     assert_eq!(inside("config --config own.toml set tags fast").code, 0);
 }
+
+#[test]
+fn a_script_that_does_without_tmp_succeeds_at_level_1() {
+    rc_rig::needs!(Python);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let Some((_, node)) = node_at(1, &dir) else { return };
+    let said = run_inside(&node, &[], "mktemp -p /tmp || mktemp");
+    assert!(said.code == 0 && said.err.contains("Permission denied"), "{said:?}");
+}

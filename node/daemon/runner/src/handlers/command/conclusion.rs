@@ -82,7 +82,9 @@ pub(super) async fn conclude(
         ctx.set_device_fault(Some(DeviceFault::Unable));
         return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
     }
-    if has_exited && code == 0 && payload.agent.is_none() && surroundings::has_missed_tmp(tier, &result.output.stderr) {
+    // At level 1, a script that falls back on another directory keeps its exit code.
+    let has_succeeded_on_phone = has_exited && code == 0 && rc_node_base::android::is_android();
+    if has_succeeded_on_phone && payload.agent.is_none() && surroundings::has_missed_tmp(tier, &result.output.stderr) {
         return Err(with_hint(TaskError::task("the command could not write a file"), &result, surroundings::NO_TMP));
     }
 

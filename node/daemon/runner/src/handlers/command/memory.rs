@@ -110,8 +110,7 @@ impl KillWatch {
 }
 
 /// The error of a command that has ended with this code for lack of memory, or by another kill of Android.
-/// `before` is from its start, and
-/// `was_hit` from its [`KillWatch`].
+/// `before` is from its start, and `was_hit` from its [`KillWatch`].
 pub(super) fn shortage(
     ctx: &TaskContext,
     code: i32,
