@@ -1,5 +1,6 @@
-//! The ways from bare devices to a cluster: plain `rc-node`, `setup`, and `invite --serve`.
+//! The ways from bare devices to a cluster: plain `rc-node`, `setup`, and `invite --serve`; and the way back.
 
+use crate::cookbook::repository;
 use crate::lan::PATIENCE;
 use crate::net::Link;
 use crate::newcomer::Newcomers;
@@ -102,6 +103,29 @@ fn the_first_device_supplies_one_that_lacks_the_program() {
     attic.run("rc-node exec --only-device barn -- true");
     users.screens[0].shows("nothing is served any more");
     barn.run(&format!("! wget -qO- '{url}'"));
+}
+
+#[test]
+fn the_uninstall_steps_of_the_manual_leave_no_file_and_keep_the_volumes() {
+    rc_rig::needs!(Program("wget"));
+    let Some(users) = Newcomers::new(2) else { return };
+    let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
+    barn.run_as_root("umount /usr/local/bin/rc-node");
+    attic.run("rc-node setup --yes");
+    users.screens[0].enter("rc-node invite --serve");
+    users.shown_after(0, "serving for");
+    barn.run(&format!("(wget {} --yes", users.shown_after(0, "(wget ")));
+    attic.run("rc-node exec --only-device barn --volume notes:data -- sh -c 'echo kept >data/note'");
+
+    let page = rc_rig::manual::read(repository(), "install");
+    let (_, section) = page.split_once("\n## Uninstall\n").expect("a section");
+    let blocks = Vec::from_iter(section.split("```sh\n").skip(1).filter_map(|text| text.split("```").next()));
+    let [leave, delete_data, .., remove_program] = blocks[..] else { panic!("{section}") };
+    let remove_program = remove_program.lines().find(|line| line.ends_with("# install script")).expect("a line");
+    barn.run(&format!("set -e; PATH=~/.local/bin:$PATH\n{leave}{delete_data}{remove_program}"));
+
+    assert_eq!(barn.run("find ~ /tmp -user user ! -type d"), "");
+    assert_eq!(attic.run("rc-node exec --volume notes:data -- cat data/note"), "kept");
 }
 
 #[test]
