@@ -91,7 +91,7 @@ async fn prepare(
             progress.tell(&format!("handing the volume {name} over{problem}"), "");
         } else if told.has_begun && !is_stuck {
             match (running, tasks_only_here, blobs_only_here) {
-                (0, 0, blobs) => progress.tell(&format!("copying {blobs} blobs to other devices"), ""),
+                (0, 0, blobs) => progress.tell(&format!("copying files to other devices, {blobs} left"), ""),
                 (0, tasks, _) => {
                     progress.tell(&format!("handing the records of {} over to other devices", tasks_of(tasks)), "")
                 }
