@@ -54,7 +54,7 @@ fn main() -> ExitCode {
         "load" => load::run(args),
         "idle" => idle::run(args),
         "map" => map::run(args),
-"here" => here::run(args),
+        "here" => here::run(args),
         "watch" => watch::run(args),
         "speedup" => speedup::run(args),
         "state" => state::run(args),
