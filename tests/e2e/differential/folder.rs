@@ -60,7 +60,10 @@ fn programs() -> impl Strategy<Value = String> {
 fn compare_at(level: u8) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
-    node.prefix = at_level(level);
+    if level < 2 {
+        rc_rig::needs!(Python);
+        node.prefix = at_level(level);
+    }
     node.start();
     assert!(node.sandbox_level() <= level);
 
