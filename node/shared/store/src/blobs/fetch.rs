@@ -100,6 +100,8 @@ impl BlobRepository {
         }
         let flight = self.flight(hash);
         let receiver = BlobReceiver { blobs: self, hash, bytes, flight: &flight, route };
+        // Each peer that is asked in vain costs two round trips.
+        let first = first.or_else(|| self.inner().store.holder_of_result(&hash));
         let mut search = BlobSearch::new(self, hash, first, dropout_max);
         loop {
             let mut partial = flight.partial.lock().await;

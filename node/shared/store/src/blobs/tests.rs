@@ -153,6 +153,28 @@ async fn a_blob_is_fetched_from_whoever_has_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_awaited_result_is_fetched_from_its_holder_first() {
+    let (lan, [reader, bystander, holder], _dir) = stores();
+    let mut members = Vec::new();
+    for seed in 0..2 {
+        put(&bystander, &data(100, seed)).await;
+        members.push(put(&holder, &data(100, seed)).await);
+    }
+    let encoded = list::encode_list(&members);
+    put(&bystander, &encoded).await;
+    let result = put(&holder, &encoded).await;
+    let awaited = TaskBlobs::claiming(TaskStage::Ended, refs::ClaimKind::AwaitedResult, &[result]);
+    reader.refer(TaskId([1; 16]), TaskBlobs { partner: Some(device(2)), ..awaited });
+
+    assert_eq!(load(&reader, result).await, encoded);
+    assert_eq!(load(&reader, members[0]).await, data(100, 0));
+    assert!(bystander.inner().served.lock().unwrap().is_empty());
+
+    lan.leave(2);
+    assert_eq!(load(&reader, members[1]).await, data(100, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_byte_is_detected_and_the_rest_fetched_from_another_peer() {
     let (lan, [a, faulty, honest], _dir) = stores();
     // Offsets in the length, in the list, and in the first, a middle and the last group; the head has 9 bytes and 13

@@ -91,6 +91,15 @@ impl BlobStore {
         results
     }
 
+    /// The device that keeps an awaited result, or the list that it is a member of, for a reader on this device.
+    pub(in crate::blobs) fn holder_of_result(&self, hash: &BlobHash) -> Option<DeviceId> {
+        let index = self.index();
+        let lists = index.lists_of(hash).map(|(root, _)| root);
+        let claims = std::iter::once(hash).chain(lists).filter_map(|hash| index.refs.blobs.get(hash));
+        let mut tasks = claims.flat_map(|it| it.of_kind(ClaimKind::AwaitedResult).skip(it.taken as usize));
+        tasks.find_map(|task| index.refs.tasks.get(&task)?.partner)
+    }
+
     pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
         let is_wanted = |(blob, kind): &(BlobRef, ClaimKind)| {
             blob.hash == *hash && matches!(kind, ClaimKind::OpenNamedInput | ClaimKind::Result)
