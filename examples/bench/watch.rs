@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 const SLOWDOWN_MAX: f64 = 4.0;
 const IDLE_PERCENT_MAX: f64 = 1.0;
 const IDLE_TIME: Duration = Duration::from_secs(10);
+/// `watch` lists a directory a second time if it changed just before the start. That is not a cost of waiting.
+const SETTLE_TIME: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(600);
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
@@ -71,6 +73,8 @@ impl WatchProcess {
         let log = dir.with_extension("log");
         fs::create_dir(&dir)?;
         (0..files).try_for_each(|number| fs::write(dir.join(format!("{number}.txt")), number.to_string()))?;
+        std::thread::sleep(SETTLE_TIME);
+
         let mut program = rc_node(&cluster.data_dir(0))?;
         program.args(["watch", "."]).args(flags).args(["--", COPY]).current_dir(dir);
         let begun = Instant::now();
