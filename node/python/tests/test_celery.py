@@ -84,6 +84,8 @@ class WorkerLife(NodeCase):
             self.assert_cancelled(running)
             rig.task("naps", 1).apply_async(task_id="nap")
             rig.reach("nap", "WAITING", "SUCCESS")
+            # A task can start before the worker has sent its acknowledgement, and a shutdown then requeues it.
+            rig.wait(lambda rig=rig: rig.app.backend.client.hlen("unacked") == 0)
             rig.process.terminate()
             self.assertEqual(rig.process.wait(PATIENCE), 0)
             signals = sorted(entry for entry in rig.journal() if entry[1] in ("revoked", "failure", "killed"))
