@@ -61,6 +61,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 fn join(net: &Net, dir: &Path, count: usize, way: &str) -> Vec<Device> {
     let device = |host| Device::new(dir, &format!("pc{host}"), &["nsenter", &namespace(net, host)]);
     let mut devices: Vec<_> = (0..count).map(device).collect();
+    devices.iter_mut().for_each(|device| device.variables.clear());
     // The ticket names no address that the others can use.
     devices[0].flags = ["--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"].map(String::from).into();
     devices[0].start();

@@ -11,8 +11,7 @@ fn without_a_node_no_command_is_advised_that_needs_one() {
     let device = device(&dir, "alone", &[]);
     let say = |args: &[&str]| {
         let mut command = device.command(args);
-        // The node of the command must not search the machine's network during a test.
-        command.envs([("RC_NODE_NO_MDNS", "true"), ("RC_NODE_LISTEN", "127.0.0.1:0"), ("RC_NODE_NAME", "alone")]);
+        command.env("RC_NODE_NAME", "alone");
         finish(command, b"")
     };
     let waits = say(&["submit", "echo", "--min-cpu-cores", "4000", "--wait=1ms"]);
@@ -139,7 +138,7 @@ fn a_first_attempt_is_answered_with_a_line_that_works() {
     let shell = |line: &str| {
         let mut shell = std::process::Command::new("sh");
         shell.args(["-c", &line.replacen("rc-node", "\"$0\"", 1)]).arg(&node.program);
-        shell.env("RC_NODE_DATA_DIR", &node.dir).current_dir(&job);
+        node.set_environment(&mut shell).current_dir(&job);
         rc_rig::device::finish(shell, b"")
     };
 
@@ -157,12 +156,14 @@ fn a_first_attempt_is_answered_with_a_line_that_works() {
         assert!(shell(line).out.contains("meant"), "{line}");
     }
 
-    assert_snapshot!(node.say(&["join", "192.0.2.7:4001"]), @"
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    assert_snapshot!(node.say(&["join", &address]).naming(&address, "ADDRESS"), @"
     exit code 2
     --- stderr
     error: an address lets no device in
-      why: it takes the three words that `rc-node invite` shows on 192.0.2.7:4001
-      try: rc-node join WORDS --peer 192.0.2.7:4001
+      why: it takes the three words that `rc-node invite` shows on ADDRESS
+      try: rc-node join WORDS --peer ADDRESS
     ");
 }
 

@@ -35,7 +35,10 @@ fn a_command_reaches_the_services_that_it_names_and_no_other() {
     let place = Workplace::new(&trio.nodes[0]);
     let [near, far] = [0, 1].map(|node| format!("--only-device {}", trio.nodes[node].name));
     assert!(serve(&place, "db", &format!("--port 80 {far}")).ends_with("rc-node forward db\n"));
-    serve(&place, "other", &format!("--port 81 {near}"));
+    // A command that escaped its network would reach only this test at that port.
+    let outside = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = outside.local_addr().expect("an address").port();
+    serve(&place, "other", &format!("--port {port} {near}"));
 
     let exec = |flags: &str, words: &str| format!("rc-node exec {near} --in p.py {flags} -- python3 p.py {words}");
     assert_eq!(place.ok(&exec("--connect db", "ask db:80 a")), "db a\n");
@@ -45,7 +48,7 @@ fn a_command_reaches_the_services_that_it_names_and_no_other() {
     let [other, reordered] =
         ["other,db", "db,other"].map(|list| place.ok(&format!("rc-node exec --connect {list} -- printf '{{other}}'")));
     assert_eq!(other, reordered);
-    for address in ["other:81", &other, "127.0.0.1:81", "db:81"] {
+    for address in ["other", "127.0.0.1", "db"].map(|host| format!("{host}:{port}")).into_iter().chain([other]) {
         place.fails(&exec("--connect db", &format!("ask {address}")), "in create_connection");
     }
 

@@ -263,9 +263,7 @@ fn exec_without_a_node_downloads_without_a_permission_and_only_once() {
     let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
     for _ in 0..2 {
         let mut exec = device(&dir, "attic", &[]).command(&["exec", "--data", &server.url("/a"), "--", "./a"]);
-        exec.env("RC_NODE_HTTP_ALLOW", &server.address)
-            .env("RC_NODE_NO_MDNS", "true")
-            .env("RC_NODE_LISTEN", "127.0.0.1:0");
+        exec.env("RC_NODE_HTTP_ALLOW", &server.address);
         let said = finish(exec, b"");
         assert_eq!((said.out.as_str(), server.count("/a")), ("ran\n", 1), "{said:?}");
     }
@@ -362,18 +360,14 @@ fn a_download_takes_the_proxy_of_the_owner_only_to_allowed_addresses() {
     let fetch = |url: &str| {
         let mut exec =
             device(&dir, "attic", &[]).command(&["exec", "--max-retries=0", "--data", url, "--", "cat", "echo"]);
-        exec.envs([
-            ("RC_NODE_NO_MDNS", "true"),
-            ("RC_NODE_LISTEN", "127.0.0.1:0"),
-            ("RC_NODE_HTTP_ALLOW", "127.0.0.2"),
-        ]);
+        exec.env("RC_NODE_HTTP_ALLOW", "127.0.0.2");
         exec.envs(["HTTP_PROXY", "HTTPS_PROXY"].map(|name| (name, proxy.url("")))).env("NO_PROXY", "");
         finish(exec, b"")
     };
-    assert_eq!(fetch("http://127.0.0.2:9/echo").out, "http://127.0.0.2:9/echo 0");
-    assert!(fetch("https://127.0.0.2:9/echo").err.contains("with TLS"));
-    assert_eq!(proxy.count("127.0.0.2:9"), 1);
-    assert!(fetch("http://127.0.0.3:9/echo").err.contains("--http-allow"));
+    assert_eq!(fetch("http://127.0.0.2:0/echo").out, "http://127.0.0.2:0/echo 0");
+    assert!(fetch("https://127.0.0.2:0/echo").err.contains("with TLS"));
+    assert_eq!(proxy.count("127.0.0.2:0"), 1);
+    assert!(fetch("http://127.0.0.3:0/echo").err.contains("--http-allow"));
 }
 
 /// Submits tasks with one URL to a cluster whose second device has an earlier release.

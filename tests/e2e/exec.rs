@@ -33,10 +33,7 @@ fn exec_exits_as_the_command_did() {
 fn exec_needs_neither_a_node_nor_a_setting() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let device = device(&dir, "alone", &[]);
-    // The node that `exec` starts must not search the machine's network during a test.
-    let mut command = device.command(&["exec", "--", "sh", "-c", "echo hi; exit 3"]);
-    command.envs([("RC_NODE_NO_MDNS", "true"), ("RC_NODE_LISTEN", "127.0.0.1:0")]);
-    let said = finish(command, b"");
+    let said = device.say(&["exec", "--", "sh", "-c", "echo hi; exit 3"]);
     assert_eq!((said.code, said.out.as_str()), (3, "hi\n"), "{said:?}");
     // The embedded node does not keep running.
     assert_eq!(device.say(&["status"]).code, 5);

@@ -193,12 +193,12 @@ fn a_task_that_fails_for_good_is_reported_to_the_webhook() {
     drop(hook.accept().expect("a connection"));
     let request = taken(&hook);
     assert!(request.starts_with("POST /hook HTTP/1.1") && request.contains(&id), "{request}");
-    let wrong = node.say(&["run", "--alert-webhook", "ftp://x", "--data-dir", "/nonexistent"]);
+    let wrong = node.say(&["run", "--alert-webhook", "ftp://127.0.0.1:0", "--data-dir", "/nonexistent"]);
     assert_snapshot!(wrong, @r#"
     exit code 2
     --- stderr
     error: invalid setting
-      why: alert-webhook "ftp://x": write a URL that starts with http:// or https://
+      why: alert-webhook "ftp://127.0.0.1:0": write a URL that starts with http:// or https://
       try: see `rc-node run --help`
     "#);
 }

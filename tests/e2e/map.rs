@@ -306,7 +306,7 @@ pub fn shell(node: &Device, here: &Path, script: &str) -> Command {
     let path = std::env::join_paths([binary.to_owned()].into_iter().chain(std::env::split_paths(&path)));
     let mut shell = Command::new("sh");
     shell.args(["-ec", script]).current_dir(here).env("PATH", path.expect("a path"));
-    shell.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &node.dir).stdin(Stdio::null());
+    node.set_environment(&mut shell).stdin(Stdio::null());
     shell
 }
 

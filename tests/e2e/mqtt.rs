@@ -62,7 +62,7 @@ fn readings_of_a_broker_become_rows_of_a_database() {
         database.display()
     );
     let _example = start(&line, |shell| {
-        shell.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &node.dir);
+        node.set_environment(shell);
     });
     let rows = || {
         let ask = "SELECT topic, celsius, fahrenheit FROM readings ORDER BY topic, celsius";

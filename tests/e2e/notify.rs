@@ -215,7 +215,7 @@ fn a_command_that_fails_at_a_terminal_pages_nobody_and_one_in_a_script_does() {
     let receiver = add(&node, &[]);
     let mut terminal = Command::new("python3");
     terminal.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]).arg(&node.program).args(["exec", "--", "false"]);
-    terminal.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &node.dir);
+    node.set_environment(&mut terminal);
     finish(terminal, b"");
     assert_eq!(node.json(&["show", "last"])["status"], "failed");
     set_mode(&node, "bad");

@@ -150,7 +150,7 @@ fn a_collector_that_is_not_there_holds_nothing_up() {
         if some { Ok(()) } else { Err(format!("{dropped:?}")) }
     });
     assert!(node.log().contains("cannot send spans to the collector"), "{}", node.log());
-    let mut bad = device(&dir, "other", &["--otlp", "grpc://collector"]);
+    let mut bad = device(&dir, "other", &["--otlp", "grpc://127.0.0.1:0"]);
     let flags: Vec<_> = std::mem::take(&mut bad.flags);
     let flags: Vec<_> = flags.iter().map(String::as_str).collect();
     let said = bad.say(&[&["run"], &flags[..]].concat());
@@ -158,7 +158,7 @@ fn a_collector_that_is_not_there_holds_nothing_up() {
     exit code 2
     --- stderr
     error: invalid setting
-      why: otlp "grpc://collector": write http://HOST[:PORT][/PATH], or https://; for other protocols, run a collector on this device or network
+      why: otlp "grpc://127.0.0.1:0": write http://HOST[:PORT][/PATH], or https://; for other protocols, run a collector on this device or network
       try: see `rc-node run --help`
     "#);
 }

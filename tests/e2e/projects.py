@@ -43,9 +43,6 @@ class Checkout(unittest.TestCase):
             "UV_PROJECT_ENVIRONMENT": f"{self.top}/venv",
             "UV_PYTHON": sys.executable,
             "RC_NODE_DATA_DIR": f"{self.top}/data",
-            "RC_NODE_NO_MDNS": "true",
-            "RC_NODE_INTERNET_PROBE": "off",
-            "RC_NODE_LISTEN": "127.0.0.1:0",
         }
         self.write(PROJECT)
 
@@ -277,9 +274,9 @@ class Network(Checkout):
         address = f"http://127.0.0.1:{proxy.server_port}"
         self.env |= {"HTTPS_PROXY": address, "NO_PROXY": "", "SSL_CERT_FILE": f"{self.top}/own/ca.pem"}
         self.start_node("--allow", "command,network_access", "--http-allow", "127.0.0.2")
-        self.sh("rc-node notify add --format ntfy https://127.0.0.2:9/topic && rc-node notify test")
+        self.sh("rc-node notify add --format ntfy https://127.0.0.2:0/topic && rc-node notify test")
         self.sh("echo hunter2 | rc-node secret set TOKEN")
-        program = "import rc_node; print(rc_node.Client().run('cat f', data='https://127.0.0.2:9/f#secret=TOKEN').text)"
+        program = "import rc_node; print(rc_node.Client().run('cat f', data='https://127.0.0.2:0/f#secret=TOKEN').text)"
         self.assertEqual(self.sh(f'PYTHONPATH={PACKAGE} {sys.executable} -Bc "{program}"').stdout, "data\n")
         self.assertEqual(proxy.seen, ["POST /topic None", "GET /f Bearer hunter2"])
 

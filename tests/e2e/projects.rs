@@ -12,6 +12,8 @@ fn check(part: &str) {
     let mut python = Command::new("/usr/bin/python3");
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/projects.py")).arg(part);
     let output = python
+        .envs(rc_rig::settings::LOOPBACK)
+        .envs(rc_rig::settings::NO_DOWNLOADS)
         .env("PROGRAM", rc_rig::device::tested_program())
         .envs(channel.variables())
         .output()

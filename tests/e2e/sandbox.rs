@@ -183,9 +183,7 @@ fn exec_below(prefix: &[&str], line: &str) -> Option<CliOutput> {
     rc_rig::needs!(Found(&prefix[..2].join(" "), probe.is_ok_and(|status| status.success())));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let device = Device::new(dir.path(), "alone", prefix);
-    let mut command = device.command(&["exec", "--", "sh", "-c", line]);
-    command.envs([("RC_NODE_NO_MDNS", "true"), ("RC_NODE_LISTEN", "127.0.0.1:0")]);
-    Some(finish(command, b""))
+    Some(device.say(&["exec", "--", "sh", "-c", line]))
 }
 
 #[test]

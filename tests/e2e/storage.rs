@@ -79,7 +79,7 @@ fn any_number_of_films_pass_through_small_stores() {
 #[test]
 fn films_pass_through_the_store_of_a_temporary_node() {
     let (user, dir) = (UserDirectory::new(), tempfile::tempdir().expect("a temporary directory"));
-    let settings = "export RC_NODE_BLOBS_MAX_BYTES=2500KiB RC_NODE_NO_MDNS=true RC_NODE_LISTEN=127.0.0.1:0";
+    let settings = "export RC_NODE_BLOBS_MAX_BYTES=2500KiB";
     let each = format!("{FILM}; rc-node exec --in film --out up --no-backup -- sh -c 'tr a-z A-Z < film > up'");
     user.run(&device(&dir, "attic", &[]), &format!("{settings}; for n in 1 2 3; do {each}; done"));
 }

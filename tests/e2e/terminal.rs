@@ -21,8 +21,6 @@ pub fn screen(device: &Device, dir: &Path) -> Option<Screen> {
     login.extend(
         command.get_envs().filter_map(|(name, value)| Some(format!("{}={}", name.display(), value?.display()))),
     );
-    // For a temporary node.
-    login.extend(["RC_NODE_NO_MDNS=true", "RC_NODE_LISTEN=127.0.0.1:0"].map(String::from));
     Screen::open(&login)
 }
 

@@ -58,7 +58,7 @@ fn typed(device: &Device, line: &str) -> rc_rig::device::CliOutput {
     let binary = program.parent().expect("it lies in a directory");
     let path = std::env::join_paths([binary.to_owned(), "/usr/bin".into(), "/bin".into()]).expect("a path");
     shell.args(["-c", line]).env("PATH", path);
-    shell.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &device.dir);
+    device.set_environment(&mut shell);
     finish(shell, b"")
 }
 
@@ -76,7 +76,7 @@ fn each_row_of_the_manuals_table_does_what_it_says() {
     assert_eq!(types, all);
     for [name, result, line] in &rows {
         let line = line.replace("https://example.org/", &url);
-        assert!(line.starts_with("rc-node "), "{line}");
+        assert!(line.starts_with("rc-node ") && !line.replace(&url, "").contains("://"), "{line}");
         let said = typed(&node, &line);
         assert_eq!(said.code, 0, "{line}: {said:?}");
         if name == "command" {

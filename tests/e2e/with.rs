@@ -23,7 +23,7 @@ pub struct SoftwareDesk {
 struct RunningCommand(Child, PathBuf);
 
 impl SoftwareDesk {
-    /// No node runs yet. Without a channel, its sources are those of the machine.
+    /// No node runs yet. Without a channel, it can reach no source.
     pub fn new(channel: Option<&TestChannel>) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let variables =
@@ -318,7 +318,8 @@ fn what_is_not_found_leads_to_with() {
 #[test]
 #[ignore = "downloads Python from conda-forge, and Pillow from PyPI"]
 fn a_script_runs_with_packages_of_the_public_sources() {
-    let desk = SoftwareDesk::new(None);
+    let mut desk = SoftwareDesk::new(None);
+    desk.node.unset(&rc_rig::settings::NO_DOWNLOADS);
     let header = "# /// script\n# requires-python = '==3.13.*'\n# dependencies = ['pillow']\n# ///\n";
     let code = "import sys, PIL.Image\nPIL.Image.new('RGB', (8, 8)).save(sys.argv[1])\nprint(sys.version_info[:2])\n";
     desk.write("thumb.py", [header, code].concat());

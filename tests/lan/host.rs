@@ -4,6 +4,7 @@
 //! Does not know the host's network, or what runs on the host.
 
 use rc_rig::device::{CliOutput, finish, tested_program};
+use rc_rig::settings::{LOOPBACK, NO_DOWNLOADS};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::chown;
@@ -100,6 +101,8 @@ impl Host {
         let names =
             names.filter(|name| name.starts_with("XDG_")).chain(["TMPDIR", "RC_NODE_DATA_DIR"].map(String::from));
         words.extend(names.map(|name| format!("--unset={name}")));
+        // The host's network belongs to the test.
+        words.extend(LOOPBACK.iter().chain(&NO_DOWNLOADS).map(|(name, _)| format!("--unset={name}")));
         words.extend([format!("HOME={HOME}"), "USER=user".to_owned(), format!("PATH={PATH}")]);
         words.extend(self.wrapper.clone());
         words

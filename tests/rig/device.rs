@@ -4,6 +4,7 @@
 
 use crate::api::Api;
 pub use crate::program::tested_program;
+use crate::settings::{LOOPBACK, NO_DOWNLOADS};
 use crate::signals;
 use crate::wait::{PATIENCE, until};
 use serde_json::Value;
@@ -52,6 +53,8 @@ pub struct Device {
     pub flags: Vec<String>,
     /// The node's log level, if not the default.
     pub log_level: Option<String>,
+    /// The [settings](crate::settings) of all its processes.
+    pub variables: Vec<(&'static str, &'static str)>,
     node: Option<Child>,
 }
 
@@ -66,6 +69,7 @@ impl Device {
             prefix: prefix.iter().map(ToString::to_string).collect(),
             flags: Vec::new(),
             log_level: None,
+            variables: [&LOOPBACK[..], &NO_DOWNLOADS].concat(),
             node: None,
         }
     }
@@ -80,6 +84,12 @@ impl Device {
                 command
             }
         };
+        self.set_environment(&mut command).args(args).stdin(Stdio::null());
+        command
+    }
+
+    /// Makes every `rc-node` that a command starts act as this device.
+    pub fn set_environment<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy().into_owned();
             if name.starts_with("RC_NODE_") && name != "RC_NODE_LOG" {
@@ -92,8 +102,12 @@ impl Device {
         if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 5) {
             command.env("RC_NODE_MAX_CONCURRENT_TASKS", "5");
         }
-        command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &self.dir).args(args).stdin(Stdio::null());
-        command
+        command.envs(self.variables.clone()).env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &self.dir)
+    }
+
+    /// Removes some of the default [settings](crate::settings).
+    pub fn unset(&mut self, settings: &[(&str, &str)]) {
+        self.variables.retain(|variable| !settings.contains(variable));
     }
 
     fn log_path(&self) -> PathBuf {

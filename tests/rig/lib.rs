@@ -22,6 +22,7 @@ pub mod sandbox_level;
 pub mod screen;
 #[cfg(unix)]
 pub mod served;
+pub mod settings;
 pub mod shell;
 #[cfg(unix)]
 pub mod signals;

@@ -26,9 +26,7 @@ impl<'a> Workplace<'a> {
     /// Prepares a script that ends at its first failure.
     pub fn command(&self, script: &str) -> Command {
         let mut shell = Command::new("sh");
-        for (name, value) in self.node.command(&[]).get_envs() {
-            shell.env_remove(name).envs(value.map(|value| (name, value)));
-        }
+        self.node.set_environment(&mut shell);
         shell.env("PATH", format!("{}:{}", self.dir.path().display(), std::env::var("PATH").unwrap_or_default()));
         shell.args(["-ec", &format!("umask 022\n{script}")]).current_dir(&self.here);
         shell

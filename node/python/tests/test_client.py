@@ -134,7 +134,7 @@ class Tasks(NodeCase):
             client.devices()
         self.assertEqual(caught.exception.code, "unauthorized")
         with self.assertRaises(ValueError):
-            rc_node.Client("localhost:8081")
+            rc_node.Client("localhost:0")
 
 
 class Commands(NodeCase):

@@ -36,6 +36,7 @@ impl Device {
         let mut config = NodeConfig::new(dir.path(), "target");
         config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
         config.mdns = false;
+        config.internet_probe.clear();
         config.allow.extend(["command", "file_operation", "http_request"].map(str::to_owned));
         config.worker_program = Some(env!("CARGO_BIN_EXE_rc-node").into());
         change(&mut config);

@@ -1,4 +1,5 @@
-//! `http_request`: requests to local addresses, and malicious servers. Forbidden addresses are never dialled.
+//! `http_request`: requests to local addresses, and malicious servers. A broken guard must harm nobody, so each URL
+//! names a listener of the test, or port 0, where nothing can listen.
 
 use super::device::{Device, End};
 use rc_scheduler::{ErrorClass, Status};
@@ -44,34 +45,37 @@ async fn get(device: &Device, port: u16, timeout: f64) -> End {
     device.run("http_request", json!({"url": format!("http://127.0.0.1:{port}/"), "timeout": timeout})).await
 }
 
+/// Spellings of 127.0.0.1.
+const LOOPBACK: [&str; 10] = [
+    "127.0.0.1",
+    "localhost",
+    "LocalHost",
+    "2130706433",
+    "0x7f000001",
+    "017700000001",
+    "127.1",
+    "[::ffff:7f00:1]",
+    "\u{ff11}27.0.0.1",
+    "127\u{3002}0\u{3002}0\u{3002}1",
+];
+
+/// A listener that no request may reach, and its port.
+fn forbidden() -> (std::net::TcpListener, u16) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    (listener, port)
+}
+
 #[tokio::test]
 async fn http_to_what_is_near_is_refused_in_every_spelling() {
     let device = Device::new().await;
-    for url in [
-        "http://127.0.0.1:1/",
-        "http://localhost:1/",
-        "http://LocalHost:1/",
-        "http://2130706433/",
-        "http://0x7f000001/",
-        "http://017700000001/",
-        "http://127.1/",
-        "http://0/",
-        "http://[::1]/",
-        "http://[::ffff:10.0.0.1]/",
-        "http://[::ffff:7f00:1]/",
-        "http://[64:ff9b::a00:1]/",
-        "http://[fe80::1]/",
-        "http://169.254.169.254/latest/meta-data/",
-        "http://192.168.1.1/",
-        "https://10.0.0.1/",
-        "http://100.64.0.1/",
-        "http://[fd00:ec2::254]/",
-        "http://\u{ff11}27.0.0.1/",
-        "http://127\u{3002}0\u{3002}0\u{3002}1/",
-    ] {
-        let end = device.run("http_request", json!({ "url": url })).await;
+    let (listener, port) = forbidden();
+    for host in LOOPBACK {
+        let end = device.run("http_request", json!({ "url": format!("http://{host}:{port}/") })).await;
         end.failed(ErrorClass::PermissionDenied, "not public");
     }
+    assert!(listener.accept().is_err(), "somebody connected");
     device.end().await;
 }
 
@@ -79,19 +83,19 @@ async fn http_to_what_is_near_is_refused_in_every_spelling() {
 async fn http_of_another_scheme_or_with_more_than_one_request_in_it_is_no_request() {
     let device = device().await;
     let to = |more: Value| {
-        let mut payload = json!({"url": "http://127.0.0.1:9/"});
+        let mut payload = json!({"url": "http://127.0.0.1:0/"});
         payload.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         payload
     };
     for payload in [
         json!({"url": "file:///etc/passwd"}),
-        json!({"url": "gopher://127.0.0.1:9/_x"}),
-        json!({"url": "unix:///var/run/docker.sock"}),
+        json!({"url": "gopher://127.0.0.1:0/_x"}),
+        json!({"url": "unix:///dev/null/socket"}),
         json!({"url": "javascript:alert(1)"}),
-        json!({"url": "http://user:password@127.0.0.1:9/"}),
+        json!({"url": "http://user:password@127.0.0.1:0/"}),
         json!({"url": "http://"}),
-        json!({"url": "http://[::1"}),
-        json!({"url": ["http://127.0.0.1:9/"]}),
+        json!({"url": "http://[::1:0"}),
+        json!({"url": ["http://127.0.0.1:0/"]}),
         to(json!({"method": "GET / HTTP/1.1\r\nX: y\r\n\r\nPOST"})),
         to(json!({"method": ""})),
         to(json!({"method": "CONNECT"})),
@@ -105,7 +109,7 @@ async fn http_of_another_scheme_or_with_more_than_one_request_in_it_is_no_reques
         to(json!({"data": "a", "json": 1})),
         to(json!({"timeout": 1e308})),
         to(json!({"timeout": -1})),
-        to(json!({"proxy": "http://127.0.0.1:9"})),
+        to(json!({"proxy": "http://127.0.0.1:0"})),
     ] {
         let end = device.run("http_request", payload.clone()).await;
         assert_eq!(end.class, Some(ErrorClass::InvalidPayload), "{payload}: {end:?}");
@@ -203,24 +207,20 @@ async fn http_bodies_that_lie_about_themselves_harm_nobody() {
 
 #[tokio::test]
 async fn http_redirects_lead_nowhere_that_a_request_may_not_go() {
-    let device = device().await;
-    for to in [
-        "http://10.0.0.1/",
-        "http://169.254.169.254/",
-        "http://[::1]/",
-        "http://localhost.localdomain:1/../",
-        "//192.168.0.1/",
-        "file:///etc/passwd",
-        "gopher://127.0.0.1/",
-        "\u{1}",
-        "http://\\\\10.0.0.1/",
-    ] {
-        let port = says(format!("HTTP/1.1 302 Found\r\nLocation: {to}\r\nContent-Length: 0\r\n\r\n")).await;
-        let end = get(&device, port, 60.0).await;
-        assert!(
-            matches!(end.class, Some(ErrorClass::PermissionDenied | ErrorClass::Task | ErrorClass::Network)),
-            "{to}: {end:?}"
-        );
+    let (listener, port) = forbidden();
+    let near = LOOPBACK.map(|host| format!("http://{host}:{port}/../"));
+    let odd = ["//", "http://\\\\", "gopher://"].map(|start| format!("{start}127.0.0.1:{port}/"));
+    let mut servers = Vec::new();
+    for to in near.iter().chain(&odd).map(String::as_str).chain(["file:///etc/passwd", "\u{1}"]) {
+        servers.push((to, says(format!("HTTP/1.1 302 Found\r\nLocation: {to}\r\nContent-Length: 0\r\n\r\n")).await));
     }
+
+    let allowed = servers.iter().map(|(_, port)| format!("127.0.0.1:{port}")).collect();
+    let device = Device::with(|config| config.http_allow = allowed).await;
+    for (to, port) in servers {
+        let end = get(&device, port, 60.0).await;
+        assert!(matches!(end.class, Some(ErrorClass::PermissionDenied | ErrorClass::Task)), "{to}: {end:?}");
+    }
+    assert!(listener.accept().is_err(), "somebody connected");
     device.end().await;
 }

@@ -13,6 +13,7 @@ pub(crate) fn config(dir: &Path, name: &str, peers: &[&Node]) -> NodeConfig {
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
     config.peers = peers.iter().flat_map(|node| node.listening()).collect();
     config.mdns = false;
+    config.internet_probe.clear();
     // The battery of the machine that runs the tests must not matter.
     config.policy = None;
     config.allow.remove("python_eval");

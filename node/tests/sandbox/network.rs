@@ -80,18 +80,21 @@ async fn a_command_has_a_loopback_of_its_own_at_level_2() {
         if !has_own_network(&cell) {
             continue;
         }
+        // The same port outside is this test's, too.
+        let outside = TcpListener::bind("127.0.0.1:0").unwrap();
+        let with_port = |script: &str| format!("port = {}{script}", outside.local_addr().unwrap().port());
         let hold = r#"
-held = socket.create_server(("127.0.0.1", 4000)), socket.socket(socket.AF_UNIX)
+held = socket.create_server(("127.0.0.1", port)), socket.socket(socket.AF_UNIX)
 held[1].bind("\0name"); held[1].listen()
 print("ready", flush=True); time.sleep(1000)
 "#;
         let own = r#"
 import multiprocessing
 def talk(bound, name, family=socket.AF_INET):
-    with socket.create_server((bound, 4000), family=family) as server:
-        socket.create_connection((name, 4000)).send(b"x")
+    with socket.create_server((bound, port), family=family) as server:
+        socket.create_connection((name, port)).send(b"x")
         if server.accept()[0].recv(1) != b"x": raise ValueError
-attempt("other's port", lambda: socket.create_connection(("127.0.0.1", 4000)))
+attempt("other's port", lambda: socket.create_connection(("127.0.0.1", port)))
 attempt("other's name", lambda: socket.socket(socket.AF_UNIX).connect("\0name"))
 attempt("address", lambda: talk("127.0.0.1", "127.0.0.1"))
 attempt("localhost", lambda: talk("localhost", "localhost"))
@@ -103,11 +106,11 @@ if os.path.exists("/proc/net/if_inet6") and open("/proc/net/if_inet6").read():
         let ctx = cell.ctx(quick());
         let beside = async {
             eventually("the other one listens", async || ctx.captured().0.text().contains("ready")).await;
-            let seen = cell.attack(own).await;
+            let seen = cell.attack(&with_port(own)).await;
             ctx.cancel_token().cancel();
             seen
         };
-        let (_, seen) = tokio::join!(cell.handler.execute(ctx.clone(), attack(hold)), beside);
+        let (_, seen) = tokio::join!(cell.handler.execute(ctx.clone(), attack(&with_port(hold))), beside);
         assert!(seen.len() >= 6, "{seen:?}");
         for (name, result) in &seen {
             assert_eq!(result, if name.starts_with("other's") { "ECONNREFUSED" } else { "done" }, "{name}");

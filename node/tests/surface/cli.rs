@@ -17,6 +17,7 @@ pub fn command(dir: &Path, args: &[&str]) -> Command {
         }
     }
     command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", dir).args(args).kill_on_drop(true);
+    command.envs(rc_rig::settings::LOOPBACK).envs(rc_rig::settings::NO_DOWNLOADS);
     // The width of the help and the time zone must not be those of the machine.
     command.env_remove("COLUMNS").env("TZ", "UTC").stdin(Stdio::null());
     command

@@ -149,9 +149,12 @@ async fn a_member_that_shuts_down_is_down_and_refused_too() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_result_for_saved_members_is_reported() {
-    // Nothing listens on port 1, and no other test can be assigned it.
+    // This socket reserves a port without listening on it.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = closed.local_addr().unwrap().port();
     let gone: (PeerId, Multiaddr) =
-        (identity::generate().public().to_peer_id(), "/ip4/127.0.0.1/tcp/1".parse().unwrap());
+        (identity::generate().public().to_peer_id(), format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap());
     // This listener never accepts: the connect succeeds, but the handshake does not.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
     let mute: (PeerId, Multiaddr, TcpListener) = (

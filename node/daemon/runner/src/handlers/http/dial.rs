@@ -240,3 +240,6 @@ async fn tunnel(stream: &mut Box<dyn DuplexIo>, target: &str, proxy: &Intercept)
         status => Err(io::Error::other(format!("it answered {status:.3}"))),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,5 @@
-//! Tests against servers on loopback, which only these tests allow. Addresses that must be refused are never dialled.
+//! Tests against servers on loopback, which only these tests allow. Addresses that must be refused have port 0,
+//! where nothing can listen; `dial/tests.rs` has those of other hosts.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -87,52 +88,13 @@ async fn several_cookies_stay_apart() {
 }
 
 #[tokio::test]
-async fn private_addresses_are_refused_in_every_notation() {
-    let handler = handler(&["127.0.0.1:1"]);
-    for host in [
-        "127.0.0.1",
-        "localhost",
-        "2130706433",
-        "0x7f.1",
-        "127.1",
-        "0177.0.0.1",
-        "[::1]",
-        "[::ffff:127.0.0.1]",
-        "[::]",
-        "0.0.0.0",
-        "0",
-        "10.1.2.3",
-        "192.168.0.1",
-        "172.20.0.1",
-        "100.64.0.1",
-        "169.254.169.254",
-        "[fe80::1]",
-        "[fd00::1]",
-        "224.0.0.1",
-        "255.255.255.255",
-        "[64:ff9b::7f00:1]",
-        "[2002:7f00:1::]",
-    ] {
-        for scheme in ["http", "https"] {
-            let error = ask(&handler, json!({"url": format!("{scheme}://{host}:9/")})).await.unwrap_err();
-            assert_eq!(error.class, ErrorClass::PermissionDenied, "{host}: {}", error.message);
-            assert!(error.message.contains("not public"), "{host}: {}", error.message);
-        }
-    }
-    let member = HttpRequest::new(Vec::new(), Arc::new(|address| address == IpAddr::from([9, 9, 9, 9])));
-    let error = ask(&member, json!({"url": "http://9.9.9.9/"})).await.unwrap_err();
-    assert!(error.message.contains("a device of this cluster"), "{}", error.message);
-}
-
-#[tokio::test]
 async fn redirects_pass_the_same_checks() {
     let redirect =
         |status: &str, to: &str| format!("HTTP/1.1 {status} Moved\r\nLocation: {to}\r\nContent-Length: 0\r\n\r\n");
     for (to, words) in [
-        ("http://127.0.0.1:1/", "not public"),
-        ("http://169.254.169.254/latest", "not public"),
-        ("//10.0.0.1/", "not public"),
-        ("http://[::1]:PORT/", "not public"),
+        ("http://127.0.0.1:0/", "not public"),
+        ("//127.0.0.2:0/", "not public"),
+        ("http://[::1]:0/", "not public"),
         ("file:///etc/passwd", "must begin with http"),
         ("http://user:pw@127.0.0.1:PORT/", "user name"),
     ] {
@@ -174,7 +136,7 @@ async fn rebound_names_are_checked_at_every_connection() {
     let (port, asked) = server(&["HTTP/1.1 302 Found\r\nLocation: /again\r\nContent-Length: 0\r\n\r\n"]).await;
     let mut rebound = handler(&["127.0.0.1"]);
     rebound.dialler.lookup = |_, port| {
-        let last = if LOOKED_UP.fetch_add(1, Ordering::Relaxed) == 0 { 1 } else { 2 };
+        let (last, port) = if LOOKED_UP.fetch_add(1, Ordering::Relaxed) == 0 { (1, port) } else { (2, 0) };
         Box::pin(async move { Ok(vec![([127, 0, 0, last], port).into()]) })
     };
     let error = ask(&rebound, json!({"url": format!("http://name.example:{port}/")})).await.unwrap_err();
@@ -185,8 +147,8 @@ async fn rebound_names_are_checked_at_every_connection() {
     let (port, _) = server(&[&ok("there")]).await;
     let mut several = handler(&["127.0.0.1"]);
     several.dialler.lookup = |_, port| {
-        let near = [[10, 0, 0, 1], [169, 254, 169, 254], [127, 0, 0, 1], [192, 168, 0, 1]];
-        Box::pin(async move { Ok(near.map(|address| (address, port).into()).into()) })
+        let near = [(2, 0), (3, 0), (1, port), (4, 0)];
+        Box::pin(async move { Ok(near.map(|(last, port)| ([127, 0, 0, last], port).into()).into()) })
     };
     let answer = ask(&several, json!({"url": format!("http://name.example:{port}/")})).await.unwrap();
     assert_eq!(answer["content"], "there");

@@ -66,7 +66,7 @@ fn a_restricted_worker_computes_and_can_do_nothing_else() {
             ("no write", refused(File::create(dir.path().join("new")))),
             ("no remove", refused(std::fs::remove_file(&secret))),
             ("no list", refused(std::fs::read_dir(dir.path()))),
-            ("no tcp", refused(TcpStream::connect("127.0.0.1:9"))),
+            ("no tcp", refused(TcpStream::connect("127.0.0.1:0"))),
             ("no udp", refused(UdpSocket::bind("127.0.0.1:0"))),
             ("no unix", refused(UnixStream::connect(&socket))),
             ("no program", Command::new("/bin/true").spawn().is_err()),

@@ -1,0 +1,13 @@
+//! The environment variables that keep a test node independent of the machine around it. Flags override them.
+
+/// Nothing can listen on port 0.
+const NOWHERE: &str = "http://127.0.0.1:0";
+const OWN_HOSTS: &str = "127.0.0.1,localhost";
+
+/// The node, also a temporary one, listens only on loopback and looks neither for peers nor for the Internet.
+pub const LOOPBACK: [(&str, &str); 3] =
+    [("RC_NODE_LISTEN", "127.0.0.1:0"), ("RC_NODE_NO_MDNS", "true"), ("RC_NODE_INTERNET_PROBE", "off")];
+
+/// Public package sources cannot be reached, and requests to the test's servers bypass the machine's proxy.
+pub const NO_DOWNLOADS: [(&str, &str); 4] =
+    [("HTTPS_PROXY", NOWHERE), ("https_proxy", NOWHERE), ("NO_PROXY", OWN_HOSTS), ("no_proxy", OWN_HOSTS)];
