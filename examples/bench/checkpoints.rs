@@ -21,8 +21,8 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => (12, 1, 500_000),
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let cluster = || movement::cluster(3, &[]).ok_or("this machine cannot make a LAN");
-    let mut lan = cluster()?;
+    let cluster = || movement::cluster(3, &[]);
+    let mut lan = cluster();
     lan.hosts[0].write("count.sh", COUNT);
     let submit = |lan: &Lan, flags: &str| {
         lan.hosts[0]
@@ -58,7 +58,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 
     figure("state_mb", file_bytes as f64 / 1e4);
     figure("changed_mb", file_bytes as f64 / 1e6);
-    figure("sent_mb", movement::checkpoint_after_a_change(&cluster()?, 100, file_bytes) * file_bytes as f64 / 1e6);
+    figure("sent_mb", movement::checkpoint_after_a_change(&cluster(), 100, file_bytes) * file_bytes as f64 / 1e6);
     Ok(())
 }
 

@@ -36,9 +36,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     if ways.is_empty() || !(2..=DEVICES_MAX).contains(&count) {
         return Err(format!("choose mdns or peer, and 2 to {DEVICES_MAX} devices").into());
     }
-    if !net::is_possible() {
-        return Err("this machine cannot make a LAN".into());
-    }
+    net::require_tools();
     let net = Net::new(count, Family::Both);
     for way in ways {
         let dir = tempfile::tempdir()?;

@@ -18,9 +18,8 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => 5 * MB,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let cluster = |count, flags| movement::cluster(count, flags).ok_or("this machine cannot make a LAN");
 
-    let lan = cluster(8, &[])?;
+    let lan = movement::cluster(8, &[]);
     figure("directory_mb", bytes as f64 / 1e7);
     let [first, edited] = movement::directory_and_edit(&lan, bytes / 10);
     figure("directory_times", first);
@@ -50,14 +49,14 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     figure("task_with_model_more_ms", with - without);
     drop(lan);
 
-    let mut lan = cluster(3, &[])?;
+    let mut lan = movement::cluster(3, &[]);
     lan.net.shape(0, Link { mbit: Some(20), ..Link::default() });
     figure("slow_link_exec_all_times", movement::most_sent_for_all(&lan, bytes / 4));
     figure("slow_link_submit_times", movement::sent_by_first(&lan, bytes / 4));
     drop(lan);
 
     let limit = (bytes * 5 / 2).to_string();
-    let lan = cluster(3, &["--blobs-max-bytes", &limit])?;
+    let lan = movement::cluster(3, &["--blobs-max-bytes", &limit]);
     figure("films_left_after_prune_times", movement::left_of_films(&lan, bytes));
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         let with_files = FILES_KB.map(|kb| ExecJob::with_files(lan, kb * 1_000));
         [ExecJob::without_files()].into_iter().chain(with_files).collect()
     };
-    let lan = DelayedLan::new(100, jobs).ok_or("this machine cannot make a LAN")?;
+    let lan = DelayedLan::new(100, jobs);
     let names = ["without_files".to_owned()].into_iter().chain(FILES_KB.map(|kb| format!("{kb}_kb_in_and_out")));
     for (job, name) in names.enumerate() {
         let all: Vec<_> = (0..runs).map(|_| lan.measure(job)).collect();

@@ -170,7 +170,7 @@ fn measure<'a>(job: SpeedupJob, ways: impl Iterator<Item = &'a SubmitWay>) -> Be
 
 /// Three devices with the program `work`, whose result ends with the name of its device.
 fn cluster(job: SpeedupJob, quotas: &mut Vec<CpuQuota>) -> BenchResult<Lan> {
-    let mut lan = Lan::new(SLOWNESS.len(), Family::Both).ok_or("this machine cannot make a LAN")?;
+    let mut lan = Lan::new(SLOWNESS.len(), Family::Both);
     for ((host, slowness), name) in lan.hosts.iter().zip(SLOWNESS).zip(NAMES) {
         let work = match job.setting {
             JobSetting::CpuQuotas => {

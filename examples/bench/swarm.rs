@@ -13,7 +13,6 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 const MIB: u64 = 1 << 20;
-const NO_LAN: &str = "this machine cannot make a LAN";
 const PYTHON: &str = "/usr/bin/python3";
 const PEER_SCRIPT: &str = include_str!("swarm.py");
 
@@ -23,7 +22,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => 4 * MIB,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    seven_devices(&Lan::cluster(8, &[]).ok_or(NO_LAN)?, bytes)?;
+    seven_devices(&Lan::cluster(8, &[]), bytes)?;
     slow_link(bytes / 2)
 }
 
@@ -60,7 +59,7 @@ fn slow_link(bytes: u64) -> BenchResult<()> {
     figure("slow_link_mib", (bytes / MIB) as f64);
     for (case, loss_percent, jitter_ms) in [("clean", 0, 0), ("loss", 2, 0), ("loss_and_jitter", 2, 15)] {
         // The link is slow from the start, because yamux measures a changed delay only after up to 10 s.
-        let mut lan = Lan::new(2, Family::Both).ok_or(NO_LAN)?;
+        let mut lan = Lan::new(2, Family::Both);
         lan.net.shape(0, Link { delay_ms: 20, jitter_ms, loss_percent, mbit: Some(20) });
         lan.start_cluster(|_| Vec::new());
         let lan = &lan;

@@ -18,7 +18,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => (10, 2),
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let lan = Lan::cluster(3, &SERVING).ok_or("this machine cannot make a LAN")?;
+    let lan = Lan::cluster(3, &SERVING);
     let rest = |name: &str| {
         let [sent, written] = at_rest(&lan, seconds);
         figure(&format!("{name}_sent_kib"), sent / 1024.0);

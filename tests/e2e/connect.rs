@@ -28,6 +28,7 @@ fn serve(place: &Workplace<'_>, name: &str, flags: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs Python and sandbox level 2"]
 fn a_command_reaches_the_services_that_it_names_and_no_other() {
     rc_rig::needs!(Python);
     let trio = Trio::start(&SERVING);
@@ -67,6 +68,7 @@ fn a_command_reaches_the_services_that_it_names_and_no_other() {
 }
 
 #[test]
+#[ignore = "needs Python and bash"]
 fn the_first_connection_succeeds_at_every_sandbox_level() {
     rc_rig::needs!(Python, Program("bash"));
     for level in 0..=2 {
@@ -86,6 +88,7 @@ fn the_first_connection_succeeds_at_every_sandbox_level() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_beside_a_service_has_its_files_secrets_and_port() {
     rc_rig::needs!(Python);
     let trio = Trio::start(&SERVING);
@@ -137,6 +140,7 @@ fn a_program_gets_its_time_to_stop_and_a_kill_is_reported() {
 }
 
 #[test]
+#[ignore = "needs Python and sandbox level 2"]
 fn a_command_can_look_up_its_own_host_name() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -21,6 +21,7 @@ fn calls_of(trace: &str, program: &str) -> [usize; 4] {
 }
 
 #[test]
+#[ignore = "needs Python, strace and sandbox level 2"]
 fn small_commands_take_few_file_operations_and_see_no_trace_of_each_other() {
     rc_rig::needs!(Python, Program("strace"));
     let dir = tempfile::tempdir().expect("a temporary directory");

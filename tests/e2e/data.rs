@@ -2,7 +2,6 @@
 
 use crate::trio::{NAMES, Trio, device};
 use rc_rig::device::{CliOutput, Device, finish};
-use rc_rig::{Prerequisite, require};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -38,6 +37,7 @@ fn inputs(small: usize) -> tempfile::TempDir {
 }
 
 #[test]
+#[ignore = "needs a sandbox"]
 fn files_and_directories_are_linked_to_the_store_and_are_no_output() {
     let here = inputs(200);
     let trio = Trio::start(&["--allow", "command", "--max-task-disk", "1MB"]);
@@ -49,11 +49,10 @@ fn files_and_directories_are_linked_to_the_store_and_are_no_output() {
     assert_eq!(fs::read_to_string(here.path().join("copy")).expect("it came back"), "0\n");
     assert!(!here.path().join("m").exists());
     assert_eq!(exec(&trio.nodes[0], here.path(), &flags, line).out, first.out, "nothing is made again");
-    if require(Prerequisite::SandboxLevel(1, trio.nodes[1].sandbox_level())) {
-        let inode = |byte| stored(&trio.nodes[1], &vec![byte; LARGE_BYTES]).and_then(|file| file.metadata().ok());
-        let [model, large] = [b'm', b'l'].map(|byte| inode(byte).expect("it is stored").ino());
-        assert!(first.out.starts_with(&format!("{model}\n{large}\n")), "{first:?}");
-    }
+    rc_rig::needs!(SandboxLevel(1, trio.nodes[1].sandbox_level()));
+    let inode = |byte| stored(&trio.nodes[1], &vec![byte; LARGE_BYTES]).and_then(|file| file.metadata().ok());
+    let [model, large] = [b'm', b'l'].map(|byte| inode(byte).expect("it is stored").ino());
+    assert!(first.out.starts_with(&format!("{model}\n{large}\n")), "{first:?}");
 
     let all = exec(&trio.nodes[2], here.path(), &["--all", "--data", "set"], "cat set/small/7");
     assert_eq!((all.code, all.out.matches("| 7\n").count()), (0, 3), "{all:?}");

@@ -9,20 +9,18 @@ use rc_rig::sandbox_level::at_level;
 use rc_rig::shell::Workplace;
 
 /// `cellar` is the phone, and has Python.
-pub fn trio_with_phone(flags: &[&str], mut change: impl FnMut(&mut Device)) -> Option<Trio> {
-    on_phone("/".as_ref())?;
-    Some(Trio::start_with(flags, |node| {
+pub fn trio_with_phone(flags: &[&str], mut change: impl FnMut(&mut Device)) -> Trio {
+    Trio::start_with(flags, |node| {
         change(node);
         if node.name == "cellar" {
             make_phone(node);
         }
-    }))
+    })
 }
 
-fn make_phone(node: &mut Device) -> Option<()> {
-    node.prefix = on_phone(node.dir.parent()?)?;
+fn make_phone(node: &mut Device) {
+    node.prefix = on_phone(node.dir.parent().expect("a directory"));
     type_on(node, "pkg install python");
-    Some(())
 }
 
 fn type_on(phone: &Device, line: &str) {
@@ -31,11 +29,9 @@ fn type_on(phone: &Device, line: &str) {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2, Python, user namespaces and mksh"]
 fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
-    let Some(trio) = trio_with_phone(&["--allow", "command,network_access", "--max-concurrent-tasks", "2"], |_| ())
-    else {
-        return;
-    };
+    let trio = trio_with_phone(&["--allow", "command,network_access", "--max-concurrent-tasks", "2"], |_| ());
     rc_rig::needs!(SandboxLevel(2, trio.nodes[0].sandbox_level()));
     let place = Workplace::new(&trio.nodes[0]);
     place.ok("echo 'echo $1 > /tmp/scratch; sleep 0.3; cat /tmp/scratch | cat; rm -f /tmp/scratch' > job");
@@ -65,10 +61,11 @@ fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
 }
 
 #[test]
+#[ignore = "needs Python, user namespaces and mksh"]
 fn a_phone_passes_the_self_test_and_returns_no_half_result() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut phone = device(&dir, "pixel", &["--allow", "command"]);
-    let Some(()) = make_phone(&mut phone) else { return };
+    make_phone(&mut phone);
     let report = phone.say(&["doctor", "--self-test"]);
     assert!(
         report.code == 0 && report.out.contains("android") && report.out.matches(" ok\n").count() == 5,
@@ -91,10 +88,11 @@ fn a_phone_passes_the_self_test_and_returns_no_half_result() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba, uv, user namespaces and mksh"]
 fn a_phone_offers_its_installed_packages_with_their_versions() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
-    let Some(trio) = trio_with_phone(&[], |node| assign_part(node, &channel)) else { return };
+    let trio = trio_with_phone(&[], |node| assign_part(node, &channel));
     let (place, phone) = (Workplace::new(&trio.nodes[0]), &trio.nodes[2]);
     let exec = |with: &str| format!("rc-node exec --only-device cellar --with {with} -- true");
 
@@ -121,6 +119,7 @@ fn a_phone_offers_its_installed_packages_with_their_versions() {
 }
 
 #[test]
+#[ignore = "needs Python, user namespaces and flock"]
 fn the_commands_of_a_killed_node_end_without_proc() {
     rc_rig::needs!(Python, UserNamespaces, Program("flock"));
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -151,6 +150,7 @@ fn the_commands_of_a_killed_node_end_without_proc() {
 }
 
 #[test]
+#[ignore = "needs Python and strace"]
 fn a_share_without_syncs_and_a_kernel_without_exchanges_keep_files() {
     rc_rig::needs!(Python, Program("strace"));
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -83,6 +83,7 @@ tasks:
 "#;
 
 #[test]
+#[ignore = "needs curl"]
 fn a_flow_names_local_files_beside_the_results_of_other_tasks() {
     rc_rig::needs!(Program("curl"));
     let desk = NodeWithWorkDir::new();
@@ -157,6 +158,7 @@ fn a_schedule_keeps_its_directory_beyond_grace_pruning_and_its_device() {
 }
 
 #[test]
+#[ignore = "needs Python and curl"]
 fn a_posted_archive_is_the_directory_that_tar_unpacks() {
     rc_rig::needs!(Python, Program("curl"));
     let desk = NodeWithWorkDir::new();
@@ -186,6 +188,7 @@ fn a_posted_archive_is_the_directory_that_tar_unpacks() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn the_example_of_the_manual_sends_a_directory() {
     rc_rig::needs!(Program("curl"));
     let page = rc_rig::manual::read(&crate::types::repository(), "http-api");

@@ -3,7 +3,6 @@
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use rc_rig::device::{CliOutput, Device, finish};
 use rc_rig::wait::until;
-use rc_rig::{Prerequisite, require};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -228,6 +227,7 @@ fn a_failed_or_evicted_download_is_repeated_by_the_next_command() {
 }
 
 #[test]
+#[ignore = "needs a sandbox"]
 fn only_a_device_whose_owner_allows_it_downloads() {
     let server = CountingServer::start();
     let mut trio = Trio::start(&["--allow", "command"]);
@@ -242,10 +242,9 @@ fn only_a_device_whose_owner_allows_it_downloads() {
         trio.nodes[2].start();
         trio.complete();
     };
-    if require(Prerequisite::SandboxLevel(1, trio.nodes[0].sandbox_level())) {
-        let said = refusal(&trio, "/a");
-        assert!(said.contains("rc-node allow command,network_access"), "{said}");
-    }
+    rc_rig::needs!(SandboxLevel(1, trio.nodes[0].sandbox_level()));
+    let said = refusal(&trio, "/a");
+    assert!(said.contains("rc-node allow command,network_access"), "{said}");
     restart(&mut trio, &["--allow", "http_request"]);
     let said = refusal(&trio, "/a");
     assert!(said.contains("--http-allow"), "{said}");
@@ -270,6 +269,7 @@ fn exec_without_a_node_downloads_without_a_permission_and_only_once() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_command_reads_what_curl_gets() {
     rc_rig::needs!(Program("curl"));
     let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
@@ -327,6 +327,7 @@ fn a_copy_stands_in_for_its_server_only_if_the_url_is_not_known_to_change() {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn a_change_is_noticed_although_a_clock_is_ahead() {
     rc_rig::needs!(Program("faketime"));
     let server = CountingServer::start();

@@ -217,6 +217,7 @@ fn a_result_is_named_as_in_the_command() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn every_verb_finds_an_input_by_its_absolute_path() {
     rc_rig::needs!(Python);
     on_node(|place| {
@@ -296,6 +297,7 @@ fn watch_keeps_the_result_of_an_earlier_file_with_the_same_name() {
 }
 
 #[test]
+#[ignore = "needs sqlite3"]
 fn a_database_travels_with_its_log_and_is_not_replaced_while_it_is_open() {
     rc_rig::needs!(Program("sqlite3"));
     on_node(|place| {
@@ -322,6 +324,7 @@ fn a_database_travels_with_its_log_and_is_not_replaced_while_it_is_open() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_result_is_synced_before_its_name_and_its_name_before_the_original_goes() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {
@@ -373,6 +376,7 @@ fn a_batch_with_jobs_takes_turns_and_goes_on_after_a_failure() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {
@@ -415,6 +419,7 @@ fn inputs_are_where_flags_and_walks_look_for_them() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn resuming_with_another_group_drops_no_addition() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {

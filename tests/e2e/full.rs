@@ -73,20 +73,21 @@ fn refused(node: &Device) -> CliOutput {
     said
 }
 
-/// A node on a small disk. `None` if this machine does not allow mounts.
-fn start(dir: &tempfile::TempDir) -> Option<(SmallDisk, Device)> {
+/// A node on a small disk.
+fn start(dir: &tempfile::TempDir) -> (SmallDisk, Device) {
     rc_rig::needs!(Root);
     let disk = SmallDisk::mount(dir.path().join("disk"));
     let mut node = Device::new(&disk.dir, "attic", &["nsenter", &format!("--mount=/proc/{}/ns/mnt", disk.keeper.id())]);
     node.flags = device(dir, "attic", &[]).flags.clone();
     node.start();
-    Some((disk, node))
+    (disk, node)
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_batch_that_fills_the_disk_is_refused_as_a_whole() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let Some((_disk, mut node)) = start(&dir) else { return };
+    let (_disk, mut node) = start(&dir);
     assert!(node.say(&["status"]).out.contains("FULL: no room for the files of tasks"));
     let task = format!("{}\n", serde_json::json!({"task_type": "echo", "payload": "x".repeat(20_000)}));
     let said = finish(node.command(&["batch", "submit", "-"]), task.repeat(430).as_bytes());
@@ -108,9 +109,10 @@ fn a_batch_that_fills_the_disk_is_refused_as_a_whole() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_full_disk_refuses_new_work_serves_the_old_and_keeps_no_node_from_starting() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let Some((disk, mut node)) = start(&dir) else { return };
+    let (disk, mut node) = start(&dir);
     let old = node.submit(&["echo", "--payload", "[7]"]);
     let told = node.result(&old, PATIENCE);
     assert_eq!(told["result"][0], 7, "{told:#}");

@@ -111,6 +111,7 @@ fn a_device_leaves_although_a_service_can_run_nowhere_else() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn a_typo_that_was_seen_at_the_terminal_is_no_alarm() {
     rc_rig::needs!(Program("script"));
     let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());

@@ -120,6 +120,7 @@ fn state_that_is_hidden_or_forgotten_is_named() {
 
 /// The oracle is one directory in which the user and the program take turns.
 #[test]
+#[ignore = "needs Python"]
 fn changes_arrive_as_in_one_directory_at_each_sandbox_level() {
     rc_rig::needs!(Python);
     let steps = vec![

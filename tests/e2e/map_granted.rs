@@ -40,7 +40,7 @@ impl NasCluster {
 
     /// The same with a NAS whose sandbox has at most this level.
     #[cfg(target_os = "linux")]
-    fn at_level(allowed: &str, level: u8) -> Option<Self> {
+    fn at_level(allowed: &str, level: u8) -> Self {
         rc_rig::needs!(Python);
         let mut nas = Self::start(allowed, &[]);
         let barn = &mut nas.trio.nodes[1];
@@ -50,7 +50,7 @@ impl NasCluster {
         barn.prefix.clear();
         assert!(barn.sandbox_level() <= level);
         nas.trio.complete();
-        Some(nas)
+        nas
     }
 
     fn laptop(&self) -> Workplace<'_> {
@@ -178,10 +178,11 @@ fn exec_takes_files_of_the_nas_unless_a_directory_here_has_that_name() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
 fn no_path_and_no_link_leads_out_of_the_granted_directory() {
     // Without a sandbox, only rc-node itself is in the way.
     for level in 0..3 {
-        let Some(nas) = NasCluster::at_level(WRITES, level) else { return };
+        let nas = NasCluster::at_level(WRITES, level);
         let (laptop, share) = (nas.laptop(), format!("barn:{}", nas.share));
         nas.on_nas(
             "echo secret >../private/key; mkdir in out; echo 1 >in/a
@@ -211,8 +212,9 @@ fn no_path_and_no_link_leads_out_of_the_granted_directory() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
 fn the_owner_decides_about_reading_and_writing() {
-    let Some(nas) = NasCluster::at_level("command,read_files", 0) else { return };
+    let nas = NasCluster::at_level("command,read_files", 0);
     let (laptop, share) = (nas.laptop(), &nas.share);
     nas.on_nas("echo 1 >a");
 

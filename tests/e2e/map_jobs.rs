@@ -211,10 +211,11 @@ fn a_job_without_room_or_without_another_worker_says_so() {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn ctrl_c_offers_to_detach() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
-    let Some(screen) = screen(&trio.nodes[0], &place.here) else { return };
+    let screen = screen(&trio.nodes[0], &place.here);
     screen.enter("seq 6 | xargs touch; rc-node map --name night -j 2 'sleep 3; echo {} >>log' ?; echo code $?");
     counts(&trio.nodes[1], "night", &[("/total", 6)]);
 

@@ -13,6 +13,7 @@ pub fn alone(test: impl FnOnce(&Workplace<'_>)) {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn an_edit_that_keeps_length_and_date_stays() {
     alone(|place| {
         for command in ["sed -i s/^/x/ {}", "rm {}"] {
@@ -26,6 +27,7 @@ fn an_edit_that_keeps_length_and_date_stays() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn an_original_outlasts_a_second_name_and_a_result_that_stays_away() {
     alone(|place| {
         place.ok("mkdir in; ln -s in same; echo 1 >in/a; rc-node map --delete 'mv {} same/{/}' in/a; grep 1 in/a");
@@ -34,6 +36,7 @@ fn an_original_outlasts_a_second_name_and_a_result_that_stays_away() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn a_result_that_stays_on_the_device_is_not_done_whatever_is_printed() {
     alone(|place| {
         place.ok("echo 1 >a.wav; echo 'mv $1 /tmp/x' >move.sh");
@@ -58,6 +61,7 @@ fn a_result_that_stays_on_the_device_is_not_done_whatever_is_printed() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn a_file_under_a_new_name_is_not_changed_again() {
     alone(|place| {
         let map = "rc-node map --resume -r in 'sed -i s/^/x/ {}'";
@@ -71,6 +75,7 @@ fn a_file_under_a_new_name_is_not_changed_again() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn results_wait_for_a_folder_that_was_renamed() {
     alone(|place| {
         place.ok("mkdir in; echo 1 >in/a; rc-node map --detach 'cp {} {}.o' in/a >id || test $? = 7; mv in away");
@@ -80,6 +85,7 @@ fn results_wait_for_a_folder_that_was_renamed() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn jobs_on_one_library_give_each_other_no_work() {
     alone(|place| {
         let night = "for mark in a b c; do rc-node map --resume -r in \"sed -i s/^/$mark/ {}\"; done; cat in/f";
@@ -91,6 +97,7 @@ fn jobs_on_one_library_give_each_other_no_work() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn attach_does_not_repeat_what_another_run_has_done() {
     alone(|place| {
         let job = "-r in 'sed -i s/^/x/ {}'";

@@ -100,6 +100,7 @@ fn a_hundred_thousand_files_begin_at_once_and_take_little_memory() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn all_that_a_walk_leaves_out_is_counted_and_can_be_included() {
     crate::map_originals::alone(|place| {
         place.ok(&format!("{TREE}; mkdir far; echo a >far/a.txt; ln -s ../far in/link"));
@@ -115,6 +116,7 @@ fn all_that_a_walk_leaves_out_is_counted_and_can_be_included() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn an_endless_list_is_refused() {
     crate::map_originals::alone(|place| {
         place.fails("touch y; yes | rc-node map 'sleep 600; cat'", "more than 5,000,000 names");

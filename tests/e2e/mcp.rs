@@ -156,6 +156,7 @@ fn a_read_only_server_runs_nothing() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn an_assistant_names_the_software_of_a_command() {
     rc_rig::needs!(PackageManagers);
     let channel = rc_rig::channel::TestChannel::start();

@@ -34,6 +34,7 @@ fn sh(line: &str) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "needs mosquitto, mosquitto_pub and sqlite3"]
 fn readings_of_a_broker_become_rows_of_a_database() {
     let path = "PATH=$PATH:/usr/sbin:/usr/local/sbin";
     let has_broker = rc_rig::succeeds(&format!("{path}; command -v mosquitto"));

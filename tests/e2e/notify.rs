@@ -209,6 +209,7 @@ fn a_batch_a_flow_and_a_map_are_one_message_each_and_the_webhook_gets_each_task(
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
 fn a_command_that_fails_at_a_terminal_pages_nobody_and_one_in_a_script_does() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&COMMANDS);

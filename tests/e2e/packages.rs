@@ -14,18 +14,21 @@ fn check(script: &str, argument: impl AsRef<OsStr>) {
 
 #[test]
 #[cfg(target_arch = "x86_64")]
+#[ignore = "needs user namespaces, mksh and Python"]
 fn a_program_for_linux_works_on_android() {
     rc_rig::needs!(UserNamespaces, Program("mksh"));
     check("android.py", rc_rig::device::tested_program());
 }
 
 #[test]
+#[ignore = "needs busybox, curl, wget, openssl and Python"]
 fn one_line_installs_the_archive_for_the_device() {
     rc_rig::needs!(Program("busybox"), Program("curl"), Program("wget"), Program("openssl"));
     check("scripts.py", "Install");
 }
 
 #[test]
+#[ignore = "needs root and Python"]
 fn the_deb_refuses_armv6_and_restarts_nodes() {
     rc_rig::needs!(Root);
     check("scripts.py", "Debian");

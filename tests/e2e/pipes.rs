@@ -53,6 +53,7 @@ fn a_command_converses_as_on_local_pipes_and_starts_once() {
 }
 
 #[test]
+#[ignore = "needs rsync and git"]
 fn rsync_and_git_take_it_for_ssh() {
     rc_rig::needs!(Program("rsync"), Program("git"));
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -2,7 +2,6 @@
 
 use crate::trio::device;
 use rc_rig::device::{CliOutput, Device, finish};
-use rc_rig::{Prerequisite, require};
 use std::process::Command;
 
 /// A program, and a script whose output must be the same in both places. `.ci/systems` runs those in files, too.
@@ -113,7 +112,7 @@ if __name__ == "__main__":
 END
 python3 pool.py"#;
 
-fn node_at(level: u8, dir: &tempfile::TempDir) -> Option<(u8, Device)> {
+fn node_at(level: u8, dir: &tempfile::TempDir) -> (u8, Device) {
     let mut node = device(dir, &format!("level-{level}"), &["--allow", "command,network_access"]);
     node.prefix = rc_rig::sandbox_level::at_level(level);
     node.start();
@@ -121,7 +120,7 @@ fn node_at(level: u8, dir: &tempfile::TempDir) -> Option<(u8, Device)> {
 
     rc_rig::needs!(SandboxLevel(level, node.sandbox_level()));
     assert_eq!(node.sandbox_level(), level);
-    Some((level, node))
+    (level, node)
 }
 
 fn run_outside(script: &str) -> CliOutput {
@@ -144,11 +143,11 @@ fn compare(cases: &[ProgramCase], remedy: Option<&str>) {
     let has_modules = rc_rig::succeeds("cd /usr/lib/python3/dist-packages && ls -d ipykernel psutil");
     rc_rig::needs!(Python, Found("python3-ipykernel and python3-psutil", has_modules));
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let nodes: Vec<_> = (0..=2).filter_map(|level| node_at(level, &dir)).collect();
+    let nodes: Vec<_> = (0..=2).map(|level| node_at(level, &dir)).collect();
 
     let mut wrong = Vec::new();
-    for (program, script) in cases.iter().filter(|case| require(Prerequisite::Program(&format!("/usr/bin/{}", case.0))))
-    {
+    for (program, script) in cases {
+        rc_rig::needs!(Program(&format!("/usr/bin/{program}")));
         let outside = run_outside(script);
         for (level, node) in &nodes {
             let mut inside = run_inside(node, &[], script);
@@ -173,16 +172,19 @@ fn compare(cases: &[ProgramCase], remedy: Option<&str>) {
 }
 
 #[test]
+#[ignore = "needs Python, the programs that it runs and sandbox level 2"]
 fn programs_give_the_same_output_as_outside() {
     compare(AT_EVERY_LEVEL, None);
 }
 
 #[test]
+#[ignore = "needs Python, the programs that it runs and sandbox level 2"]
 fn servers_do_so_too_but_need_the_network_at_level_1() {
     compare(WITH_A_LOOPBACK, Some("--allow-network"));
 }
 
 #[test]
+#[ignore = "needs Python, the programs that it runs and sandbox level 2"]
 fn what_level_1_refuses_names_level_2() {
     compare(NOT_AT_LEVEL_1, Some("level 2"));
 }
@@ -210,6 +212,7 @@ fn a_job_leaves_a_device_whose_cpu_is_too_old() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_output_of_python_appears_while_it_runs() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -242,10 +245,11 @@ fn a_command_cannot_pretend_to_change_its_device() {
 }
 
 #[test]
+#[ignore = "needs Python and sandbox level 2"]
 fn a_script_that_does_without_tmp_succeeds_at_level_1() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let Some((_, node)) = node_at(1, &dir) else { return };
+    let (_, node) = node_at(1, &dir);
     let said = run_inside(&node, &[], "mktemp -p /tmp || mktemp");
     assert!(said.code == 0 && said.err.contains("Permission denied"), "{said:?}");
 }

@@ -22,36 +22,42 @@ fn check(part: &str) {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_project_gets_the_packages_of_uv_run() {
     rc_rig::needs!(PackageManagers, Python);
     check("Projects");
 }
 
 #[test]
+#[ignore = "needs Python, micromamba, uv and git"]
 fn dependencies_may_constrain_a_project_with_a_dynamic_version() {
     rc_rig::needs!(PackageManagers, Python, Program("git"));
     check("DynamicVersions");
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn no_other_version_is_installed_without_a_word() {
     rc_rig::needs!(PackageManagers, Python);
     check("Versions");
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn map_and_assistants_get_the_builds_and_the_notices_of_exec() {
     rc_rig::needs!(PackageManagers, Python);
     check("Clients");
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn generated_projects_get_the_packages_of_uv_run() {
     rc_rig::needs!(PackageManagers, Python);
     check("Generated");
 }
 
 #[test]
+#[ignore = "needs Python, micromamba, uv and openssl"]
 fn notifications_and_downloads_take_the_proxy_and_the_authority_of_the_owner() {
     rc_rig::needs!(PackageManagers, Python, Program("openssl"));
     check("Network");
@@ -76,6 +82,7 @@ fn commands_go_to_their_cache_and_take_turns() {
 }
 
 #[test]
+#[ignore = "needs make"]
 fn a_build_in_a_cache_is_incremental_and_sees_an_edit_with_an_old_date() {
     rc_rig::needs!(Program("make"));
     let [dir, project] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));

@@ -178,6 +178,7 @@ fn each_accepted_difference_has_a_line_a_reason_and_an_expected_answer() {
 }
 
 #[test]
+#[ignore = "needs Python, sandbox level 2 and git"]
 fn a_sample_of_lines_gives_the_recorded_answers() {
     let today = VersionedNode::today();
     rc_rig::needs!(Python, Program("git"), SandboxLevel(2, today.node.sandbox_level()));

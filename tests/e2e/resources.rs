@@ -114,8 +114,9 @@ fn show_and_the_summary_of_a_batch_have_the_usage() {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn a_job_ends_with_its_gain_on_a_terminal() {
-    let Some(screen) = Screen::open(&[]) else { return };
+    let screen = Screen::open(&[]);
     let (trio, dir) = (Trio::start(&["--allow=command"]), tempfile::tempdir().unwrap());
     std::fs::write(dir.path().join("a"), "").unwrap();
     let node = &trio.nodes[0];

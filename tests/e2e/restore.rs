@@ -85,6 +85,7 @@ fn a_device_that_leaves_passes_on_the_old_snapshots() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_paths_of_a_volume_stay_the_same_at_every_sandbox_level() {
     rc_rig::needs!(Python);
     for level in 0..=2 {

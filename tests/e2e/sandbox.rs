@@ -3,7 +3,7 @@
 
 use crate::trio::device;
 use insta::assert_snapshot;
-use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::device::{CliOutput, Device};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -16,6 +16,7 @@ fn submit(node: &Device, dir: &tempfile::TempDir, task: &Value) -> (i32, String)
 }
 
 #[test]
+#[ignore = "needs a sandbox"]
 fn a_command_cannot_read_the_nodes_data() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
@@ -49,6 +50,7 @@ fn alive_with(word: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs a sandbox"]
 fn nothing_that_a_command_started_outlives_a_node_that_is_killed() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
@@ -145,6 +147,7 @@ fn groups_of(pid: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs control groups"]
 fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
@@ -176,40 +179,39 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
     });
 }
 
-/// Runs a shell line through `exec` on a device whose programs all start with `prefix`. `None` if this system cannot
-/// start programs so.
-fn exec_below(prefix: &[&str], line: &str) -> Option<CliOutput> {
+/// Runs a shell line through `exec` on a device whose programs all start with `prefix`.
+fn exec_below(prefix: &[&str], line: &str) -> CliOutput {
     let probe = Command::new(prefix[0]).args(&prefix[1..]).arg("true").status();
     rc_rig::needs!(Found(&prefix[..2].join(" "), probe.is_ok_and(|status| status.success())));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let device = Device::new(dir.path(), "alone", prefix);
-    Some(device.say(&["exec", "--", "sh", "-c", line]))
+    device.say(&["exec", "--", "sh", "-c", line])
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_command_has_no_rights_where_root_is_the_only_user() {
     let alone = ["unshare", "--user", "--map-root-user"];
     // With root's rights, `chroot` works.
     let line = "echo hi >file && cat file; PATH=$PATH:/usr/sbin:/sbin; chroot / true && echo root; true";
-    if let Some(said) = exec_below(&alone, line) {
-        assert_eq!((said.code, said.out.as_str()), (0, "hi\n"), "{said:?}");
-    }
+    let said = exec_below(&alone, line);
+    assert_eq!((said.code, said.out.as_str()), (0, "hi\n"), "{said:?}");
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_command_runs_where_namespaces_are_refused() {
     let refuse = "echo 0 >/proc/sys/user/max_user_namespaces && exec \"$@\"";
     let without = ["unshare", "--user", "--map-root-user", "sh", "-c", refuse, "sh"];
-    if let Some(said) = exec_below(&without, "echo hi >file && cat file") {
-        assert_eq!((said.code, said.out.as_str()), (0, "hi\n"), "{said:?}");
-    }
+    let said = exec_below(&without, "echo hi >file && cat file");
+    assert_eq!((said.code, said.out.as_str()), (0, "hi\n"), "{said:?}");
 }
 
 #[test]
+#[ignore = "needs GNU env"]
 fn a_command_has_its_exit_code_where_the_parent_of_the_node_ignores_children() {
-    if let Some(said) = exec_below(&["env", "--ignore-signal=CHLD"], "echo hi; exit 3") {
-        assert_eq!((said.code, said.out.as_str()), (3, "hi\n"), "{said:?}");
-    }
+    let said = exec_below(&["env", "--ignore-signal=CHLD"], "echo hi; exit 3");
+    assert_eq!((said.code, said.out.as_str()), (3, "hi\n"), "{said:?}");
 }
 
 /// The files of NVIDIA's driver after a boot, and its program that makes the device nodes.
@@ -225,6 +227,7 @@ END
 chmod +x bin/nvidia-modprobe"#;
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn a_command_with_a_gpu_of_nvidia_has_what_cuda_needs_to_start() {
     let [dir, system] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
     assert!(Command::new("sh").args(["-ec", NVIDIA]).current_dir(&system).status().expect("a shell").success());

@@ -237,6 +237,7 @@ fn batches_map_flows_and_assistants_take_secrets() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_schedule_keeps_the_software_that_was_approved() {
     rc_rig::needs!(PackageManagers);
     let channel = rc_rig::channel::TestChannel::start();
@@ -267,6 +268,7 @@ print(shown.decode(), code, bool(termios.tcgetattr(terminal)[3] & termios.ECHO))
 ";
 
 #[test]
+#[ignore = "needs Python"]
 fn the_prompt_shows_no_value_and_restores_the_terminal() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a directory");

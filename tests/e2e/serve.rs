@@ -100,6 +100,7 @@ fn index_of(name: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_update_and_a_drain_fail_no_connection_and_a_kill_only_the_open_ones() {
     rc_rig::needs!(Python);
     let mut trio = Trio::start(&SERVING);
@@ -135,6 +136,7 @@ fn an_update_and_a_drain_fail_no_connection_and_a_kill_only_the_open_ones() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_service_with_its_files_runs_down_to_the_last_device_and_after_its_restart() {
     rc_rig::needs!(Python);
     let (mut trio, site) = (Trio::start(&SERVING), tempfile::tempdir().expect("a temporary directory"));
@@ -164,6 +166,7 @@ fn a_service_with_its_files_runs_down_to_the_last_device_and_after_its_restart()
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
     rc_rig::needs!(Python);
     let trio = Trio::start(&SERVING);
@@ -201,6 +204,7 @@ fn connections_go_to_the_replica_with_the_fewest_and_carry_bytes_both_ways() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn idle_connections_make_room_for_a_new_one() {
     rc_rig::needs!(Python);
     let trio = Trio::start(&SERVING);
@@ -213,6 +217,7 @@ fn idle_connections_make_room_for_a_new_one() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_idle_program_is_stopped_and_the_next_connection_starts_it() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&[&SERVING[..], &["--forward", "web:127.0.0.1:0"]].concat());
@@ -236,6 +241,7 @@ fn an_idle_program_is_stopped_and_the_next_connection_starts_it() {
 }
 
 #[test]
+#[ignore = "needs Python and sandbox level 2"]
 fn a_replica_has_a_network_of_its_own_unless_it_asks_for_more() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&SERVING);
@@ -266,6 +272,7 @@ fn a_replica_has_a_network_of_its_own_unless_it_asks_for_more() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn replicas_run_only_where_and_while_the_owner_allows_it() {
     rc_rig::needs!(Python);
     let trio = Trio::start_with(&[], |node| {

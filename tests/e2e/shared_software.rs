@@ -91,6 +91,7 @@ fn waits_with(node: &Device, id: &str, code: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn software_is_downloaded_once_and_then_comes_from_other_devices() {
     rc_rig::needs!(PackageManagers);
     let mut channel = TestChannel::start();
@@ -154,6 +155,7 @@ fn software_is_downloaded_once_and_then_comes_from_other_devices() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn accepted_tasks_keep_their_versions_through_update_and_removal() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -201,6 +203,7 @@ fn accepted_tasks_keep_their_versions_through_update_and_removal() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -225,6 +228,7 @@ fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn the_user_is_told_what_the_cluster_lacks() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -263,6 +267,7 @@ fn the_user_is_told_what_the_cluster_lacks() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -287,6 +292,7 @@ fn a_task_whose_environment_has_vanished_waits_for_the_next_installation() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -314,6 +320,7 @@ fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn guests_get_software_and_supply_none() {
     rc_rig::needs!(PackageManagers);
     let (channel, own_channel) = (TestChannel::start(), TestChannel::start());

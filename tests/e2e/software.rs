@@ -6,6 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 #[test]
+#[ignore = "needs Python and a sandbox"]
 fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -50,6 +50,7 @@ fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
 }
 
 #[test]
+#[ignore = "needs a sandbox"]
 fn the_fast_device_gets_the_first_command_and_overtakes_the_slow_one() {
     overtakes(None);
 }

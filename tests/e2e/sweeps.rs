@@ -56,6 +56,7 @@ fn a_sweep_has_its_parameters_on_any_device_and_after_a_restart() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn rows_have_their_own_files_and_share_software() {
     rc_rig::needs!(PackageManagers);
     let (channel, dir) = (TestChannel::start(), tempfile::tempdir().expect("a temporary directory"));
@@ -110,11 +111,12 @@ fn every_task_of_any_batch_has_a_row() {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn a_terminal_shows_outputs_and_where_a_command_ran() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = crate::trio::device(&dir, "attic", &COMMANDS);
     node.start();
-    let Some(screen) = crate::terminal::screen(&node, dir.path()) else { return };
+    let screen = crate::terminal::screen(&node, dir.path());
     screen.enter("printf 'n\\n6\\n35\\n' | rc-node batch submit --csv - --wait -- factor {n}");
     screen.shows("35  completed  attic   35: 5 7");
     screen.prompt("here>");

@@ -14,7 +14,7 @@ use std::process::Command;
 const COMMANDS: [&str; 2] = ["--allow", "command"];
 
 /// A shell in `dir` whose `rc-node` is that of a device.
-pub fn screen(device: &Device, dir: &Path) -> Option<Screen> {
+pub fn screen(device: &Device, dir: &Path) -> Screen {
     let (command, programs) = (device.command(&[]), device.program.parent().expect("a directory").display());
     let path = format!("PATH={programs}:{}", std::env::var("PATH").expect("a PATH"));
     let mut login = ["env", "-C", dir.to_str().expect("text"), &path].map(String::from).to_vec();
@@ -91,6 +91,7 @@ fn use_shell(screen: &Screen, dir: &Path) {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn a_shell_on_another_device_behaves_like_one_here() {
     let (trio, dir) = (Trio::start(&COMMANDS), tempfile::tempdir().expect("a temporary directory"));
     fs::write(dir.path().join("given"), "input").expect("room");
@@ -98,7 +99,7 @@ fn a_shell_on_another_device_behaves_like_one_here() {
     let remote =
         "rc-node exec -t --only-device barn --in given --data shared --out made --env 'PS1=there>' -- bash --norc";
     for line in ["PS1='there>' bash --norc", remote] {
-        let Some(screen) = screen(&trio.nodes[0], dir.path()) else { return };
+        let screen = screen(&trio.nodes[0], dir.path());
         screen.run("end", line);
         screen.prompt("there>");
         use_shell(&screen, dir.path());
@@ -113,9 +114,10 @@ fn a_shell_on_another_device_behaves_like_one_here() {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn a_session_ends_with_either_side_and_never_starts_again() {
     let (mut trio, dir) = (Trio::start(&COMMANDS), tempfile::tempdir().expect("a temporary directory"));
-    let Some(screen) = screen(&trio.nodes[0], dir.path()) else { return };
+    let screen = screen(&trio.nodes[0], dir.path());
     let signal = |name: &str| {
         let shell = screen.tmux(&["display", "-p", "#{pane_pid}"]);
         let client = Command::new("pgrep").args(["-P", &shell]).output().expect("pgrep").stdout;
@@ -179,6 +181,7 @@ fn a_session_ends_with_either_side_and_never_starts_again() {
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn a_terminal_needs_no_node_but_a_terminal() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let alone = device(&dir, "alone", &[]);
@@ -186,7 +189,7 @@ fn a_terminal_needs_no_node_but_a_terminal() {
     assert!(said.code == 2 && said.err.contains("standard input is not a terminal"), "{said:?}");
     let payload = json!({ "argv": ["sh"], "terminal": true }).to_string();
     assert!(alone.say(&["submit", "command", "--payload", &payload]).err.contains("`terminal` must be"));
-    let Some(screen) = screen(&alone, dir.path()) else { return };
+    let screen = screen(&alone, dir.path());
     for (at, flag) in ["--detach", "--stdin /dev/null", "--secret KEY", "--env RCNODE_WARM=5m"].iter().enumerate() {
         screen.run(&format!("refused {at}"), &format!("rc-node exec -t {flag} -- sh"));
         screen.shows(&format!("refused {at}: 2, restored"));
@@ -201,11 +204,12 @@ fn a_terminal_needs_no_node_but_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba, uv and tmux"]
 fn a_terminal_waits_for_its_software() {
     rc_rig::needs!(PackageManagers);
     let (channel, dir) = (TestChannel::start(), tempfile::tempdir().expect("a temporary directory"));
     let desk = SoftwareDesk::started(Some(&channel));
-    let Some(screen) = screen(&desk.node, dir.path()) else { return };
+    let screen = screen(&desk.node, dir.path());
     screen.connect("with", "--with hello");
     screen.enter("hello; exit");
     screen.shows("hello 2.0");
@@ -215,7 +219,7 @@ fn a_terminal_waits_for_its_software() {
 /// `barn` runs an earlier release.
 pub fn beside_release(trio: &Trio) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let Some(screen) = screen(&trio.nodes[0], dir.path()) else { return };
+    let screen = screen(&trio.nodes[0], dir.path());
     screen.run("old", "rc-node exec -t --only-device barn -- sh");
     screen.shows("old: 125, restored");
     screen.until("the cause", |lines| lines.join(" ").contains("newer"));

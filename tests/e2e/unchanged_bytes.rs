@@ -3,7 +3,6 @@
 use crate::trio::device;
 use insta::assert_snapshot;
 use rc_rig::device::{CliOutput, Device, finish};
-use rc_rig::{Prerequisite, require};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
@@ -204,6 +203,7 @@ fn output_that_cannot_be_written_is_an_error_that_says_so() {
 }
 
 #[test]
+#[ignore = "needs control groups"]
 fn a_command_that_lost_work_to_its_memory_limit_has_failed() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start(&dir);
@@ -214,9 +214,8 @@ fn a_command_that_lost_work_to_its_memory_limit_has_failed() {
     let said = node.say(&[&["exec"], &limits[..], &["--", "sh", "-c", hungry]].concat());
     let limits_cpu =
         node.json(&["peers"])[0]["enforces"].as_array().is_some_and(|limits| limits.iter().any(|limit| limit == "cpu"));
-    if require(Prerequisite::ControlGroups(limits_cpu)) {
-        assert!(said.code == 125 && said.err.contains("--memory-limit"), "{said:?}");
-    }
+    rc_rig::needs!(ControlGroups(limits_cpu));
+    assert!(said.code == 125 && said.err.contains("--memory-limit"), "{said:?}");
     let said = node.say(&["exec", "--memory-limit", "500", "--", "true"]);
     assert_snapshot!(said, @"
     exit code 2

@@ -215,6 +215,7 @@ fn a_directory_that_was_away_is_the_volume_again_or_is_set_aside() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
 fn files_arrive_as_they_were_at_every_sandbox_level() {
     const FILL: &str = "cd data; mkdir -p empty .git/a; chmod 700 .git; seq 200000 > large; : > none; echo x > .gitignore; \
         echo x > x; ln large hard; ln -s /etc/passwd out; chmod 640 x; touch -d 2001-02-03 x";

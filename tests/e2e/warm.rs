@@ -61,6 +61,7 @@ fn all_end(dir: &TempDir) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_example_of_the_manual_loads_its_model_once() {
     rc_rig::needs!(Python);
     let page = rc_rig::manual::read(&repository(), "task-types");

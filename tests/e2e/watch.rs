@@ -74,6 +74,7 @@ fn a_directory_that_is_away_costs_no_file_and_repeats_none() {
 
 /// `bindfs` plays the share: what is written to `server` causes no notification in `in`, and `stat` is cached there.
 #[test]
+#[ignore = "needs root and bindfs"]
 fn a_growing_file_on_a_share_is_taken_once() {
     let desk = NodeWithWorkDir::new();
     let mount = "bindfs -o attr_timeout=8,entry_timeout=8 server in";

@@ -113,6 +113,7 @@ impl Drop for RunningCommand {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn every_way_to_run_a_command_takes_software() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -152,6 +153,7 @@ fn every_way_to_run_a_command_takes_software() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_lone_device_runs_requirements_and_scripts_without_a_node() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -175,6 +177,7 @@ fn a_lone_device_runs_requirements_and_scripts_without_a_node() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn a_mistake_ends_every_verb_with_code_2() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -200,6 +203,7 @@ fn a_mistake_ends_every_verb_with_code_2() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn waiting_verbs_show_the_steps_and_end_at_ctrl_c() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -241,6 +245,7 @@ fn waiting_verbs_show_the_steps_and_end_at_ctrl_c() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn an_installation_that_fails_is_reported() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -259,6 +264,7 @@ fn an_installation_that_fails_is_reported() {
 }
 
 #[test]
+#[ignore = "needs Python, micromamba and uv"]
 fn software_is_listed_updated_and_removed() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -287,6 +293,7 @@ fn software_is_listed_updated_and_removed() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn what_is_not_found_leads_to_with() {
     rc_rig::needs!(Python);
     let desk = SoftwareDesk::started(None);

@@ -27,6 +27,7 @@ fn shell(dir: &Path, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn its_files_are_read_on_any_device_until_they_are_removed() {
     rc_rig::needs!(Program("curl"));
     let (mut trio, dir) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
@@ -180,6 +181,7 @@ pub fn beside_release(old: &std::path::Path) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_of_root_works_outside_of_tmp_and_clears_what_a_crash_has_left_there() {
     rc_rig::needs!(Root);
     let dir = tempfile::tempdir_in("/tmp").expect("a temporary directory");

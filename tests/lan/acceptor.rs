@@ -39,8 +39,9 @@ fn begin(lan: &Lan, seconds: f64) -> (Vec<String>, usize) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_batch_of_1000_completes_though_its_acceptor_is_killed_in_the_middle() {
-    let Some(mut lan) = Lan::cluster(4, &[]) else { return };
+    let mut lan = Lan::cluster(4, &[]);
     // On a machine that is so busy that most tasks have ended before the first look, longer ones are tried.
     let (ids, ended) = [0.1, 0.5, 2.5]
         .into_iter()

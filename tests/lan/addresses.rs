@@ -28,8 +28,9 @@ fn join_by_words(guest: &HomeDevice, inviter: &HomeDevice, flags: &str) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_fixed_port_and_the_page_are_open_to_ipv6_and_ipv4() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::without_multicast();
     let [mut nas, mut laptop] = pair(&home, &segment, [&["fd78::1/64"], &["fd78::2/64"]]);
     nas.start(&["--listen", "4001", "--page", "lan"]);
@@ -47,8 +48,9 @@ fn a_fixed_port_and_the_page_are_open_to_ipv6_and_ipv4() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_ticket_works_on_a_point_to_point_link_and_with_link_local_addresses_only() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::without_multicast();
     let mut devices = pair(&home, &segment, [&["10.79.5.1 peer 10.79.5.2"], &["10.79.5.2 peer 10.79.5.1"]]);
     cluster(&mut devices, &[]);
@@ -70,8 +72,9 @@ fn a_ticket_works_on_a_point_to_point_link_and_with_link_local_addresses_only() 
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn devices_with_link_local_addresses_only_find_each_other_by_multicast() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::open();
     let [mut nas, mut laptop] = pair(&home, &segment, [&[], &[]]);
     nas.start(&[]);
@@ -82,7 +85,7 @@ fn devices_with_link_local_addresses_only_find_each_other_by_multicast() {
 
 /// Restarts all devices, each with the address of the next one.
 fn swap<const N: usize>(names: [&str; N], flags: &[&str]) {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::without_multicast();
     let mut devices = home.flat(&segment, names);
     cluster(&mut devices, flags);
@@ -106,18 +109,21 @@ fn swap<const N: usize>(names: [&str; N], flags: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn three_devices_with_one_port_meet_after_their_addresses_were_swapped() {
     swap(["nas", "pi", "laptop"], &["--listen", "4001"]);
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn two_devices_with_ports_of_their_own_meet_after_their_addresses_were_swapped() {
     swap(["nas", "pi"], &[]);
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_local_name_needs_no_help_from_the_system_and_an_unknown_one_is_reported() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::open();
     let [mut nas, mut laptop] = home.flat(&segment, ["nas", "laptop"]);
     laptop.set_names("");

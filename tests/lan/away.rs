@@ -71,8 +71,9 @@ fn follow(heading: &str, devices: &mut [HomeDevice]) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let mut places = places(&home, 4001);
     follow("Through one forwarded port", &mut places.devices);
     let [nas, pi, laptop] = &mut places.devices;
@@ -90,8 +91,9 @@ fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_ticket_leads_through_wireguard_although_its_host_has_many_container_bridges() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let mut places = places(&home, 51820);
     let containers = Segment::open();
     for (number, bridge) in ["docker0", "br-1", "br-2", "br-3", "virbr0"].into_iter().enumerate() {

@@ -33,8 +33,9 @@ fn running(lan: &Lan, host: usize) -> Value {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_cancel_on_another_device_ends_every_type_within_1_s() {
-    let Some((lan, _place)) = Lan::with_commands(3) else { return };
+    let (lan, _place) = Lan::with_commands(3);
     for (task_type, payload) in [
         ("sleep", json!({ "duration": 600 })),
         ("python_eval", json!({ "expression": "sum(range(10**12))" })),
@@ -54,8 +55,9 @@ fn a_cancel_on_another_device_ends_every_type_within_1_s() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_command_may_clean_up_when_it_is_cancelled_and_is_killed_if_it_does_not_end() {
-    let Some((lan, _place)) = Lan::with_commands(3) else { return };
+    let (lan, _place) = Lan::with_commands(3);
     let submit = |script: &str| {
         let payload = json!({ "command": script, "shell": true }).to_string();
         let id = lan.devices[0].submit(&["command", "--payload", &payload, "--only-devices", NAMES[1]]);
@@ -82,8 +84,9 @@ fn a_command_may_clean_up_when_it_is_cancelled_and_is_killed_if_it_does_not_end(
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_cancel_counts_although_the_device_is_out_of_reach_and_reaches_it_when_it_is_back() {
-    let Some((lan, _place)) = Lan::with_commands(3) else { return };
+    let (lan, _place) = Lan::with_commands(3);
     let payload = json!({ "argv": ["sleep", "600"] }).to_string();
     let id = lan.devices[0].submit(&["command", "--payload", &payload, "--exclude-devices", NAMES[0]]);
     let holder = lan.runner(0, &id);

@@ -6,16 +6,18 @@ use crate::net::Link;
 use rc_rig::wait::until;
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn unchanged_files_are_not_sent_again() {
-    let Some(lan) = cases::cluster(4, &[]) else { return };
+    let lan = cases::cluster(4, &[]);
     let times = cases::checkpoint_after_a_change(&lan, 40, 500_000);
     assert!((2.0..=2.5).contains(&times), "{times:.2} times the changed file");
 }
 
 /// The last checkpoint takes longer to send than a node without one may take to stop.
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_stopping_node_hands_over_its_last_checkpoint_on_a_slow_link() {
-    let Some(mut lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let mut lan = Lan::cluster(2, &["--allow", "command"]);
     lan.hosts[0].run("rc-node policy pause");
     lan.hosts[0].write(
         "job.sh",

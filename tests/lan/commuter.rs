@@ -54,8 +54,9 @@ fn wait_until_stored(lan: &Lan, host: usize, text: &str) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
-    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let lan = Lan::cluster(3, &FLAGS);
     for (name, line) in [("short", "true"), ("long", "sleep 300")] {
         lan.hosts[LAPTOP].run(&format!("rc-node schedule add {name} 'every 10s' --only-device barn -- {line}"));
     }
@@ -82,8 +83,9 @@ fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
-    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let lan = Lan::cluster(3, &FLAGS);
     lan.hosts[LAPTOP].hide("sleep");
     lan.hosts[LAPTOP].run("rc-node policy pause");
     let submit = |seconds| {
@@ -108,9 +110,10 @@ fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
     rc_rig::needs!(Python);
-    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let lan = Lan::cluster(3, &FLAGS);
     let laptop = &lan.hosts[LAPTOP];
     laptop.write("receiver.py", RECEIVER);
     laptop.run(
@@ -135,8 +138,9 @@ fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn healthy_replicas_stay_where_they_are() {
-    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let lan = Lan::cluster(3, &FLAGS);
     lan.hosts[LAPTOP].run("rc-node policy pause");
     for name in ["a", "b", "c"] {
         lan.hosts[NAS].run(&format!("rc-node serve add {name} -- sleep 1d"));
@@ -160,8 +164,9 @@ fn healthy_replicas_stay_where_they_are() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_change_on_the_laptop_changes_only_what_it_names() {
-    let Some(lan) = Lan::cluster(3, &FLAGS) else { return };
+    let lan = Lan::cluster(3, &FLAGS);
     let store = |word: &str| {
         lan.hosts[NAS].run(&format!(
             "echo value-{word} | rc-node secret set T --force --for attic,barn && rc-node serve add s -- sh -c 'sleep 1d # {word}' \
@@ -208,8 +213,9 @@ fn a_change_on_the_laptop_changes_only_what_it_names() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn removed_entries_stay_removed_after_their_records_are_forgotten() {
-    let Some(mut lan) = Lan::cluster(3, &[&FLAGS[..], &["--keep-tasks", "1"]].concat()) else { return };
+    let mut lan = Lan::cluster(3, &[&FLAGS[..], &["--keep-tasks", "1"]].concat());
     lan.hosts[LAPTOP].write("flow.json", r#"{"tasks":{"a":{"task_type":"echo"}}}"#);
     lan.hosts[LAPTOP].run(
         "rc-node serve add gone -- sleep 1d && rc-node schedule add gone @daily -- true && rc-node template add gone flow.json",
@@ -236,8 +242,9 @@ fn removed_entries_stay_removed_after_their_records_are_forgotten() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn the_last_of_six_devices_knows_every_schedule() {
-    let Some(mut lan) = Lan::cluster(6, &FLAGS) else { return };
+    let mut lan = Lan::cluster(6, &FLAGS);
     for number in 0..12 {
         lan.hosts[number % 5].run(&format!("rc-node schedule add s{number} @daily -- echo number-{number}-"));
     }

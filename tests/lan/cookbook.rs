@@ -103,7 +103,7 @@ impl RecipeSetup {
         let has_phones = std::env::var_os("RC_TEST_PHONES").is_some();
         for host in 1..3 {
             if has_phones {
-                lan.make_phone(host).expect("a phone");
+                lan.make_phone(host);
                 lan.hosts[host].run("pkg install python ffmpeg imagemagick");
             } else {
                 HIDDEN.split(' ').for_each(|program| lan.hosts[host].hide(program));
@@ -203,8 +203,8 @@ impl RecipeSetup {
 
     fn run(&self) {
         let session = PageSession::read(self.page);
-        let Some(mut lan) = Lan::new(3, Family::Both) else { return };
-        let Some(screen) = Screen::open(&lan.hosts[0].login()) else { return };
+        let mut lan = Lan::new(3, Family::Both);
+        let screen = Screen::open(&lan.hosts[0].login());
         let mut proxy = connect_first_host(&mut lan);
         lan.hosts[0].run("mkdir job");
         // The path through `/proc` would confuse programs that resolve links.

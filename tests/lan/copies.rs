@@ -36,8 +36,9 @@ fn second_disk(lan: &Lan, reply: &Value) -> usize {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn tasks_with_one_model_leave_it_on_few_disks_and_one_transfer_replaces_a_lost_copy() {
-    let Some(mut lan) = Lan::cluster(8, &["--allow", "command"]) else { return };
+    let mut lan = Lan::cluster(8, &["--allow", "command"]);
     let (model, before) = (new_file(&lan, 0, "model"), sent(&lan));
     let submit = |flags: &str| json(&lan, 0, &format!("submit command -p 'command=wc -c model' --in model {flags}"));
     for _ in 0..5 {
@@ -69,8 +70,9 @@ fn tasks_with_one_model_leave_it_on_few_disks_and_one_transfer_replaces_a_lost_c
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn the_second_disk_of_a_batch_alone_runs_all_of_it() {
-    let Some(mut lan) = Lan::cluster(6, &["--allow", "command"]) else { return };
+    let mut lan = Lan::cluster(6, &["--allow", "command"]);
     let task = |name: &str| {
         let payload = json!({ "command": "wc -c", "stdin_blob": new_file(&lan, 0, name) });
         json!({ "task_type": "command", "payload": payload })
@@ -92,8 +94,9 @@ fn the_second_disk_of_a_batch_alone_runs_all_of_it() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_device_that_leaves_hands_over_what_it_keeps_and_not_its_cache() {
-    let Some(lan) = Lan::cluster(5, &["--allow", "command"]) else { return };
+    let lan = Lan::cluster(5, &["--allow", "command"]);
     let (needed, used) = (new_file(&lan, 0, "needed"), new_file(&lan, 0, "used"));
     lan.hosts[0].run("rc-node exec --only-device attic --in used -- true");
     let second = second_disk(&lan, &json(&lan, 0, &format!("submit command -p command=true --in needed {STAYS_OPEN}")));
@@ -104,8 +107,9 @@ fn a_device_that_leaves_hands_over_what_it_keeps_and_not_its_cache() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_directory_is_whole_on_the_second_disk_and_an_edit_moves_little_of_it() {
-    let Some(mut lan) = Lan::cluster(5, &["--allow", "command"]) else { return };
+    let mut lan = Lan::cluster(5, &["--allow", "command"]);
     lan.hosts[0].run(&format!("mkdir project; cd project; head -c {} /dev/urandom | split -b 400000", 3 * BYTES));
     lan.hosts.iter().for_each(|host| drop(host.run("rc-node policy pause")));
     let line = "submit command -p 'command=cat project/* | cksum' --in project";

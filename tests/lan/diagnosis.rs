@@ -23,8 +23,8 @@ struct HomeNetwork {
 }
 
 impl HomeNetwork {
-    fn new() -> Option<Self> {
-        let (home, wifi) = (Home::new()?, Segment::open());
+    fn new() -> Self {
+        let (home, wifi) = (Home::new(), Segment::open());
         let [mut nas, laptop, other] = home.flat(&wifi, ["nas", "laptop", "other"]);
         // The cases block IPv4 only.
         for device in [&nas, &laptop, &other] {
@@ -35,7 +35,7 @@ impl HomeNetwork {
             all if all.contains("10.78.1.1") => Ok(()),
             all => Err(all),
         });
-        Some(Self { nas, laptop, other, wifi, more: Vec::new(), _home: home })
+        Self { nas, laptop, other, wifi, more: Vec::new(), _home: home }
     }
 
     fn join(&mut self) -> &mut Self {
@@ -195,13 +195,14 @@ const DOCTOR: &[(&str, BuildNetwork, &str, bool, &str)] = &[
 fn for_each<T: Sync>(cases: &[T], name: fn(&T) -> &str, check: fn(&T, &mut HomeNetwork)) {
     std::thread::scope(|scope| {
         for case in cases {
-            let run = move || HomeNetwork::new().map(|mut network| check(case, &mut network));
+            let run = move || check(case, &mut HomeNetwork::new());
             std::thread::Builder::new().name(name(case).to_owned()).spawn_scoped(scope, run).expect("a thread");
         }
     });
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn doctor_names_the_cause_of_each_broken_network() {
     for_each(
         DOCTOR,
@@ -247,6 +248,7 @@ const JOIN: &[(&str, &str, &[&str], bool, &str)] = &[
 ];
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn join_calls_words_wrong_only_if_the_inviter_has_said_so() {
     for_each(
         JOIN,

@@ -34,8 +34,9 @@ fn in_time(lan: &mut Lan, what: &str, hosts: &[usize]) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn devices_with_the_ticket_find_each_other_by_mdns_within_3_s() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     lan.join(&[0, 1, 2]);
     in_time(&mut lan, "three at once", &[0, 1, 2]);
     // A device that starts later is found, too, although the others query less often by then.
@@ -45,8 +46,9 @@ fn devices_with_the_ticket_find_each_other_by_mdns_within_3_s() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn one_address_is_enough_where_there_is_no_mdns() {
-    let Some(mut lan) = Lan::new(5, Family::Both) else { return };
+    let mut lan = Lan::new(5, Family::Both);
     lan.join(&[0, 1, 2, 3, 4]);
     for host in 0..5 {
         lan.devices[host].flags = vec!["--no-mdns".to_owned()];
@@ -71,8 +73,9 @@ fn one_address_is_enough_where_there_is_no_mdns() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn two_clusters_and_a_stranger_share_a_lan_and_never_mix() {
-    let Some(mut lan) = Lan::new(5, Family::Both) else { return };
+    let mut lan = Lan::new(5, Family::Both);
     lan.join(&[0, 1]);
     lan.join(&[2, 3]);
     lan.start(&[0, 1, 2, 3]);
@@ -106,8 +109,9 @@ fn two_clusters_and_a_stranger_share_a_lan_and_never_mix() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn devices_without_ipv4_find_each_other_and_work() {
-    let Some(mut lan) = Lan::new(3, Family::V6) else { return };
+    let mut lan = Lan::new(3, Family::V6);
     lan.join(&[0, 1, 2]);
     // Two find each other by mDNS; the third gets an address.
     lan.start(&[0, 1]);
@@ -122,8 +126,9 @@ fn devices_without_ipv4_find_each_other_and_work() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn an_interface_may_go_away_and_come_back_with_another_address() {
-    let Some(mut lan) = Lan::cluster(3, &[]) else { return };
+    let mut lan = Lan::cluster(3, &[]);
     lan.net.remove_interface(2);
     lan.see_each_other(&[0, 1], PATIENCE);
     lan.see_each_other(&[2], PATIENCE);
@@ -137,8 +142,9 @@ fn an_interface_may_go_away_and_come_back_with_another_address() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn the_ninth_device_leaves_mdns_to_the_others_until_it_invites() {
-    let Some(mut lan) = Lan::new(10, Family::Both) else { return };
+    let mut lan = Lan::new(10, Family::Both);
     let nine: Vec<_> = (0..9).collect();
     lan.join(&nine);
     nine.iter().for_each(|host| lan.start(&[*host]));

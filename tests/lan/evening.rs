@@ -8,8 +8,9 @@ const FILES: u64 = 24;
 const FILE_BYTES: u64 = 2 << 20;
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn no_file_of_the_nas_passes_through_the_laptop_and_the_job_outlasts_a_pulled_cable_and_a_full_disk() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     lan.net.shape(0, Link { mbit: Some(10), delay_ms: 20, ..Link::default() });
     lan.net.shape(2, Link { mbit: Some(100), ..Link::default() });
     let fill = format!("for name in $(seq {FILES}); do head -c {FILE_BYTES} /dev/urandom >share/in/$name; done");

@@ -6,9 +6,10 @@ use rc_rig::screen::Screen;
 use rc_rig::wait::until;
 
 #[test]
+#[ignore = "needs root, the tools of a LAN and tmux"]
 fn a_terminal_survives_a_pulled_cable_and_can_be_left_while_it_hangs() {
-    let Some(mut lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
-    let Some(screen) = Screen::open(&lan.hosts[0].login()) else { return };
+    let mut lan = Lan::cluster(2, &["--allow", "command"]);
+    let screen = Screen::open(&lan.hosts[0].login());
     lan.net.shape(1, Link { delay_ms: 20, jitter_ms: 5, loss_percent: 2, mbit: Some(20) });
     screen.connect("escape", &format!("--only-device {}", NAMES[1]));
     screen.enter("n=1; echo $RC_DEVICE-$n");
@@ -33,8 +34,9 @@ fn a_terminal_survives_a_pulled_cable_and_can_be_left_while_it_hangs() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_kept_directory_is_readable_whatever_its_modes_and_gives_way_on_a_full_disk() {
-    let Some(mut lan) = Lan::new(1, crate::net::Family::Both) else { return };
+    let mut lan = Lan::new(1, crate::net::Family::Both);
     lan.hosts[0].limit_home(400);
     lan.start_cluster(|_| ["--allow", "command"].map(String::from).into());
     let host = &lan.hosts[0];
@@ -55,8 +57,9 @@ fn a_kept_directory_is_readable_whatever_its_modes_and_gives_way_on_a_full_disk(
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_command_that_fails_on_a_full_disk_blames_the_device() {
-    let Some(mut lan) = Lan::new(1, crate::net::Family::Both) else { return };
+    let mut lan = Lan::new(1, crate::net::Family::Both);
     lan.hosts[0].limit_home(400);
     lan.start_cluster(|_| ["--allow", "command"].map(String::from).into());
     let host = &lan.hosts[0];

@@ -91,7 +91,7 @@ fn percentile(sorted: &[u64], percent: usize) -> u64 {
 
 /// Loses devices that have so many slots, and checks that their tasks run again within the promised time.
 fn runs_again(loss: Loss, slots: usize, promised: Duration) {
-    let Some(mut lan) = Lan::cluster(HOSTS, &["--max-concurrent-tasks", &slots.to_string()]) else { return };
+    let mut lan = Lan::cluster(HOSTS, &["--max-concurrent-tasks", &slots.to_string()]);
     let rounds = std::env::var("RC_FAILOVER_ROUNDS").map_or(ROUNDS, |text| text.parse().expect("a number of rounds"));
 
     let mut samples = Vec::new();
@@ -125,21 +125,25 @@ fn runs_again(loss: Loss, slots: usize, promised: Duration) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_soon_after_a_kill() {
     runs_again(Loss::Kill, AMPLE_SLOTS, KILLED_TIME_MAX);
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_soon_after_a_pulled_cable() {
     runs_again(Loss::Unplug, AMPLE_SLOTS, SILENT_TIME_MAX);
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_soon_after_a_suspend() {
     runs_again(Loss::Freeze, AMPLE_SLOTS, SILENT_TIME_MAX);
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_soon_among_nearly_full_devices() {
     runs_again(Loss::Kill, FEW_SLOTS, KILLED_TIME_MAX + MOVE_TIME_MAX);
 }

@@ -42,8 +42,9 @@ pub fn leases_in_history(asked: &Device, id: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_completes() {
-    let Some((mut lan, place)) = Lan::with_commands(4) else { return };
+    let (mut lan, place) = Lan::with_commands(4);
     // Two ways to say that another device than the acceptor must run it.
     for where_to in ["--exclude-devices", "--only-devices"] {
         let others = if where_to == "--only-devices" { "barn,cellar,den" } else { NAMES[0] };
@@ -73,8 +74,9 @@ fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_comple
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_when_acceptor_and_holder_are_killed_together() {
-    let Some((mut lan, place)) = Lan::with_commands(4) else { return };
+    let (mut lan, place) = Lan::with_commands(4);
     let gate = place.path().join("all/go");
     let id = submit_until(&lan, &gate, &["--exclude-devices", NAMES[0], "--ack", "3"]);
     let holder = lan.runner(0, &id);
@@ -92,8 +94,9 @@ fn a_task_runs_again_when_acceptor_and_holder_are_killed_together() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn the_result_is_there_when_the_device_that_accepted_the_task_was_killed() {
-    let Some((mut lan, place)) = Lan::with_commands(3) else { return };
+    let (mut lan, place) = Lan::with_commands(3);
     let gate = place.path().join("all/go");
     let id = submit_until(&lan, &gate, &["--exclude-devices", NAMES[0]]);
     let holder = lan.runner(0, &id);
@@ -116,8 +119,9 @@ fn the_result_is_there_when_the_device_that_accepted_the_task_was_killed() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn every_accepted_task_ends_after_all_devices_were_killed_at_once() {
-    let Some(mut lan) = Lan::cluster(3, &["--max-concurrent-tasks", "2"]) else { return };
+    let mut lan = Lan::cluster(3, &["--max-concurrent-tasks", "2"]);
     // When the devices are killed, some tasks have ended, some run and most wait. One request per device submits them
     // before the first ones end. On a busy machine all may have ended when they have been looked at, so longer ones follow.
     let mut seconds = 0.5;

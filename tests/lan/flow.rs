@@ -105,8 +105,9 @@ fn round(lan: &mut Lan, acceptor: usize, step: usize) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_flow_outlives_the_device_that_accepted_it_at_any_step() {
-    let Some(mut lan) = Lan::cluster(HOSTS, &[]) else { return };
+    let mut lan = Lan::cluster(HOSTS, &[]);
     for (acceptor, step) in [0, 1, 3, CHAIN.len()].into_iter().enumerate() {
         round(&mut lan, acceptor, step);
     }

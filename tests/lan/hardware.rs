@@ -24,8 +24,9 @@ const LOOK: &str = "for node in /dev/dri/* /dev/video0; do (exec 3<>$node && hea
                     cat /sys/class/drm/renderD*/device/vendor 2>/dev/null; true";
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_command_sees_the_hardware_that_it_asks_for_and_the_owner_allows() {
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     lan.hosts.iter().for_each(|host| drop(host.run_as_root(HARDWARE)));
     let open = lan.devices[1].name.clone();
     let allow = |name: &str| if name == open { "command,gpu,camera" } else { "command" };

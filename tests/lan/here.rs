@@ -9,8 +9,9 @@ const SOLVE: &str = "set -e; . ./.env; name=${1##*/}
 cat $TABLE $1 | gzip | gzip -d | cksum > out/$name; echo $name >> log; mv $1 done/";
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
-    let Some(mut lan) = Lan::cluster(3, &["--allow", "command"]) else { return };
+    let mut lan = Lan::cluster(3, &["--allow", "command"]);
     lan.net.shape(2, Link { mbit: Some(8), ..Link::default() });
     let laptop = &lan.hosts[0];
     laptop.run("mkdir p; cd p; head -c 3000000 /dev/urandom | split -b 10000 -a 3 -d");
@@ -36,8 +37,9 @@ fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_job_in_a_folder_survives_killed_programs_a_pulled_link_and_a_full_disk() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     lan.hosts[0].limit_home(400);
     lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
     lan.hosts[0].hide("gzip");

@@ -32,9 +32,8 @@ pub struct HomeDevice {
 pub struct Home(Lan);
 
 impl Home {
-    /// `None` if this machine cannot make networks, which is a failure in CI.
-    pub fn new() -> Option<Self> {
-        Lan::new(0, Family::Both).map(Self)
+    pub fn new() -> Self {
+        Self(Lan::new(0, Family::Both))
     }
 
     /// A device without an interface. Its node is not started.
@@ -212,8 +211,9 @@ pub fn meet(devices: &[&HomeDevice]) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_device_behind_nat_reaches_out_and_cannot_be_reached() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let (inside, outside, router) = (Segment::open(), Segment::without_multicast(), Namespace::router());
     let ([mut nas], mut laptop) = (home.flat(&outside, ["nas"]), home.device("laptop"));
     router.plug(&outside, "wan", &["10.78.1.254/24"]);

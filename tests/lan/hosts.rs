@@ -8,8 +8,9 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_host_has_its_own_name_user_files_and_programs() {
-    let Some(lan) = Lan::new(2, Family::Both) else { return };
+    let lan = Lan::new(2, Family::Both);
     let (attic, barn) = (&lan.hosts[0], &lan.hosts[1]);
     assert_eq!(barn.run("echo $(uname -n) $(id -un) $(id -u) $(id -G) $PWD"), {
         format!("{} user {USER_ID} {USER_ID} /home/user", NAMES[1])
@@ -32,8 +33,9 @@ fn a_host_has_its_own_name_user_files_and_programs() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_command_in_the_sandbox_finds_only_the_programs_of_its_host() {
-    let Some(lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let lan = Lan::cluster(2, &["--allow", "command"]);
     lan.hosts[1].hide("tac");
     let on = |host: usize| lan.hosts[0].say(&format!("rc-node exec --only-device {} -- tac --version", NAMES[host]));
     assert_eq!(on(0).code, 0);
@@ -42,8 +44,9 @@ fn a_command_in_the_sandbox_finds_only_the_programs_of_its_host() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_home_of_limited_size_fills_up_and_can_grow() {
-    let Some(lan) = Lan::new(1, Family::Both) else { return };
+    let lan = Lan::new(1, Family::Both);
     let (host, fill) = (&lan.hosts[0], "head -c 3M /dev/zero > file");
     host.limit_home(2);
     assert!(host.say(fill).err.contains("No space left"));
@@ -52,8 +55,9 @@ fn a_home_of_limited_size_fills_up_and_can_grow() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_link_has_its_bandwidth_in_both_directions_and_its_bytes_are_counted() {
-    let Some(mut lan) = Lan::cluster(3, &[]) else { return };
+    let mut lan = Lan::cluster(3, &[]);
     lan.net.shape(0, Link { mbit: Some(8), ..Link::default() });
     for (from, to) in [(0, 1), (1, 0)] {
         let hash = lan.hosts[from].run("head -c 1000000 /dev/urandom | rc-node blob put -");
@@ -76,8 +80,9 @@ fn ping(lan: &Lan, count: usize) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_link_delays_and_loses_packets_until_it_is_mended() {
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     let quickest = |times: &[f64]| times.iter().copied().fold(f64::INFINITY, f64::min);
     lan.net.shape(1, Link { delay_ms: 30, loss_percent: 20, ..Link::default() });
     until("the hosts know each other's hardware addresses", PATIENCE, || ping(&lan, 5).pop().ok_or_else(String::new));

@@ -28,10 +28,10 @@ impl Drop for Household {
 
 impl Household {
     /// The laptop does not allow `publish`.
-    fn start() -> Option<Self> {
+    fn start() -> Self {
         let has_postgres = rc_rig::succeeds("ls /usr/lib/postgresql/*/bin/postgres");
         rc_rig::needs!(Python, Program("avahi-daemon"), Found("postgresql", has_postgres));
-        let mut lan = Lan::new(4, Family::Both)?;
+        let mut lan = Lan::new(4, Family::Both);
         for host in &lan.hosts {
             host.run("mkdir app");
             host.write("app/databases.py", include_str!("databases.py"));
@@ -48,7 +48,7 @@ impl Household {
         lan.see_each_other(&[0, 1, 2], PATIENCE);
         let household = Self { lan, acknowledged: BTreeSet::new() };
         household.lan.hosts[PHONE].run_as_root(START_AVAHI);
-        Some(household)
+        household
     }
 
     fn laptop(&self) -> &Host {
@@ -107,7 +107,7 @@ impl Household {
 #[test]
 #[ignore = "takes minutes, and needs Avahi"]
 fn no_acknowledged_write_is_lost_in_a_commute_a_power_cut_and_a_bad_update() {
-    let Some(mut home) = Household::start() else { return };
+    let mut home = Household::start();
     home.add_database("");
     let add = "cd app; rc-node serve add app --here --port 3000 --connect db --publish --failover 10s -- python3 household.py serve 2>&1";
     assert!(home.laptop().run(add).ends_with("connect to app.local:3000"));
@@ -158,7 +158,7 @@ fn no_acknowledged_write_is_lost_in_a_commute_a_power_cut_and_a_bad_update() {
 #[test]
 #[ignore = "needs Avahi"]
 fn a_name_that_is_taken_stays_with_its_host() {
-    let Some(home) = Household::start() else { return };
+    let home = Household::start();
     let resolve = |name: &str| home.lan.hosts[PHONE].say(&format!("python3 app/household.py resolve {name}"));
     until("Avahi has its name", PATIENCE, || {
         Some(resolve("taken.local")).filter(|it| it.code == 0).ok_or_else(String::new)

@@ -34,12 +34,9 @@ pub fn note(text: &str) {
 }
 
 impl Lan {
-    /// A LAN of `count` devices, none of them started. `None` if this machine cannot make one, which is a failure in
-    /// CI.
-    pub fn new(count: usize, family: Family) -> Option<Self> {
-        if !net::is_possible() {
-            return None;
-        }
+    /// A LAN of `count` devices, none of them started.
+    pub fn new(count: usize, family: Family) -> Self {
+        net::require_tools();
         let net = Net::new(count, family);
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut lan = Self { devices: Vec::new(), hosts: Vec::new(), net, dir };
@@ -56,14 +53,13 @@ impl Lan {
             lan.devices.push(device);
             lan.hosts.push(host);
         }
-        Some(lan)
+        lan
     }
 
-    /// Runs the node and the user's lines of a host in the stand-in of Android. `None` if this machine cannot.
-    pub fn make_phone(&mut self, host: usize) -> Option<()> {
-        self.hosts[host].wrapper = rc_rig::phone::on_phone(crate::host::HOME.as_ref())?;
+    /// Runs the node and the user's lines of a host in the stand-in of Android.
+    pub fn make_phone(&mut self, host: usize) {
+        self.hosts[host].wrapper = rc_rig::phone::on_phone(crate::host::HOME.as_ref());
         self.devices[host].prefix = self.hosts[host].login();
-        Some(())
     }
 
     /// The only directory that the test and all hosts have in common.
@@ -72,10 +68,10 @@ impl Lan {
     }
 
     /// A cluster of `count` devices that are started and see each other.
-    pub fn cluster(count: usize, flags: &[&str]) -> Option<Self> {
-        let mut lan = Self::new(count, Family::Both)?;
+    pub fn cluster(count: usize, flags: &[&str]) -> Self {
+        let mut lan = Self::new(count, Family::Both);
         lan.start_cluster(|_| flags.iter().map(ToString::to_string).collect());
-        Some(lan)
+        lan
     }
 
     /// Joins all devices, starts each with the flags for its name, and waits until they see each other.
@@ -91,8 +87,8 @@ impl Lan {
 
     /// A cluster with commands allowed. They may read and write two directories below the returned one: `all`, which the
     /// hosts share, and one with the name of the host.
-    pub fn with_commands(count: usize) -> Option<(Self, TempDir)> {
-        let mut lan = Self::new(count, Family::Both)?;
+    pub fn with_commands(count: usize) -> (Self, TempDir) {
+        let mut lan = Self::new(count, Family::Both);
         let place = tempfile::tempdir_in(lan.shared()).expect("room");
         for name in NAMES.iter().chain(&["all"]) {
             let path = place.path().join(name);
@@ -107,7 +103,7 @@ impl Lan {
             let flags = ["--allow", "command,read_files,write_files", "--allowed-path", &all, "--allowed-path", &own];
             flags.map(str::to_owned).to_vec()
         });
-        Some((lan, place))
+        (lan, place)
     }
 
     /// A ticket for this device's cluster, which is created if the device is in none. The ticket has no address that

@@ -18,18 +18,21 @@ fn ticks(said: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn logs_of_a_killed_device_stay_readable_and_the_next_attempt_follows() {
     outlives("killed", |lan, host| lan.devices[host].kill());
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn logs_of_a_frozen_device_stay_readable_and_the_next_attempt_follows() {
     outlives("frozen", |lan, host| lan.freeze(host));
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_client_gets_all_output_of_a_device_that_was_out_of_reach() {
-    let Some((lan, place)) = Lan::with_commands(3) else { return };
+    let (lan, place) = Lan::with_commands(3);
     let script = "n=0; while [ $n -lt 100 ]; do n=$((n+1)); echo tick $n; sleep 0.1; done";
     let out = place.path().join("out");
     let mut command = lan.devices[0].command(&["exec", "--only-devices", NAMES[1], "--", "sh", "-c", script]);
@@ -45,8 +48,9 @@ fn a_client_gets_all_output_of_a_device_that_was_out_of_reach() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_fast_command_waits_for_its_client_while_the_link_is_down() {
-    let Some((lan, place)) = Lan::with_commands(3) else { return };
+    let (lan, place) = Lan::with_commands(3);
     let (go, out) = (place.path().join("all/go"), place.path().join("out"));
     let script = format!("echo 0; until [ -e {} ]; do sleep 0.1; done; seq 500000", go.display());
     let exec = ["exec", "--only-devices", NAMES[1], "--allow-filesystem", "--", "sh", "-c", &script];
@@ -66,7 +70,7 @@ fn a_fast_command_waits_for_its_client_while_the_link_is_down() {
 
 /// Follows the output on a third device while the device that runs the task is lost.
 fn outlives(how: &str, lose: impl Fn(&mut Lan, usize)) {
-    let Some((mut lan, place)) = Lan::with_commands(4) else { return };
+    let (mut lan, place) = Lan::with_commands(4);
     let payload = serde_json::json!({"argv": ["sh", "-c", SCRIPT]}).to_string();
     let id = lan.devices[0].submit(&["command", "--payload", &payload, "--exclude-devices", NAMES[0]]);
     let holder = lan.runner(0, &id);

@@ -1,6 +1,6 @@
 //! Scenarios on a LAN: the real binary on hosts made of namespaces, each with its own files, programs and link. They
-//! need root and the programs in `net::PROGRAMS`. Without these they say so and pass, except in CI. They use only the
-//! command line and the API, no code of the project.
+//! need root and the programs in `net::PROGRAMS`, so they run only with `--ignored`. They use only the command line
+//! and the API, no code of the project.
 
 mod acceptor;
 mod addresses;

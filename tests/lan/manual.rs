@@ -51,7 +51,7 @@ fn run_example(topic: &str, example: &PageSession) {
     let inputs = std::fs::read_to_string(repository().join(format!("tests/lan/manual/{topic}.sh"))).unwrap_or_default();
     let flags = inputs.lines().filter_map(|line| line.strip_prefix("# flags: ")).flat_map(str::split_whitespace);
     let flags: Vec<_> = ["--allow", "command"].into_iter().chain(flags).collect();
-    let Some(lan) = Lan::cluster(3, &flags) else { return };
+    let lan = Lan::cluster(3, &flags);
 
     let host = &lan.hosts[0];
     host.run(&format!("set -e; mkdir job; cd job\n{inputs}"));
@@ -74,6 +74,7 @@ fn every_page_begins_with_an_example() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, curl, jq and make"]
 fn the_first_example_of_a_page_prints_what_the_page_shows() {
     rc_rig::needs!(Python, Program("curl"), Program("jq"), Program("make"));
     let examples = opening_examples().into_iter();

@@ -14,8 +14,9 @@ fn at_most(limit: f64, times: f64) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_file_goes_to_the_device_that_needs_it_and_to_one_more_disk_if_nobody_waits() {
-    let Some(lan) = cases::cluster(5, &[]) else { return };
+    let lan = cases::cluster(5, &[]);
     at_most(0.1, cases::one_file(&lan, BYTES, &format!("exec {HERE}")));
     at_most(1.2, cases::one_file(&lan, BYTES, &format!("exec {ELSEWHERE}")));
     at_most(2.2, cases::one_file(&lan, BYTES, &format!("exec --detach {ELSEWHERE}")));
@@ -24,22 +25,25 @@ fn a_file_goes_to_the_device_that_needs_it_and_to_one_more_disk_if_nobody_waits(
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn no_device_sends_a_file_to_all_others() {
-    let Some(lan) = cases::cluster(8, &[]) else { return };
+    let lan = cases::cluster(8, &[]);
     at_most(2.5, cases::most_sent_for_all(&lan, BYTES));
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_file_crosses_a_slow_link_once() {
-    let Some(mut lan) = cases::cluster(3, &[]) else { return };
+    let mut lan = cases::cluster(3, &[]);
     lan.net.shape(0, Link { mbit: Some(20), ..Link::default() });
     at_most(1.3, cases::most_sent_for_all(&lan, BYTES));
     at_most(1.3, cases::sent_by_first(&lan, BYTES));
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn data_is_written_once_and_a_directory_is_not_sent_again_after_an_edit() {
-    let Some(lan) = cases::cluster(3, &[]) else { return };
+    let lan = cases::cluster(3, &[]);
     at_most(1.5, cases::most_written_for_data(&lan, BYTES, 5));
     let [first, edited] = cases::directory_and_edit(&lan, BYTES);
     at_most(1.2, first);
@@ -47,8 +51,9 @@ fn data_is_written_once_and_a_directory_is_not_sent_again_after_an_edit() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn films_pass_through_small_stores_and_leave_nothing() {
     let limit = (BYTES * 5 / 2).to_string();
-    let Some(lan) = cases::cluster(3, &["--blobs-max-bytes", &limit]) else { return };
+    let lan = cases::cluster(3, &["--blobs-max-bytes", &limit]);
     at_most(0.1, cases::left_of_films(&lan, BYTES));
 }

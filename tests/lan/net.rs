@@ -70,8 +70,8 @@ pub fn unique_name() -> String {
     format!("rc{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Whether this machine can make a LAN. If not, a note says why.
-pub fn is_possible() -> bool {
+/// Fails unless this machine can make a LAN.
+pub fn require_tools() {
     rc_rig::needs!(Root, Python);
     for program in PROGRAMS {
         rc_rig::needs!(Program(program));
@@ -79,7 +79,6 @@ pub fn is_possible() -> bool {
 
     let probe = format!("ip netns add {0} && ip netns del {0}", unique_name());
     rc_rig::needs!(Found("network namespaces", rc_rig::succeeds(&probe)));
-    true
 }
 
 /// Sends a signal to every process in a namespace.

@@ -14,17 +14,17 @@ pub struct Newcomers {
 }
 
 impl Newcomers {
-    pub fn new(count: usize) -> Option<Self> {
-        let lan = Lan::new(count, Family::Both)?;
+    pub fn new(count: usize) -> Self {
+        let lan = Lan::new(count, Family::Both);
         let mut screens = Vec::new();
         for host in &lan.hosts {
             // They would reach the service manager of the machine.
             host.hide("systemctl");
             host.hide("loginctl");
             let policy = "RC_NODE_POLICY=battery.min=off; charge_only=off; temp.max=off".to_owned();
-            screens.push(Screen::open(&[host.login(), vec![policy]].concat())?);
+            screens.push(Screen::open(&[host.login(), vec![policy]].concat()));
         }
-        Some(Self { screens, lan })
+        Self { screens, lan }
     }
 
     pub fn text(&self, host: usize) -> String {

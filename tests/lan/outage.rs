@@ -29,8 +29,9 @@ fn runs(epoch: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_whose_device_lost_its_link_completes_elsewhere_and_stays_so_when_the_link_returns() {
-    let Some((lan, place)) = Lan::with_commands(4) else { return };
+    let (lan, place) = Lan::with_commands(4);
     let starts = place.path().join("all/starts");
     let place = place.path().to_str().expect("a path of ours");
     // An attempt ends when its host sees a file named `go`. The host that loses its link never gets one.
@@ -98,8 +99,9 @@ fn a_task_whose_device_lost_its_link_completes_elsewhere_and_stays_so_when_the_l
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_device_that_one_other_cannot_hear_loses_nothing() {
-    let Some(lan) = Lan::cluster(3, &[]) else { return };
+    let lan = Lan::cluster(3, &[]);
     // One way only: `attic` receives nothing from `barn`, but `barn` receives from `attic`. `cellar` hears both.
     lan.net.deafen(0, &[1]);
     let began = Instant::now();
@@ -130,8 +132,9 @@ fn a_device_that_one_other_cannot_hear_loses_nothing() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_lan_that_loses_a_tenth_of_its_packets_still_works() {
-    let Some(lan) = Lan::cluster(3, &[]) else { return };
+    let lan = Lan::cluster(3, &[]);
     for host in 0..3 {
         lan.net.lose(host, 10);
     }

@@ -44,8 +44,9 @@ fn refused(host: &Host, line: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_granted_home_lacks_the_files_of_the_node() {
-    let Some(lan) = Lan::new(1, Family::Both) else { return };
+    let lan = Lan::new(1, Family::Both);
     let host = &lan.hosts[0];
     let _node = HomeNode::start(host, 2, "");
 
@@ -90,9 +91,10 @@ fn a_granted_home_lacks_the_files_of_the_node() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_weaker_sandbox_refuses_a_home_and_takes_a_folder_in_it() {
     rc_rig::needs!(Python);
-    let Some(lan) = Lan::new(2, Family::Both) else { return };
+    let lan = Lan::new(2, Family::Both);
     for (level, host) in (0..).zip(&lan.hosts) {
         let _node = HomeNode::start(host, level, "--software /home/user");
         for flag in ["--allow-filesystem", "--in nas:/home/user"] {

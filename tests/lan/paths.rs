@@ -43,8 +43,9 @@ fn completes_at_once(nas: &HomeDevice, id: &str) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_transfer_moves_to_a_new_cable_and_back_when_that_is_pulled() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let segment = Segment::open();
     let [nas, laptop] = nas_and_laptop(&home, &segment);
     let limit = |interface: &str, queue: &str| {
@@ -77,8 +78,9 @@ fn a_transfer_moves_to_a_new_cable_and_back_when_that_is_pulled() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_connection_to_a_service_survives_the_move_to_a_direct_cable() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let (segment, cable) = (Segment::open(), Segment::without_multicast());
     let [nas, laptop] = nas_and_laptop(&home, &segment);
     must(&nas.node, &add_web(&nas.node, "one", &["--only-device", "laptop"]));
@@ -108,8 +110,9 @@ fn a_connection_to_a_service_survives_the_move_to_a_direct_cable() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_path_that_drops_large_packets_is_named_and_still_carries_a_file() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let (near, far, router) = (Segment::open(), Segment::open(), Namespace::router());
     let ([nas], laptop) = (home.flat(&near, ["nas"]), home.device("laptop"));
     laptop.net.plug(&far, "eth0", &["10.78.2.1/24"]);

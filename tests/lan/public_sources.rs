@@ -71,7 +71,7 @@ pub fn connect_first_host(lan: &mut Lan) -> Child {
 #[test]
 #[ignore = "downloads 400 MB from conda-forge and PyPI, and needs 4 GB of disk"]
 fn software_reaches_hosts_without_internet() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     let mut proxy = connect_first_host(&mut lan);
     // The first has only micromamba, the second nothing, the third its own Python.
     let lacking = [

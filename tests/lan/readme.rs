@@ -43,9 +43,10 @@ fn the_readme_is_short_and_its_job_is_a_tested_recipe() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, make and tmux"]
 fn a_newcomer_types_the_lines_that_need_no_internet() {
     rc_rig::needs!(Program("make"));
-    let Some(users) = Newcomers::new(3) else { return };
+    let users = Newcomers::new(3);
     let mut lines = typed_lines();
     lines.retain(|line| !line.contains("--with"));
     type_readme(&users, &lines);
@@ -54,7 +55,7 @@ fn a_newcomer_types_the_lines_that_need_no_internet() {
 #[test]
 #[ignore = "downloads software from conda-forge"]
 fn a_newcomer_types_all_lines_with_the_public_sources() {
-    let Some(users) = Newcomers::new(3) else { return };
+    let users = Newcomers::new(3);
     users.lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
     let (mut proxy, variable) = open_proxy(&users.lan);
     users.type_line(0, &format!("export {variable}"), &[]);

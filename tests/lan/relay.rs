@@ -16,8 +16,9 @@ fn address(lan: &Lan, host: usize, other: usize) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn devices_that_do_not_reach_each_other_work_together_through_a_third() {
-    let Some((lan, place)) = Lan::with_commands(3) else { return };
+    let (lan, place) = Lan::with_commands(3);
     let (barn, cellar) = (&lan.devices[1], &lan.devices[2]);
     let direct = address(&lan, 1, 2).expect("they are linked");
     lan.net.split(&[1], &[2]);

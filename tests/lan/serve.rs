@@ -25,8 +25,9 @@ fn ask(lan: &Lan, host: usize, forward: &OpenForward) -> (usize, String) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_service_answers_again_after_a_kill_and_after_a_pulled_cable() {
-    let Some(mut lan) = Lan::cluster(3, &SERVING) else { return };
+    let mut lan = Lan::cluster(3, &SERVING);
     let began = Instant::now();
     must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--exclude-devices", NAMES[0]]));
     let (start, forward) = (began.elapsed(), OpenForward::on(&lan.devices[0]));
@@ -54,8 +55,9 @@ fn a_service_answers_again_after_a_kill_and_after_a_pulled_cable() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn each_side_of_a_split_serves_and_the_newest_revision_stays() {
-    let Some(lan) = Lan::cluster(4, &SERVING) else { return };
+    let lan = Lan::cluster(4, &SERVING);
     must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--replicas", "2"]));
     lan.devices.iter().for_each(|device| drop(ready_on(device, 2)));
     lan.net.split(&[0, 1], &[2, 3]);
@@ -77,8 +79,9 @@ fn each_side_of_a_split_serves_and_the_newest_revision_stays() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn connections_that_fill_a_link_lose_no_device() {
-    let Some(mut lan) = Lan::cluster(2, &SERVING) else { return };
+    let mut lan = Lan::cluster(2, &SERVING);
     must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--only-devices", NAMES[1]]));
     lan.net.shape(1, Link { mbit: Some(4), ..Link::default() });
     let forward = OpenForward::on(&lan.devices[0]);

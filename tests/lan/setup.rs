@@ -8,8 +8,9 @@ use rc_rig::wait::until;
 use serde_json::json;
 
 #[test]
+#[ignore = "needs root, the tools of a LAN and tmux"]
 fn plain_nodes_show_each_other_and_join_with_typed_words() {
-    let Some(users) = Newcomers::new(3) else { return };
+    let users = Newcomers::new(3);
     let (lan, cellar) = (&users.lan, &users.lan.hosts[2]);
     users.screens[0].enter("rc-node");
     users.screens[1].enter("rc-node");
@@ -46,8 +47,9 @@ fn plain_nodes_show_each_other_and_join_with_typed_words() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN and tmux"]
 fn setup_asks_a_phone_for_the_address_and_can_be_repeated_and_undone() {
-    let Some(mut users) = Newcomers::new(2) else { return };
+    let mut users = Newcomers::new(2);
     users.lan.net.shape(1, Link { delay_ms: 20, jitter_ms: 5, loss_percent: 1, mbit: Some(20) });
     let (attic, phone) = (&users.lan.hosts[0], &users.lan.hosts[1]);
     attic.hide("micromamba");
@@ -77,9 +79,10 @@ fn setup_asks_a_phone_for_the_address_and_can_be_repeated_and_undone() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, wget and tmux"]
 fn the_first_device_supplies_one_that_lacks_the_program() {
     rc_rig::needs!(Program("wget"));
-    let Some(users) = Newcomers::new(2) else { return };
+    let users = Newcomers::new(2);
     let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
     barn.run_as_root("umount /usr/local/bin/rc-node");
     attic.run("rc-node setup --yes && mkdir packages && echo a >packages/rc-node-1-armv6-musl.tar.gz && echo a >packages/diary");
@@ -106,9 +109,10 @@ fn the_first_device_supplies_one_that_lacks_the_program() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, wget and tmux"]
 fn the_uninstall_steps_of_the_manual_leave_no_file_and_keep_the_volumes() {
     rc_rig::needs!(Program("wget"));
-    let Some(users) = Newcomers::new(2) else { return };
+    let users = Newcomers::new(2);
     let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
     barn.run_as_root("umount /usr/local/bin/rc-node");
     attic.run("rc-node setup --yes");
@@ -129,10 +133,11 @@ fn the_uninstall_steps_of_the_manual_leave_no_file_and_keep_the_volumes() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, convert and tmux"]
 fn after_setup_a_phone_has_the_usual_programs_and_comes_back_when_android_kills_it() {
     rc_rig::needs!(Program("convert"));
-    let Some(mut users) = Newcomers::new(1) else { return };
-    let Some(()) = users.lan.make_phone(0) else { return };
+    let mut users = Newcomers::new(1);
+    users.lan.make_phone(0);
     let phone = &users.lan.hosts[0];
     phone.run(r#"cd $PREFIX/bin; printf '#!/bin/sh\necho "$*" >>~/jobs' >termux-job-scheduler; chmod +x termux-job*"#);
     let words = Vec::from_iter(phone.wrapper.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''"))));
@@ -154,8 +159,9 @@ fn after_setup_a_phone_has_the_usual_programs_and_comes_back_when_android_kills_
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN and tmux"]
 fn root_keeps_software_on_the_disk_of_its_data() {
-    let Some(users) = Newcomers::new(1) else { return };
+    let users = Newcomers::new(1);
     users.lan.hosts[0].run_as_root(
         "mount -t tmpfs -o mode=755 volume /srv; export RC_NODE_DATA_DIR=/srv/rc-node
         rc-node --allow command,software >/dev/null 2>&1 &

@@ -8,8 +8,9 @@ use std::fs;
 use std::time::Instant;
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn work_that_no_other_device_may_do_survives_a_silence() {
-    let Some((lan, place)) = Lan::with_commands(3) else { return };
+    let (lan, place) = Lan::with_commands(3);
     let dir = place.path().to_str().expect("a path of ours");
     let script = format!("echo begun >> {dir}/all/starts; until [ -e {dir}/all/go ]; do sleep 0.1; done");
     let payload = json!({ "command": script, "shell": true }).to_string();

@@ -48,9 +48,10 @@ fn waits_for(device: &Device, id: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
 fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
     rc_rig::needs!(PackageManagers);
-    let Some(mut lan) = Lan::new(4, Family::Both) else { return };
+    let mut lan = Lan::new(4, Family::Both);
     let mut channel = channel_at(&lan, 0);
     // barn has micromamba, and reaches no source.
     [0, 1].into_iter().for_each(|host| use_channel(&mut lan, host, &channel));
@@ -85,9 +86,10 @@ fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
 fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
     rc_rig::needs!(PackageManagers);
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     let channel = channel_at(&lan, 0);
     use_channel(&mut lan, 0, &channel);
     lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
@@ -107,9 +109,10 @@ fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
 fn after_a_split_one_lock_counts() {
     rc_rig::needs!(PackageManagers);
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     let channels = [0, 1].map(|host| channel_at(&lan, host));
     channels[0].control(&["hide -2.0-"]);
     (0..2).for_each(|host| use_channel(&mut lan, host, &channels[host]));

@@ -5,10 +5,10 @@ use crate::net::Link;
 
 const BATCH: &str = "rc-node batch submit list --each-line --in {} --out '*.out' --wait";
 
-fn slow_pair(mbit: u32) -> Option<Lan> {
-    let mut lan = Lan::cluster(2, &["--allow", "command", "--max-concurrent-tasks", "2"])?;
+fn slow_pair(mbit: u32) -> Lan {
+    let mut lan = Lan::cluster(2, &["--allow", "command", "--max-concurrent-tasks", "2"]);
     lan.net.shape(0, Link { mbit: Some(mbit), ..Link::default() });
-    Some(lan)
+    lan
 }
 
 fn make_files(count: u32, size: &str) -> String {
@@ -16,8 +16,9 @@ fn make_files(count: u32, size: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_log_travels_compressed_and_the_inputs_of_ended_tasks_not_at_all() {
-    let Some(lan) = slow_pair(2) else { return };
+    let lan = slow_pair(2);
     let laptop = &lan.hosts[0];
     let sent_kb = |line: &str| {
         let before = laptop.traffic().sent;
@@ -44,8 +45,9 @@ fn a_log_travels_compressed_and_the_inputs_of_ended_tasks_not_at_all() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_batch_that_has_started_early_outlives_its_device_once_its_id_is_printed() {
-    let Some(mut lan) = slow_pair(8) else { return };
+    let mut lan = slow_pair(8);
     // The larger files go first, and end at once. The others end only on the second device.
     let work = "test $RC_DEVICE$(stat -c%s $0) = attic307200 && sleep 600; cp $0 $0.out";
     lan.hosts[1].run("rc-node policy pause");

@@ -30,8 +30,9 @@ fn settlements(lan: &Lan, host: usize, id: &str) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn five_devices_split_three_to_two_agree_when_they_meet_again() {
-    let Some(lan) = Lan::cluster(5, &[]) else { return };
+    let lan = Lan::cluster(5, &[]);
     let mut ids: Vec<String> = Vec::new();
     // These run or wait when the LAN splits, so that each side has tasks whose acceptor or holder is on the other side.
     let mut across = Vec::new();

@@ -60,8 +60,9 @@ fn queue_safely(laptop: &Device) -> String {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn what_a_stolen_device_queues_after_its_revocation_does_not_run() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let wifi = Segment::open();
     let (mut devices, mut before) = (home.flat(&wifi, ["laptop", "pi", "new"]), String::new());
     theft(&mut devices, "member", |laptop| {
@@ -114,8 +115,9 @@ fn what_a_stolen_device_queues_after_its_revocation_does_not_run() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn earlier_tasks_stay_although_the_revoking_device_stores_none_of_them() {
-    let Some(home) = Home::new() else { return };
+    let home = Home::new();
     let wifi = Segment::open();
     let (mut devices, mut before) = (home.flat(&wifi, ["laptop", "pi", "new"]), String::new());
     let phrase = theft(&mut devices, "submit-only", |laptop| before = queue_safely(laptop));

@@ -46,8 +46,9 @@ fn until_detail(lan: &Lan, id: &str, detail: &str) {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn cached_files_give_way_when_the_disk_is_short() {
-    let Some(mut lan) = Lan::new(1, Family::Both) else { return };
+    let mut lan = Lan::new(1, Family::Both);
     // A store leaves 256 MiB free, so there is room for two films.
     lan.hosts[ATTIC].limit_home(256 + 30);
     start(&mut lan, 1);
@@ -60,8 +61,9 @@ fn cached_files_give_way_when_the_disk_is_short() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_reply_counts_only_the_disks_that_have_the_files() {
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     // A store leaves 256 MiB free, so there is room for tasks and not for files.
     lan.hosts[BARN].limit_home(200);
     start(&mut lan, 1);
@@ -107,8 +109,9 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     start(&mut lan, 1);
     slow(&mut lan, 4);
     let id = count_bytes(&lan, 20_000_000);
@@ -140,9 +143,10 @@ fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn every_transfer_goes_on_where_it_was_after_a_dropout() {
     const BYTES: u64 = 3_000_000;
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     start(&mut lan, 2);
     let new = |name: &str| format!("head -c {BYTES} /dev/urandom > {name}");
     let hash = lan.hosts[BARN].run(&format!("{}; rc-node blob put read", new("read")));
@@ -189,9 +193,10 @@ fn every_transfer_goes_on_where_it_was_after_a_dropout() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
     const BYTES: u64 = 6_000_000;
-    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    let mut lan = Lan::new(2, Family::Both);
     start(&mut lan, 1);
     lan.net.shape(ATTIC, Link { delay_ms: 20, mbit: Some(4), ..Link::default() });
     let hash = lan.hosts[ATTIC].run(&format!("head -c {BYTES} /dev/urandom > film; rc-node blob put film"));
@@ -209,8 +214,9 @@ fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     start(&mut lan, 2);
     slow(&mut lan, 1);
 

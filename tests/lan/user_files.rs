@@ -5,8 +5,9 @@ use crate::net::{Family, Link};
 use rc_rig::wait::until;
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn map_finishes_on_the_one_device_that_has_the_program() {
-    let Some(lan) = Lan::cluster(3, &["--allow", "command"]) else { return };
+    let lan = Lan::cluster(3, &["--allow", "command"]);
     let laptop = &lan.hosts[0];
     lan.hosts[..2].iter().for_each(|host| host.hide("tac"));
     lan.hosts[1..].iter().for_each(|host| host.hide("nl"));
@@ -24,8 +25,9 @@ fn map_finishes_on_the_one_device_that_has_the_program() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn files_that_a_user_may_not_replace_are_written_or_left_as_the_shell_would() {
-    let Some(lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let lan = Lan::cluster(2, &["--allow", "command"]);
     let host = &lan.hosts[0];
     host.run("echo new > a; echo old > mine; chmod 444 mine");
     host.run_as_root("cd /home/user; mkdir fixed; echo old | tee roots fixed/file; chmod 666 roots fixed/file");
@@ -37,8 +39,9 @@ fn files_that_a_user_may_not_replace_are_written_or_left_as_the_shell_would() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_full_disk_leaves_the_old_files_and_resume_does_the_rest() {
-    let Some(lan) = Lan::new(1, Family::Both) else { return };
+    let lan = Lan::new(1, Family::Both);
     let host = &lan.hosts[0];
     host.limit_home(2);
     host.run("echo old | tee a all; ln all other");
@@ -53,8 +56,9 @@ fn a_full_disk_leaves_the_old_files_and_resume_does_the_rest() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
-    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    let mut lan = Lan::new(3, Family::Both);
     lan.hosts[0].limit_home(400);
     lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
     lan.hosts[0].hide("gzip");
@@ -92,8 +96,9 @@ fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
-    let Some(lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let lan = Lan::cluster(2, &["--allow", "command"]);
     let (host, other) = (&lan.hosts[0], &lan.hosts[1]);
     host.run(
         "mkdir -p p/fixed; cd p; head -c 6000000 /dev/urandom | split -b 2000 -a 4 -d; touch fixed/a; chmod 555 fixed",
@@ -113,9 +118,10 @@ fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_job_stops_at_a_full_or_missing_disk() {
     let flags = ["--allow", "command,read_files,write_files", "--allowed-path", "/home/user"];
-    let Some(lan) = Lan::cluster(1, &flags) else { return };
+    let lan = Lan::cluster(1, &flags);
     let host = &lan.hosts[0];
     host.run("mkdir in usb; for n in $(seq 30); do seq 9000 > in/$n; done");
     host.run_as_root("mount -t tmpfs -o size=100k,mode=777 tmpfs /home/user/usb");
@@ -142,9 +148,10 @@ fn a_job_stops_at_a_full_or_missing_disk() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
     rc_rig::needs!(Python);
-    let Some(lan) = Lan::cluster(3, &["--allow", "command", "--max-concurrent-tasks", "1"]) else { return };
+    let lan = Lan::cluster(3, &["--allow", "command", "--max-concurrent-tasks", "1"]);
     lan.hosts[2].hide("tac");
     lan.hosts[2].run_as_root("find /usr/lib /usr/local/lib -maxdepth 2 -name quopri.py -delete");
     let laptop = &lan.hosts[0];

@@ -23,10 +23,10 @@ struct DatabaseLan {
 
 impl DatabaseLan {
     /// Serves each database from the host 1, with a volume of its name.
-    fn start(flags: &'static str) -> Option<Self> {
+    fn start(flags: &'static str) -> Self {
         let has_postgres = rc_rig::succeeds("ls /usr/lib/postgresql/*/bin/postgres");
         rc_rig::needs!(Python, Program("redis-server"), Found("postgresql", has_postgres));
-        let mut lan = Lan::new(3, Family::Both)?;
+        let mut lan = Lan::new(3, Family::Both);
         for host in &lan.hosts {
             host.limit_home(DISK_MIB);
             host.write("databases.py", include_str!("databases.py"));
@@ -39,7 +39,7 @@ impl DatabaseLan {
         let all = Self { lan, flags, clients: Vec::new() };
         all.serve("first");
         all.move_to(1);
-        Some(all)
+        all
     }
 
     fn serve(&self, revision: &str) {
@@ -139,8 +139,9 @@ impl Drop for DatabaseLan {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
 fn without_failover_every_acknowledged_insert_is_in_the_volume() {
-    let Some(mut all) = DatabaseLan::start("") else { return };
+    let mut all = DatabaseLan::start("");
     all.insert_from(0);
     all.all_answer(0, "at first");
 
@@ -181,8 +182,9 @@ fn without_failover_every_acknowledged_insert_is_in_the_volume() {
 }
 
 #[test]
+#[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
 fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none_returns() {
-    let Some(mut all) = DatabaseLan::start("--failover 5s") else { return };
+    let mut all = DatabaseLan::start("--failover 5s");
     all.insert_from(0);
     all.all_answer(0, "at first");
     all.volumes_until(0, "they are copied", |volume| volume["copies"].as_array().is_some_and(|it| it.len() == 2));
@@ -233,8 +235,9 @@ fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn a_command_can_clear_the_disk_that_its_volume_has_filled() {
-    let Some(mut lan) = Lan::new(1, Family::Both) else { return };
+    let mut lan = Lan::new(1, Family::Both);
     lan.hosts[0].limit_home(400);
     lan.start_cluster(|_| SERVING.map(String::from).into());
     let run =
@@ -244,9 +247,10 @@ fn a_command_can_clear_the_disk_that_its_volume_has_filled() {
 }
 
 #[test]
+#[ignore = "needs root and the tools of a LAN"]
 fn one_changed_row_sends_a_few_pieces_and_no_change_sends_nothing() {
     rc_rig::needs!(Python);
-    let Some(lan) = Lan::cluster(3, &SERVING) else { return };
+    let lan = Lan::cluster(3, &SERVING);
     let database = ServedDatabase::start(&lan, 20);
     // Two copies of the piece with the row, and of that with the header.
     let (sent, _) = database.change_row(10_000);

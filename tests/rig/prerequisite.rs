@@ -1,15 +1,8 @@
-//! The one way to leave a test out: [`require`] what it needs beyond Rust and a C compiler.
-//!
-//! A missing prerequisite gives a note. Where `CI` is set, it fails the test, unless `RC_TEST_LACKS` lists its name. So
-//! in CI the machine's owner states what works, and a product that loses a sandbox level cannot switch off its own tests.
+//! Checks what a test needs beyond Rust and a C compiler. Such a test is ignored, with its needs as the reason, and
+//! fails if it is run without them. So a product that loses a sandbox level cannot switch off its own tests.
 
 use std::env;
-use std::io::Write;
 use std::process::{Command, Stdio};
-use std::sync::Once;
-
-/// The beginning of each line of a note.
-pub(crate) const NOTE: &str = "left out: ";
 
 /// Something that a test needs of the machine.
 #[derive(Clone, Copy, Debug)]
@@ -58,32 +51,24 @@ impl Prerequisite<'_> {
     }
 }
 
-/// Whether the calling test can go on. If not, a note says so, which the test harness does not hide.
-///
-/// # Panics
-/// In CI, if something is missing that `RC_TEST_LACKS` does not list.
-#[must_use]
+/// Fails the calling test or benchmark if the machine lacks something. Also fails a test that is not ignored, even on a
+/// machine that has everything.
 #[track_caller]
-pub fn require(prerequisite: Prerequisite<'_>) -> bool {
-    let Some(name) = prerequisite.missing() else { return true };
+pub fn require(prerequisite: Prerequisite<'_>) {
+    let is_test = env::current_exe().is_ok_and(|program| program.with_file_name("").ends_with("deps"));
+    let is_asked_for = env::args().any(|flag| flag == "--ignored" || flag == "--include-ignored");
+    assert!(is_asked_for || !is_test, "a test that needs {prerequisite:?} must be ignored, with that reason");
 
-    let is_ci = env::var("CI").is_ok_and(|value| !matches!(&*value, "" | "false" | "0"));
-    let is_excused = env::var("RC_TEST_LACKS").is_ok_and(|names| names.split(',').any(|lack| lack.trim() == name));
-    assert!(!is_ci || is_excused, "CI must have {name}, but it is missing or does not start");
-
-    static ADVICE: Once = Once::new();
-    ADVICE.call_once(|| note(&format!("{NOTE}to install and run these, type as root on Debian: {}", full_command())));
-    note(&format!("{NOTE}{} needs {name}", std::thread::current().name().unwrap_or("a test")));
-    false
+    if let Some(name) = prerequisite.missing() {
+        panic!("this needs {name}; as root on Debian, `.ci/run tests` installs all programs");
+    }
 }
 
-/// Returns from a test, or with `None` from its set-up, unless [`require`] finds each of these [`Prerequisite`]s.
+/// Calls [`require`] for each of these [`Prerequisite`]s.
 #[macro_export]
 macro_rules! needs {
     ($($variant:ident $(($($value:expr),+))?),+ $(,)?) => {
-        $(if !$crate::require($crate::Prerequisite::$variant $(($($value),+))?) {
-            return Default::default();
-        })+
+        $($crate::require($crate::Prerequisite::$variant $(($($value),+))?);)+
     };
 }
 
@@ -92,53 +77,22 @@ pub fn succeeds(line: &str) -> bool {
     Command::new("/bin/sh").args(["-c", line]).stdin(Stdio::null()).output().is_ok_and(|said| said.status.success())
 }
 
-/// Debian has no package of micromamba, so that comes from the installer of its makers.
-fn full_command() -> &'static str {
-    if is_installed("micromamba") {
-        ".ci/run tests"
-    } else {
-        "apt-get install -y curl && curl -fsSL https://micro.mamba.pm/install.sh | bash && .ci/run tests"
-    }
-}
-
-/// Prints a line past the test harness, in one write, so that other output does not split it.
-pub(crate) fn note(line: &str) {
-    // A closed stderr is no reason to fail.
-    let _ = std::io::stderr().write_all(format!("{line}\n").as_bytes());
-}
-
 fn is_installed(program: &str) -> bool {
     env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(program).is_file())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    /// Runs the test below with these variables. Returns whether it passed, and what a user would see.
-    fn outcome(variables: &[(&str, &str)]) -> (bool, String) {
-        let mut test = Command::new(env::current_exe().unwrap());
-        test.args(["--ignored", "at_level_1"]).env_clear().envs(variables.iter().copied());
-        let said = test.output().unwrap();
-        (said.status.success(), String::from_utf8([said.stdout, said.stderr].concat()).unwrap())
-    }
-
     #[test]
-    #[ignore = "run by a_missing_prerequisite_is_named_and_fails_ci"]
-    fn at_level_1() {
+    #[ignore = "needs a shell"]
+    #[should_panic = "this needs sandbox level 2"]
+    fn a_missing_prerequisite_fails_the_test() {
         needs!(Program("/bin/sh"), SandboxLevel(1, 1), SandboxLevel(2, 1));
-        panic!("the test went on");
     }
 
     #[test]
-    fn a_missing_prerequisite_is_named_and_fails_ci() {
-        for variables in [&[][..], &[("CI", "true"), ("RC_TEST_LACKS", "root, sandbox level 2")]] {
-            let (has_passed, said) = outcome(variables);
-            assert!(has_passed && said.contains("at_level_1 needs sandbox level 2\n"), "{said}");
-            assert!(said.contains(".ci/run tests\n"), "{said}");
-        }
-
-        let (has_passed, said) = outcome(&[("CI", "true"), ("RC_TEST_LACKS", "root")]);
-        assert!(!has_passed && said.contains("CI must have sandbox level 2"), "{said}");
+    fn a_test_with_a_prerequisite_must_be_ignored() {
+        let has_passed = std::panic::catch_unwind(|| super::require(super::Prerequisite::Found("it", true))).is_ok();
+        assert_eq!(has_passed, std::env::args().any(|flag| flag == "--include-ignored"));
     }
 }

@@ -8,16 +8,15 @@ use tempfile::TempDir;
 pub struct Screen(TempDir);
 
 impl Screen {
-    /// Starts `bash` after the words of `login`, in a window of 24 rows and 100 columns. `None`, after a message, without
-    /// tmux.
-    pub fn open(login: &[String]) -> Option<Self> {
+    /// Starts `bash` after the words of `login`, in a window of 24 rows and 100 columns.
+    pub fn open(login: &[String]) -> Self {
         crate::needs!(Program("tmux"), Program("pgrep"));
         let screen = Self(tempfile::tempdir().expect("a temporary directory"));
         let mut words = vec!["new-session", "-d", "-x", "100", "-y", "24"];
         words.extend(login.iter().map(String::as_str));
         screen.tmux(&[&words[..], &["env", "PS1=here>", "HISTFILE=", "LANG=C.UTF-8", "bash", "--norc"]].concat());
         screen.prompt("here>");
-        Some(screen)
+        screen
     }
 
     fn command(&self, args: &[&str]) -> Command {

@@ -31,6 +31,7 @@ fn check(script: &str) {
 }
 
 #[test]
+#[ignore = "needs git, bash and flock"]
 fn only_files_that_differ_get_new_dates() {
     check(
         r#"dates() { find $mirror -maxdepth 1 -type f -printf '%f %T@\n' | sort; }
@@ -47,6 +48,7 @@ fn only_files_that_differ_get_new_dates() {
 }
 
 #[test]
+#[ignore = "needs git, bash and flock"]
 fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
     check(
         r#"simulations() { .ci/run |& grep -c '^== simulator took'; }
@@ -58,6 +60,7 @@ fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
 }
 
 #[test]
+#[ignore = "needs git, bash and flock"]
 fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
     check(
         r#"for part in simulator lints tests sources cookbook python; do

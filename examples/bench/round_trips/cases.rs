@@ -56,9 +56,8 @@ pub struct DelayedLan {
 }
 
 impl DelayedLan {
-    /// `None` if this machine cannot make a LAN.
-    pub fn new(delay_ms: u32, jobs: impl FnOnce(&Lan) -> Vec<ExecJob>) -> Option<Self> {
-        let mut lan = Lan::cluster(3, &["--allow", "command"])?;
+    pub fn new(delay_ms: u32, jobs: impl FnOnce(&Lan) -> Vec<ExecJob>) -> Self {
+        let mut lan = Lan::cluster(3, &["--allow", "command"]);
         let timed = |job: ExecJob| {
             let least = (0..5).map(|_| job.time(&lan)).min().unwrap_or_default();
             (job, least)
@@ -67,7 +66,7 @@ impl DelayedLan {
         lan.net.shape(0, Link { delay_ms, ..Link::default() });
         let pings = lan.hosts[0].run_as_root(&format!("ping -n -q -c 4 -i 0.1 {}", lan.net.address(2)));
         let least_ms = pings.rsplit_once("= ").and_then(|(_, times)| times.split('/').next()?.parse::<f64>().ok());
-        Some(Self { lan, jobs, round_trip: Duration::from_secs_f64(least_ms.expect("ping prints its times") / 1e3) })
+        Self { lan, jobs, round_trip: Duration::from_secs_f64(least_ms.expect("ping prints its times") / 1e3) }
     }
 
     /// Runs a job twice. Other work on the machine can only raise the figures.

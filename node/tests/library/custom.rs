@@ -62,6 +62,7 @@ impl Rig {
 }
 
 #[tokio::test]
+#[ignore = "needs Python"]
 async fn a_python_script_of_the_configuration_is_a_task_type() {
     let layer = read_file(&examples().join("config.toml"), true).unwrap();
     let settings = NodeSettings::resolve(layer, "/d".into(), None).unwrap();

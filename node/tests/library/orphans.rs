@@ -13,6 +13,7 @@ const ROLE: &str = "RC_NODE_TEST_ROLE";
 /// Not a test: the process that the test below kills. It starts a program from a runtime thread that ends right away,
 /// prints the program's process id, and waits.
 #[test]
+#[ignore = "run by the test below as a separate process"]
 fn a_process_with_a_child() {
     if std::env::var_os(ROLE).is_none() {
         return;
@@ -41,7 +42,7 @@ fn a_process_with_a_child() {
 #[test]
 fn a_killed_node_takes_its_processes_along_but_a_thread_that_ends_does_not() {
     let mut node = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "orphans::a_process_with_a_child", "--nocapture"])
+        .args(["--ignored", "--exact", "orphans::a_process_with_a_child", "--nocapture"])
         .env(ROLE, "node")
         .stdout(Stdio::piped())
         .spawn()

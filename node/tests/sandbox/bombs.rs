@@ -6,6 +6,7 @@ use rc_node::sandbox::SandboxTier;
 use serde_json::json;
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_fork_bomb_is_bounded_and_nobody_survives_it() {
     for cell in cells().await {
         let token = token();
@@ -47,6 +48,7 @@ time.sleep(1000)
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn memory_ends_at_the_limit_for_one_process_and_for_all_together() {
     for cell in cells().await {
         let limits = TaskLimits { memory_bytes_max: Some(128 << 20), ..quick() };
@@ -76,6 +78,7 @@ time.sleep(1000)
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_disk_is_not_filled() {
     for cell in cells().await {
         let limits = TaskLimits { file_bytes_max: 1 << 20, disk_bytes_max: 8 << 20, ..quick() };
@@ -115,6 +118,7 @@ for path in ["/x", "/etc/x", "/dev/x", "/usr/x", "/proc/x"]: attempt(path, lambd
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_flood_of_output_is_kept_in_bounds_and_ends_on_time() {
     for cell in cells().await {
         let yes = |timeout| json!({"argv": ["yes"], "timeout": timeout});
@@ -124,6 +128,7 @@ async fn a_flood_of_output_is_kept_in_bounds_and_ends_on_time() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_tree_too_deep_to_have_a_path_hides_nothing_and_is_removed() {
     for cell in cells().await {
         // A path has at most 4,096 bytes, and each directory takes two.
@@ -143,6 +148,7 @@ async fn a_tree_too_deep_to_have_a_path_hides_nothing_and_is_removed() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn shared_memory_is_a_tmpfs_within_the_memory_limit() {
     for cell in cells().await.into_iter().filter(|cell| cell.tier == SandboxTier::Namespaces) {
         let line = "stat -fc %T /dev/shm; head -c 20000000 /dev/zero >/dev/shm/a; stat -c %s /dev/shm/a";

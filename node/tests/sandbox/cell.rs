@@ -10,7 +10,6 @@ use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
 pub(crate) use rc_rig::eventually::eventually;
-use rc_rig::{Prerequisite, require};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -56,8 +55,8 @@ pub(crate) fn program() -> PathBuf {
 }
 
 impl SandboxRig {
-    /// A sandbox with exactly this tier. `None`, after a message, if this system does not have it.
-    pub(crate) async fn new(tier: SandboxTier, grants: CommandGrants) -> Option<Self> {
+    /// A sandbox with exactly this tier.
+    pub(crate) async fn new(tier: SandboxTier, grants: CommandGrants) -> Self {
         let dir = tempfile::tempdir().expect("as the test set it up");
         open(dir.path(), 0o755);
         let (work_root, outside) = (dir.path().join("work"), dir.path().join("outside"));
@@ -72,14 +71,12 @@ impl SandboxRig {
         let key = dir.path().file_name().and_then(|name| name.to_str()).expect("a name").replace('.', "");
         shelter.use_groups(CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key)).await;
         let shelter = Arc::new(shelter);
-        if !has_tier(&shelter, tier) {
-            return None;
-        }
+        require_tier(&shelter, tier);
         if work_owner_differs(&work_root) {
             std::os::unix::fs::chown(&work_root, Some(task_user().uid), None).expect("as the test set it up");
         }
         let handler = CommandHandler::new(Arc::clone(&shelter), work_root, grants);
-        Some(Self { handler, shelter, tier, outside, key, _dir: dir })
+        Self { handler, shelter, tier, outside, key, _dir: dir }
     }
 
     pub(crate) fn ctx(&self, limits: TaskLimits) -> TaskContext {
@@ -120,26 +117,25 @@ impl SandboxRig {
     }
 }
 
-/// Whether a sandbox has started at this tier, as it must in CI.
-pub(crate) fn has_tier(sandbox: &Sandbox, tier: SandboxTier) -> bool {
+/// Fails unless a sandbox has started at this tier. A sandbox of namespaces must have a network of its own.
+pub(crate) fn require_tier(sandbox: &Sandbox, tier: SandboxTier) {
     if sandbox.tier() != tier {
         eprintln!("{:?}", sandbox.shortfalls());
     }
-    require(Prerequisite::SandboxLevel(tier as u8, sandbox.tier() as u8))
+    if tier != SandboxTier::Limits {
+        rc_rig::needs!(SandboxLevel(tier as u8, sandbox.tier() as u8));
+    }
+    if tier == SandboxTier::Namespaces {
+        rc_rig::needs!(Found("network namespaces", sandbox.own_network()));
+    }
 }
 
-/// Whether a sandbox of namespaces also has a network of its own, as it must in CI.
-pub(crate) fn has_own_network(cell: &SandboxRig) -> bool {
-    cell.tier == SandboxTier::Namespaces
-        && require(Prerequisite::Found("network namespaces", cell.shelter.own_network()))
-}
-
-/// Every tier that restricts programs and works on this system.
+/// Every tier that restricts programs.
 pub(crate) async fn cells() -> Vec<SandboxRig> {
     rc_rig::needs!(Python);
     let mut cells = Vec::new();
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
-        cells.extend(SandboxRig::new(tier, CommandGrants::default()).await);
+        cells.push(SandboxRig::new(tier, CommandGrants::default()).await);
     }
     cells
 }

@@ -28,8 +28,8 @@ enum AttemptEnding {
 
 /// Runs a line of the shell and ends it, then `check` with its checkpoint. Returns all that the first one printed, and
 /// the output of the second.
-async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &str) -> Option<(String, String)> {
-    let mut rig = SandboxRig::new(tier, CommandGrants::default()).await?;
+async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &str) -> (String, String) {
+    let mut rig = SandboxRig::new(tier, CommandGrants::default()).await;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let blobs =
         BlobRepository::open(&dir.path().join("blobs"), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
@@ -65,14 +65,14 @@ async fn resumed(tier: SandboxTier, line: &str, ending: AttemptEnding, check: &s
     repository.prepare(TASK, 2, false, &watch::Sender::new(None)).await.map_err(|it| it.error).expect("room");
     let checked = rig.handler.execute(attempt(2), json!({ "command": check, "checkpoint": "state" })).await;
     let checked = checked.unwrap_or_else(|error| panic!("{tier:?}: {error} {:?}", error.result));
-    Some((printed(), checked["stdout"].as_str().expect("text").to_owned()))
+    (printed(), checked["stdout"].as_str().expect("text").to_owned())
 }
 
 async fn at_each_level(line: &str, ending: AttemptEnding, check: &str, expected: &str) -> Vec<String> {
     let tiers = [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits];
     let all = join_all(tiers.map(|tier| async move { (tier, resumed(tier, line, ending, check).await) })).await;
     let mut outputs = Vec::new();
-    for (tier, (printed, found)) in all.into_iter().filter_map(|(tier, ran)| Some((tier, ran?))) {
+    for (tier, (printed, found)) in all {
         assert_eq!(found, expected, "{tier:?}: {printed}");
         outputs.push(printed);
     }
@@ -84,12 +84,14 @@ fn python(program: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs sandbox level 2"]
 async fn a_program_finishes_saving_although_the_script_that_started_it_has_ended() {
     let line = r#"sh -c 'trap "{ echo a; sleep 1; echo b; } > state/f; exit" TERM; echo ready; while :; do sleep 1; done'; true"#;
     at_each_level(line, AttemptEnding::StopAfter("ready"), "cat state/f", "a\nb\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs sandbox level 2"]
 async fn a_file_that_is_being_written_is_not_copied() {
     let line = "while :; do { echo a; sleep 0.1; echo b; } > state/f; echo ready; sleep 0.05; done";
     for ending in [AttemptEnding::CrashAfter(3), AttemptEnding::StopAfter("ready")] {
@@ -98,6 +100,7 @@ async fn a_file_that_is_being_written_is_not_copied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs sandbox level 2"]
 async fn a_file_that_is_never_finished_is_reported_and_the_last_good_copy_stays() {
     let line = "[ -e state/f ] || { echo good > state/f; exit 85; }; exec 3> state/f; echo half >&3; sleep 1000";
     let ending = AttemptEnding::StopAfter("no checkpoint is made: state/f is open for writing");
@@ -107,6 +110,7 @@ async fn a_file_that_is_never_finished_is_reported_and_the_last_good_copy_stays(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs sandbox level 2"]
 async fn logs_and_locks_that_stay_open_are_copied() {
     let line =
         "exec 3>> state/results 4> state/train.log 5> state/lock; while :; do echo a >&3; echo b >&4; sleep 0.05; done";
@@ -114,6 +118,7 @@ async fn logs_and_locks_that_stay_open_are_copied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_busy_database_is_copied_whole() {
     rc_rig::needs!(Python);
     let with_journal = async |journal: &str| {
@@ -136,6 +141,7 @@ async fn a_busy_database_is_copied_whole() {
 
 /// Changes to mapped memory leave the file's date as it is, and the file is large enough for its hash to be remembered.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_mapped_file_is_copied_in_its_pauses() {
     rc_rig::needs!(Python);
     let write = "import mmap, os, time\nfile = os.open(\"state/m\", os.O_RDWR | os.O_CREAT); os.ftruncate(file, 300000)\n\

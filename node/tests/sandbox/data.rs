@@ -38,7 +38,7 @@ impl DataRig {
     async fn all() -> Vec<Self> {
         let mut all = Vec::new();
         for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
-            let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+            let cell = SandboxRig::new(tier, CommandGrants::default()).await;
             let dir = tempfile::tempdir().expect("a temporary directory");
             let blobs = BlobRepository::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
             let blob = blobs.put(PROGRAM.as_bytes(), None, u64::MAX).await.expect("room");
@@ -57,6 +57,7 @@ impl DataRig {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn data_has_its_name_and_mode_and_is_made_once() {
     for rig in DataRig::all().await {
         let tier = rig.cell.tier;
@@ -84,6 +85,7 @@ async fn data_has_its_name_and_mode_and_is_made_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_command_that_writes_to_its_data_spoils_neither_the_next_task_nor_the_store() {
     for rig in DataRig::all().await {
         let tier = rig.cell.tier;
@@ -109,6 +111,7 @@ async fn a_command_that_writes_to_its_data_spoils_neither_the_next_task_nor_the_
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn data_is_no_link_for_programs_that_would_notice() {
     for rig in DataRig::all().await {
         // The second one gets the sandbox of the first.
@@ -121,6 +124,7 @@ async fn data_is_no_link_for_programs_that_would_notice() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_directory_is_real_for_any_program_and_is_copied_once() {
     rc_rig::needs!(Python);
     let source = tempfile::tempdir().unwrap();

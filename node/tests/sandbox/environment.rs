@@ -5,6 +5,7 @@ use rc_node::sandbox::{SandboxTier, task_user};
 use serde_json::json;
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_program_is_nobody_in_particular_and_inherits_nothing() {
     // As if the shell that started the node had left a file open.
     let _inherited = rustix::fs::open("/dev/null", rustix::fs::OFlags::RDONLY, rustix::fs::Mode::empty()).unwrap();
@@ -66,6 +67,7 @@ say("leads", os.getpgid(0) == os.getpid())
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn what_cannot_start_says_so_like_a_shell() {
     use rc_node::handlers::ErrorClass;
     for cell in cells().await {

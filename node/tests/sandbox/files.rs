@@ -4,6 +4,7 @@ use super::cell::{Victim, all_refused, cells};
 use rc_node::sandbox::SandboxTier;
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn nothing_outside_is_read_or_written() {
     for cell in cells().await {
         let mut victim = Victim::new();
@@ -69,6 +70,7 @@ attempt("device", lambda: os.mknod("zero", 0o20666, os.makedev(1, 5)))
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn links_made_by_somebody_else_lead_nowhere_either() {
     for cell in cells().await {
         // A task cannot create these links itself, but an earlier task with the same directory could have.
@@ -79,6 +81,7 @@ async fn links_made_by_somebody_else_lead_nowhere_either() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_command_has_terminals_of_its_own_at_level_2() {
     for cell in cells().await {
         let script = r#"
@@ -96,6 +99,7 @@ attempt("terminal", terminal)
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn what_programs_need_is_there() {
     for cell in cells().await {
         let text = cell
@@ -139,6 +143,7 @@ attempt("signals to its own", signals)
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn shared_memory_and_proc_show_a_command_only_its_own() {
     for cell in cells().await {
         let victim = Victim::new();
@@ -170,6 +175,7 @@ attempt("be spared", lambda: open("/proc/self/oom_score_adj", "w"))
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn signals_interrupt_neither_writing_files_nor_removing_a_tree() {
     for cell in cells().await {
         let script = r#"

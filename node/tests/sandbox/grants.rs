@@ -14,6 +14,7 @@ async fn ask(cell: &SandboxRig, sandbox: SandboxOptions, script: &str) -> Result
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_granted_path_opens_and_nothing_beside_it() {
     rc_rig::needs!(Python);
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
@@ -30,7 +31,7 @@ async fn a_granted_path_opens_and_nothing_beside_it() {
         std::os::unix::fs::symlink(&beside, granted.join("out")).unwrap();
         let grants =
             CommandGrants { read: true, write: true, paths: vec![granted.clone()], ..CommandGrants::default() };
-        let Some(cell) = SandboxRig::new(tier, grants.clone()).await else { continue };
+        let cell = SandboxRig::new(tier, grants.clone()).await;
         let (g, b) = (granted.display(), beside.display());
         let script = format!(
             r#"
@@ -69,13 +70,14 @@ attempt("by dots", lambda: open("{g}/../beside/file").read())
             let error = ask(&cell, asks, &script).await.unwrap_err();
             assert_eq!(error.class, ErrorClass::PermissionDenied, "{}", path.display());
         }
-        let reader = SandboxRig::new(tier, CommandGrants { write: false, ..grants }).await.unwrap();
+        let reader = SandboxRig::new(tier, CommandGrants { write: false, ..grants }).await;
         let asks = SandboxOptions { allowed_paths: paths, writes: true, ..SandboxOptions::default() };
         assert_eq!(ask(&reader, asks, &script).await.unwrap_err().class, ErrorClass::PermissionDenied);
     }
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn software_can_be_read_and_run_without_asking_but_not_changed() {
     rc_rig::needs!(Python);
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
@@ -96,7 +98,7 @@ async fn software_can_be_read_and_run_without_asking_but_not_changed() {
             paths: vec![software.clone(), module.clone()],
             ..CommandGrants::default()
         };
-        let Some(mut cell) = SandboxRig::new(tier, grants).await else { continue };
+        let mut cell = SandboxRig::new(tier, grants).await;
         cell.handler = cell.handler.with_software(std::slice::from_ref(&software));
         let script = format!(
             r#"
@@ -123,9 +125,10 @@ attempt("create", lambda: open("{software}/new", "w"))
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn what_this_device_cannot_enforce_is_refused_and_not_ignored() {
     rc_rig::needs!(Python);
-    let plain = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await.unwrap();
+    let plain = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await;
     assert_eq!(plain.handler.enforces(), ["file_size", "memory"]);
     let offline = SandboxOptions { allow_network: Some(false), ..SandboxOptions::default() };
     let alone = SandboxOptions { allow_filesystem: Some(false), ..SandboxOptions::default() };
@@ -134,7 +137,7 @@ async fn what_this_device_cannot_enforce_is_refused_and_not_ignored() {
         assert_eq!(error.class, ErrorClass::UnsupportedOperation);
     }
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
-        let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+        let cell = SandboxRig::new(tier, CommandGrants::default()).await;
         assert!(ask(&cell, offline.clone(), "").await.is_ok());
         if !cell.handler.enforces().contains(&"cpu") {
             let half = SandboxOptions { cpu_percent: Some(50.0), ..SandboxOptions::default() };

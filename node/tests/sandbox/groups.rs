@@ -21,6 +21,7 @@ fn left(cell: &SandboxRig) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs control groups, Python and sandbox level 2"]
 async fn processor_time_is_that_of_all_processes_together() {
     for cell in cells().await {
         rc_rig::needs!(ControlGroups(cell.shelter.limits_cpu()));
@@ -40,6 +41,7 @@ async fn processor_time_is_that_of_all_processes_together() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn memory_beyond_the_limit_ends_the_task_and_says_so() {
     for cell in cells().await {
         let sandbox = SandboxOptions { memory_bytes: Some(64 << 20), ..SandboxOptions::default() };

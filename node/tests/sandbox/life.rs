@@ -25,6 +25,7 @@ fn is_ready(ctx: &TaskContext) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn nobody_outlives_a_timeout() {
     for cell in cells().await {
         let token = token();
@@ -36,6 +37,7 @@ async fn nobody_outlives_a_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn nobody_outlives_a_normal_end() {
     for cell in cells().await {
         let token = token();
@@ -56,6 +58,7 @@ fn hiding_without_a_name(token: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_daemon_is_measured_and_killed_although_it_tries_to_lose_its_mark() {
     for cell in cells().await {
         let token = token();
@@ -83,7 +86,7 @@ time.sleep(120)
 
 #[tokio::test]
 async fn nobody_outlives_a_task_without_a_sandbox() {
-    let Some(cell) = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await else { return };
+    let cell = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await;
     let rounds: [fn(&str) -> String; 2] = [|token| hiding(token), |token| hiding_without_a_name(token)];
     for hide in rounds {
         let token = token();
@@ -112,7 +115,7 @@ async fn nobody_outlives_a_task_without_a_sandbox() {
 
 #[tokio::test]
 async fn processes_of_a_killed_node_die_at_its_next_start() {
-    let Some(cell) = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await else { return };
+    let cell = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await;
     let work = cell.shelter.work_root().join("left");
     std::fs::create_dir(&work).unwrap();
     open(&work, 0o777);
@@ -144,6 +147,7 @@ async fn processes_of_a_killed_node_die_at_its_next_start() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_cancel_gives_time_to_tidy_up_and_no_more() {
     for cell in cells().await {
         let grace = Duration::from_secs(60);
@@ -180,11 +184,12 @@ const SAVER: &str = "trap 'sleep 0.3; echo saved; exit' TERM; echo ready; while 
 
 async fn all_levels() -> Vec<SandboxRig> {
     let mut all = cells().await;
-    all.extend(SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await);
+    all.push(SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await);
     all
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_program_behind_a_shell_gets_the_time_to_save() {
     for cell in all_levels().await {
         for line in ["sh -c \"$0\"; true", "(setsid sh -c \"$0\" &); sleep 600"] {
@@ -203,6 +208,7 @@ async fn a_program_behind_a_shell_gets_the_time_to_save() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn the_program_of_a_replica_may_save_when_its_shell_ends_first() {
     for cell in all_levels().await {
         let (token, replica) = (token(), ("RC_REPLICA".to_owned(), "service/db/1/0".to_owned()));
@@ -222,6 +228,7 @@ async fn the_program_of_a_replica_may_save_when_its_shell_ends_first() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn dropping_a_task_half_way_kills_it() {
     for cell in cells().await {
         let token = token();
@@ -236,6 +243,7 @@ async fn dropping_a_task_half_way_kills_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn when_the_spawner_is_killed_its_programs_die_and_the_next_one_starts() {
     for cell in cells().await {
         let token = token();
@@ -268,6 +276,7 @@ fn parent(pid: i32) -> Option<i32> {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn the_usage_of_all_processes_is_counted() {
     for cell in cells().await {
         let script = "for n in 1 2 3; do sh -c 'i=0; while [ $i -lt 60000 ]; do i=$((i+1)); done' & done; wait";
@@ -283,6 +292,7 @@ async fn the_usage_of_all_processes_is_counted() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn commands_have_a_low_priority_at_every_level() {
     for cell in all_levels().await {
         assert!(cell.shell("nice").await.trim().parse::<i32>().unwrap() >= 10, "{}", cell.tier.text());

@@ -4,12 +4,13 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-use super::cell::{SandboxRig, all_refused, attack, cells, eventually, has_own_network, open, quick, token};
+use super::cell::{SandboxRig, all_refused, attack, cells, eventually, open, quick, token};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{ErrorClass, SandboxOptions, TaskHandler, TaskLimits};
 use rc_node::sandbox::SandboxTier;
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn no_socket_reaches_anybody() {
     for cell in cells().await {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -60,7 +61,7 @@ attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long
 "#
             ))
             .await;
-        let has_loopback = has_own_network(&cell);
+        let has_loopback = cell.tier == SandboxTier::Namespaces;
         for own in ["udp", "listen", "interfaces"] {
             assert_eq!(seen.remove(own).unwrap(), if has_loopback { "done" } else { "EACCES" });
         }
@@ -75,9 +76,10 @@ attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_command_has_a_loopback_of_its_own_at_level_2() {
     for cell in cells().await {
-        if !has_own_network(&cell) {
+        if cell.tier != SandboxTier::Namespaces {
             continue;
         }
         // The same port outside is this test's, too.
@@ -119,6 +121,7 @@ if os.path.exists("/proc/net/if_inet6") and open("/proc/net/if_inet6").read():
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_pair_of_sockets_inside_still_works() {
     for cell in cells().await {
         let seen = cell
@@ -137,11 +140,12 @@ attempt("pair", pair)
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_task_that_asks_and_is_granted_reaches_the_network() {
     rc_rig::needs!(Python);
     let grants = CommandGrants { network: true, ..CommandGrants::default() };
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
-        let Some(cell) = SandboxRig::new(tier, grants.clone()).await else { continue };
+        let cell = SandboxRig::new(tier, grants.clone()).await;
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let connect = format!(r#"attempt("tcp", lambda: socket.create_connection(("127.0.0.1", {port}), 2))"#);
@@ -151,7 +155,7 @@ async fn a_task_that_asks_and_is_granted_reaches_the_network() {
         assert_eq!(done.unwrap()["stdout"], "tcp: done\n");
         assert_ne!(cell.attack(&connect).await["tcp"], "done", "one that does not ask, beside it");
 
-        let Some(strict) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+        let strict = SandboxRig::new(tier, CommandGrants::default()).await;
         let (_, done) = strict.run_with(limits, attack(&connect)).await;
         assert_eq!(done.unwrap_err().class, ErrorClass::PermissionDenied);
     }

@@ -1,14 +1,12 @@
 //! No access to other processes, and no escape through namespaces or privileges.
 
 use super::cell::{Victim, all_refused, cells};
-use rc_rig::{Prerequisite, require};
 
 #[tokio::test]
+#[ignore = "needs Landlock for signals, Python and sandbox level 2"]
 async fn no_process_outside_is_signalled_or_traced() {
     for cell in cells().await {
-        if !require(Prerequisite::Found("Landlock for signals", cell.shelter.guards_signals())) {
-            continue;
-        }
+        rc_rig::needs!(Found("Landlock for signals", cell.shelter.guards_signals()));
         let mut victim = Victim::new();
         let (node, other) = (std::process::id(), victim.0.id());
         let seen = cell
@@ -57,6 +55,7 @@ attempt("disk priority of another", lambda: call(libc.syscall, 251 if os.uname()
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn no_namespace_mount_or_privilege_is_to_be_had() {
     for cell in cells().await {
         let seen = cell
@@ -114,6 +113,7 @@ attempt("x32", lambda: call(libc.syscall, 0x40000000 + 39))
 
 #[tokio::test]
 #[cfg(target_arch = "x86_64")]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_program_of_another_architecture_is_killed_not_obeyed() {
     for cell in cells().await {
         // `int 0x80` uses the 32-bit table of system calls, where the numbers have other meanings.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::cell::{SandboxRig, attack, cells, eventually, has_own_network, open, token};
+use super::cell::{SandboxRig, attack, cells, eventually, open, token};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::sandbox::{AccessPolicy, LaunchError, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -48,12 +48,12 @@ struct ReuseRig {
 }
 
 impl ReuseRig {
-    async fn new() -> Option<Self> {
+    async fn new() -> Self {
         let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").expect("Linux has it");
         let version: Vec<u32> = release.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
         rc_rig::needs!(Python, Found("Linux 5.8", version[..] >= [5, 8][..]));
-        let cell = SandboxRig::new(SandboxTier::Namespaces, CommandGrants::default()).await?;
-        has_own_network(&cell).then_some(Self { cell, read: Vec::new(), network: false })
+        let cell = SandboxRig::new(SandboxTier::Namespaces, CommandGrants::default()).await;
+        Self { cell, read: Vec::new(), network: false }
     }
 
     async fn launch(&self, argv: &[&str], cwd: &str) -> Result<SandboxedProcess, LaunchError> {
@@ -106,8 +106,9 @@ async fn finish(mut process: SandboxedProcess) -> (i32, String) {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn the_next_program_in_a_cell_finds_nothing_of_the_last() {
-    let Some(rig) = ReuseRig::new().await else { return };
+    let rig = ReuseRig::new().await;
     let (_, untouched) = rig.python(LOOK).await;
     eventually("both run in one cell", async || {
         let ((first, _), (second, seen)) = (rig.python(LITTER).await, rig.python(LOOK).await);
@@ -118,6 +119,7 @@ async fn the_next_program_in_a_cell_finds_nothing_of_the_last() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn an_empty_standard_input_is_not_shared() {
     for cell in cells().await {
         for _ in 0..2 {
@@ -128,8 +130,9 @@ async fn an_empty_standard_input_is_not_shared() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn traces_in_the_loopback_or_a_terminal_reach_no_later_program() {
-    let Some(mut rig) = ReuseRig::new().await else { return };
+    let mut rig = ReuseRig::new().await;
     // Sockets that are on their way through each other stay open until the kernel looks for such cycles.
     let cycle = "a, b = socket.socketpair(); a.bind('\\0left'); socket.send_fds(a, [b'x'], [a.fileno(), b.fileno()";
     let (_, untouched) = rig.python(LOOK).await;
@@ -147,8 +150,9 @@ async fn traces_in_the_loopback_or_a_terminal_reach_no_later_program() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn tmp_is_writable_and_private_although_a_path_below_it_is_granted() {
-    let Some(mut rig) = ReuseRig::new().await else { return };
+    let mut rig = ReuseRig::new().await;
     let dir = tempfile::tempdir_in("/tmp").unwrap();
     let granted = dir.path().join("granted");
     std::fs::create_dir(&granted).unwrap();
@@ -166,8 +170,9 @@ async fn tmp_is_writable_and_private_although_a_path_below_it_is_granted() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_program_gets_its_own_grants_as_they_are_now() {
-    let Some(mut rig) = ReuseRig::new().await else { return };
+    let mut rig = ReuseRig::new().await;
     let (file, other) = (rig.cell.outside.join("secret"), rig.cell.outside.join("other"));
     let line = format!("cat {} || echo hidden", file.display());
     rig.read = vec![file.clone()];
@@ -181,20 +186,22 @@ async fn a_program_gets_its_own_grants_as_they_are_now() {
 }
 
 #[tokio::test]
+#[ignore = "needs root, Python and sandbox level 2"]
 async fn changes_of_the_device_reach_the_next_program() {
     const INSIDE: &str = "RC_NODE_TEST_OWN_MOUNTS";
     if std::env::var_os(INSIDE).is_none() {
         rc_rig::needs!(Root, Python);
         let mut run = Command::new("unshare");
         run.arg("-m").arg(std::env::current_exe().unwrap()).env(INSIDE, "1");
-        let output = run.args(["--exact", "reuse::changes_of_the_device_reach_the_next_program"]).output().unwrap();
+        let output =
+            run.args(["--ignored", "--exact", "reuse::changes_of_the_device_reach_the_next_program"]).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(text.contains(" 1 passed"), "{text}");
         return;
     }
     let change = |line: &str| assert!(Command::new("sh").args(["-ec", line]).status().unwrap().success(), "{line}");
     change("for dir in /etc /opt /var; do mount -t tmpfs -o mode=755 none $dir; done; mkdir /opt/disk");
-    let Some(mut rig) = ReuseRig::new().await else { return };
+    let mut rig = ReuseRig::new().await;
     rig.network = true;
     for (line, file) in [
         ("mkdir /etc/java-99; echo 1 >/etc/java-99/new", "/etc/java-99/new"),
@@ -220,8 +227,9 @@ fn is_alive(pid: i32) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn usage_and_signals_of_one_program_do_not_reach_the_next() {
-    let Some(rig) = ReuseRig::new().await else { return };
+    let rig = ReuseRig::new().await;
     let burn = "import time\nheld = b'x' * (64 << 20)\nwhile time.process_time() < 0.3: pass";
     eventually("both run in one cell", async || {
         let mut first = rig.launch(&["/usr/bin/python3", "-c", burn], "").await.unwrap();
@@ -242,8 +250,9 @@ async fn usage_and_signals_of_one_program_do_not_reach_the_next() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn one_cell_at_most_waits_for_long_and_a_dead_one_is_replaced() {
-    let Some(rig) = ReuseRig::new().await else { return };
+    let rig = ReuseRig::new().await;
     let mut cells = Vec::new();
     for process in [rig.start("cat").await, rig.start("cat").await, rig.start("cat").await] {
         cells.push(finish(process).await.0);
@@ -255,8 +264,9 @@ async fn one_cell_at_most_waits_for_long_and_a_dead_one_is_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn no_open_file_of_the_cell_serves_as_a_working_directory() {
-    let Some(rig) = ReuseRig::new().await else { return };
+    let rig = ReuseRig::new().await;
     for cwd in (3..24).flat_map(|number| [format!("/proc/self/fd/{number}"), format!("/proc/1/fd/{number}")]) {
         let launched = rig.launch(&["true"], &cwd).await;
         assert!(matches!(launched, Err(LaunchError::Directory(_))), "{cwd}: {launched:?}");

@@ -20,6 +20,7 @@ const ACTIVATION: &str = "etc/conda/activate.d/tool.sh";
 const POST_LINK: &str = "bin/.tool-post-link.sh";
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn commands_find_their_software_wherever_the_data_directory_is() {
     rc_rig::needs!(PackageManagers);
     let program = format!("#!/bin/sh\ncat {PLACEHOLDER}/linked\n");
@@ -56,6 +57,7 @@ async fn commands_find_their_software_wherever_the_data_directory_is() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn scripts_touch_only_their_environment_and_commands_only_read_it() {
     rc_rig::needs!(PackageManagers);
     let (outside, word) = (TestDirectory::new(), token());
@@ -90,6 +92,7 @@ async fn scripts_touch_only_their_environment_and_commands_only_read_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn failures_are_reported_and_leave_nothing() {
     rc_rig::needs!(PackageManagers);
     let dir = TestDirectory::new();
@@ -117,6 +120,7 @@ async fn failures_are_reported_and_leave_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn an_older_micromamba_installs_too() {
     rc_rig::needs!(PackageManagers);
     let pack = TestPack::of("tool", &[("bin/tool", "#!/bin/sh\necho ran\n"), (POST_LINK, "true")]);
@@ -134,6 +138,7 @@ const USE_WHEEL: &str = r#"pure; python3 -V >/dev/null
 python -c 'import os, sys, pure; print(os.path.exists(pure.__cached__), pure.__file__.startswith(sys.prefix))'"#;
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn wheels_go_into_the_python_of_the_pack() {
     rc_rig::needs!(PackageManagers);
     let python = [("bin/python", "->/usr/bin/python3"), ("bin/python3", "->python"), ("pyvenv.cfg", "home = /usr/bin")];
@@ -148,6 +153,7 @@ async fn wheels_go_into_the_python_of_the_pack() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn a_phone_uses_its_own_python_and_what_its_owner_provides() {
     rc_rig::needs!(PackageManagers);
     let phone: SoftwarePlatform = "android-aarch64 python=3.12".parse().unwrap();

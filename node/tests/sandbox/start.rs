@@ -1,6 +1,6 @@
 //! A mishap while the sandbox starts does not lower its level.
 
-use super::cell::{has_tier, program};
+use super::cell::{program, require_tier};
 use rc_node::sandbox::{Sandbox, SandboxConfig, SandboxTier};
 use std::path::PathBuf;
 
@@ -9,12 +9,11 @@ async fn start(program: PathBuf, work_root: PathBuf) -> Sandbox {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn only_a_refusal_lowers_the_level() {
     let dir = tempfile::tempdir().unwrap();
     let work_root = dir.path().join("work");
-    if !has_tier(&start(program(), work_root.clone()).await, SandboxTier::Namespaces) {
-        return;
-    }
+    require_tier(&start(program(), work_root.clone()).await, SandboxTier::Namespaces);
 
     for (name, mishap) in [("stalls", "kill -STOP $$"), ("is-killed", "kill -KILL $$")] {
         let spawner = dir.path().join(name);

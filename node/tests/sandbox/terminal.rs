@@ -57,9 +57,10 @@ fn runs(word: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs sandbox level 2"]
 async fn jobs_are_controlled_and_none_outlives_the_terminal() {
     for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
-        let Some(rig) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+        let rig = SandboxRig::new(tier, CommandGrants::default()).await;
         let (ctx, hub) = (rig.ctx(quick()), TerminalHub::default());
         let handler = rig.handler.with_terminals(hub.clone());
         let payload = json!({ "argv": ["bash", "--norc"], "env": { "PS1": "ready>" }, "terminal": key_hash("k") });

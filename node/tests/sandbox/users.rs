@@ -8,6 +8,7 @@ use super::cell::{current_uid, open, program};
 const NOBODY: u32 = 65_534;
 
 #[test]
+#[ignore = "needs root"]
 fn all_of_it_holds_for_an_ordinary_user_too() {
     use std::os::unix::process::CommandExt;
     rc_rig::needs!(Found("root", current_uid() == 0));
@@ -25,11 +26,14 @@ fn all_of_it_holds_for_an_ordinary_user_too() {
     let own = dir.path().join("tmp");
     std::fs::create_dir(&own).unwrap();
     open(&own, 0o777);
-    let lacks = format!("root,control groups,{}", std::env::var("RC_TEST_LACKS").unwrap_or_default());
+    // These need root or control groups.
+    let skipped = ["users::", "groups::processor_time", "reuse::changes_of_the_device", "room::a_full_disk"];
+    // These need the Internet or an idle machine.
+    let skipped = skipped.iter().chain(&["public_sources::", "an_idle_process_ends_when_it_computes"]);
     let mut run = Command::new(tests);
-    run.args(["--skip", "users::"])
+    run.arg("--include-ignored")
+        .args(skipped.map(|name| format!("--skip={name}")))
         .env("RC_NODE_TEST_PROGRAM", node)
-        .env("RC_TEST_LACKS", lacks)
         .env("TMPDIR", &own)
         .current_dir(dir.path());
     let output = run.uid(NOBODY).gid(NOBODY).output().unwrap();

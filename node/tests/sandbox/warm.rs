@@ -11,6 +11,7 @@ use crate::cell::{alive_with, eventually, quick};
 use rig::{NAME, WarmRig, WarmTask};
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn only_tasks_that_are_equal_but_for_their_input_share_a_process() {
     type Change = fn(&mut WarmTask);
     let changes: [(&str, Change); 9] = [
@@ -50,6 +51,7 @@ async fn only_tasks_that_are_equal_but_for_their_input_share_a_process() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_process_serves_one_task_at_a_time_and_keeps_its_memory() {
     for rig in WarmRig::all().await {
         let count = "n=$((n + 1)); echo $RC_WARM $n";
@@ -68,6 +70,7 @@ async fn a_process_serves_one_task_at_a_time_and_keeps_its_memory() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn the_variables_of_an_attempt_are_in_a_file() {
     for rig in WarmRig::all().await {
         for id in ["a-long-id", "b"] {
@@ -80,6 +83,7 @@ async fn the_variables_of_an_attempt_are_in_a_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn output_of_one_task_never_reaches_another() {
     for rig in WarmRig::all().await {
         let first = rig.say(NAME).await;
@@ -109,6 +113,7 @@ async fn output_of_one_task_never_reaches_another() {
 
 /// Unlike a shell, Python reads all that is in the pipe.
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn a_line_that_a_program_prints_while_it_starts_is_not_taken_for_its_answer() {
     rc_rig::needs!(Python);
     let program = "import sys, time\nprint('loading', flush=True); time.sleep(0.2)\n\
@@ -122,6 +127,7 @@ async fn a_line_that_a_program_prints_while_it_starts_is_not_taken_for_its_answe
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn large_input_output_and_files_belong_to_one_task() {
     for rig in WarmRig::all().await {
         let task = |line: &str| {
@@ -155,6 +161,7 @@ async fn large_input_output_and_files_belong_to_one_task() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn an_output_with_a_plain_name_belongs_to_one_task() {
     for rig in WarmRig::all().await {
         let cases = [
@@ -176,6 +183,7 @@ async fn an_output_with_a_plain_name_belongs_to_one_task() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_process_that_exits_ends_its_task_like_any_command() {
     for rig in WarmRig::all().await {
         let first = rig.say(NAME).await;
@@ -192,6 +200,7 @@ async fn a_process_that_exits_ends_its_task_like_any_command() {
 }
 
 #[tokio::test]
+#[ignore = "needs wchan and sandbox level 2"]
 async fn a_program_that_waits_for_input_without_an_answer_is_told_so() {
     // Kernels without their symbols do not say where a process sleeps.
     rc_rig::needs!(Found("wchan", std::path::Path::new("/proc/self/wchan").exists()));
@@ -211,6 +220,7 @@ async fn a_program_that_waits_for_input_without_an_answer_is_told_so() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn the_sandbox_and_the_limits_hold_for_later_tasks_too() {
     for rig in WarmRig::all().await {
         if rig.cell.tier > SandboxTier::Limits {
@@ -234,6 +244,7 @@ async fn the_sandbox_and_the_limits_hold_for_later_tasks_too() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python and sandbox level 2"]
 async fn without_a_pool_the_same_task_runs_in_a_process_of_its_own() {
     for cell in crate::cell::cells().await {
         let payload =

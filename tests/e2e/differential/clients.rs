@@ -145,6 +145,7 @@ fn schedule() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn python() {
     rc_rig::needs!(Python);
     let run = "import rc_node; rc_node.Client().run('sh -e job.sh', files=['job.sh', 'src', 'a/b', 'a/link'], data=['album'], out='**')";

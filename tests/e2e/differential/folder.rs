@@ -92,16 +92,19 @@ fn compare_at(level: u8) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn here_does_what_a_local_copy_does_at_level_0() {
     compare_at(0);
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn here_does_what_a_local_copy_does_at_level_1() {
     compare_at(1);
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn here_does_what_a_local_copy_does_at_level_2() {
     compare_at(2);
 }

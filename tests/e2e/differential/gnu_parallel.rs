@@ -7,7 +7,6 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use rc_rig::device::{CliOutput, finish};
-use rc_rig::{Prerequisite, require};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -111,8 +110,8 @@ const REPAIRED: [(&str, &str, &str); 7] = [
     ("echo {3}", "", "-N 3"),
 ];
 
-fn is_installed() -> bool {
-    require(Prerequisite::Found("GNU parallel", rc_rig::succeeds("parallel --version | grep ^GNU")))
+fn require_parallel() {
+    rc_rig::needs!(Found("GNU parallel", rc_rig::succeeds("parallel --version | grep ^GNU")));
 }
 
 /// Runs a command line, followed by these files, in a new directory.
@@ -143,9 +142,7 @@ fn runner(cases: u32) -> TestRunner {
 
 /// Compares both programs on generated arguments and standard input.
 fn compare(count: u32, cases: impl Strategy<Value = (Vec<String>, String)>) {
-    if !is_installed() {
-        return;
-    }
+    require_parallel();
     let home = tempfile::tempdir().expect("a temporary directory");
     let mut node = crate::trio::device(&home, "attic", &["--allow", "command"]);
     node.start();
@@ -167,6 +164,7 @@ fn compare(count: u32, cases: impl Strategy<Value = (Vec<String>, String)>) {
 }
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn values_are_those_of_gnu_parallel() {
     let values =
         vec!["7", "-3", "0.5", "", "a b", "it's $x;*", "https://a.test/b.c?d=e&f", "/no/where", "ü\n", ".", "list"];
@@ -197,6 +195,7 @@ fn values_are_those_of_gnu_parallel() {
 }
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn blocks_are_those_of_gnu_parallel() {
     let marks = vec!["", "--recstart >", "--recstart > --recend \\n", "--recend \\n\\n", "--recend b\\0"];
     let pieces = vec!["a", "b\0", "\n", "\r\n", "\n>", ">", "a long record"];
@@ -213,10 +212,9 @@ fn blocks_are_those_of_gnu_parallel() {
 }
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn groups_are_those_of_gnu_parallel() {
-    if !is_installed() {
-        return;
-    }
+    require_parallel();
     let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
     let map = |args: &[&str]| trio.nodes[0].command(&[&["map", "--delete", "--keep-order", "-j1"], args].concat());
     let all = [&FILES[..], &["it's $x;.y", "d/e/z.tar"]].concat();
@@ -250,10 +248,9 @@ fn groups_are_those_of_gnu_parallel() {
 }
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn map_does_what_gnu_parallel_does_or_says_so() {
-    if !is_installed() {
-        return;
-    }
+    require_parallel();
     let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
     let run = |command| run(command, &FILES, home.path());
     for (line, told) in SAME.map(|line| (line, None)).into_iter().chain(TOLD.map(|(line, told)| (line, Some(told)))) {

@@ -70,6 +70,7 @@ fn compare(disk: &str) {
 }
 
 #[test]
+#[ignore = "needs root, setfacl and sandbox level 2"]
 fn a_shared_library_ends_as_after_a_loop() {
     rc_rig::needs!(Root, Program("setfacl"));
     compare(
@@ -81,6 +82,7 @@ fn a_shared_library_ends_as_after_a_loop() {
 }
 
 #[test]
+#[ignore = "needs root, mkfs.exfat, mount.exfat-fuse, FUSE and loop devices and sandbox level 2"]
 fn so_does_one_on_a_disk_that_ignores_case() {
     let has_devices = ["/dev/fuse", "/dev/loop-control"].iter().all(|path| std::path::Path::new(path).exists());
     rc_rig::needs!(

@@ -7,7 +7,6 @@ use data_encoding::{BASE64_NOPAD, BASE64URL_NOPAD, HEXLOWER, HEXUPPER};
 use miniz_oxide::inflate::{decompress_to_vec, decompress_to_vec_zlib};
 use rc_rig::device::Device;
 use rc_rig::wait::until;
-use rc_rig::{Prerequisite, require};
 use serde_json::json;
 use std::fs;
 use std::io::{Read, Write};
@@ -85,6 +84,7 @@ fn the_search_finds_every_form() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn a_marked_value_that_was_used_and_printed_is_nowhere() {
     let collector = Collector::start();
     let flags = ["--allow", "command", "--otlp", &collector.url];
@@ -123,9 +123,9 @@ fn a_marked_value_that_was_used_and_printed_is_nowhere() {
     for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
         assert!(!has(&fs::read(process.path().join("cmdline")).unwrap_or_default(), MARK), "{process:?}");
     }
-    let has_sandbox = require(Prerequisite::SandboxLevel(2, barn.sandbox_level()));
+    rc_rig::needs!(SandboxLevel(2, barn.sandbox_level()));
     let looks = "cat /proc/*/environ /proc/*/cwd/file /tmp/file ../*/file ../*/.netrc; env; true";
-    for _ in ["beside the command", "in the sandbox that it has left"].into_iter().filter(|_| has_sandbox) {
+    for _ in ["beside the command", "in the sandbox that it has left"] {
         let said = shell(cellar, "exec --only-device barn", looks);
         assert!(said.code == 0 && said.out.contains("RC_TASK_ID"), "{said:?}");
         seen += &said.out;

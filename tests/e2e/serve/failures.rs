@@ -34,6 +34,7 @@ fn a_crashing_program_is_restarted_with_growing_pauses_then_elsewhere_and_the_us
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_program_that_ends_starts_again_and_its_output_is_bounded() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&SERVING);
@@ -60,6 +61,7 @@ fn a_program_that_ends_starts_again_and_its_output_is_bounded() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_revision_that_never_becomes_ready_leaves_the_old_one_running() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&SERVING);
@@ -82,6 +84,7 @@ fn a_revision_that_never_becomes_ready_leaves_the_old_one_running() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn two_revisions_never_write_the_same_files_at_once_and_a_failing_one_is_withdrawn() {
     rc_rig::needs!(Python);
     let place = tempfile::tempdir().expect("a temporary directory");

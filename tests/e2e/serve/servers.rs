@@ -47,6 +47,7 @@ fn an_update_that_dies_after_it_was_ready_gives_way_and_is_reported() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_sleeping_service_lends_its_slot_and_its_device_and_wakes_when_it_has_them_back() {
     rc_rig::needs!(Python);
     let (node, _dir) = alone(&[&SERVING[..], &["--max-concurrent-tasks", "1"]].concat());

@@ -20,7 +20,7 @@ const QUIET_BYTES: u64 = 100_000;
 const QUIET_TIME: Duration = Duration::from_millis(1_500);
 
 /// A cluster that allows commands.
-pub fn cluster(count: usize, flags: &[&str]) -> Option<Lan> {
+pub fn cluster(count: usize, flags: &[&str]) -> Lan {
     Lan::cluster(count, &[&["--allow", "command"], flags].concat())
 }
 

@@ -44,6 +44,7 @@ fn shell(text: &str, path: &Path) -> String {
 }
 
 #[test]
+#[ignore = "needs systemd-analyze"]
 fn systemd_gets_a_unit_that_it_understands() {
     let (dir, start) = program();
     let system = UnitLaunch { home: Some("/a \"home\"".to_owned()), ..start.clone() };

@@ -60,6 +60,7 @@ from pip._vendor.packaging.specifiers import SpecifierSet
 for asked in sys.argv[1:]: print(all(f'3.12.{n}' in SpecifierSet(asked) for n in range(20)), '3.12.4' in SpecifierSet(asked))";
 
     #[test]
+    #[ignore = "needs Python and pip's wheel"]
     fn versions_are_judged_as_pip_judges_them() {
         rc_rig::needs!(Python, PipWheel);
         let mut cases = Vec::new();

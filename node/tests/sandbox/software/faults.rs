@@ -31,6 +31,7 @@ async fn be_the_victim(order: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
     rc_rig::needs!(PackageManagers);
     if let Ok(order) = std::env::var(VICTIM) {
@@ -49,7 +50,7 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
         let (dir, tier) = (TestDirectory::new(), usize::from(round) % TIERS.len());
         let mut victim = Command::new(std::env::current_exe().unwrap());
         victim
-            .args(["--exact", &test, "--nocapture"])
+            .args(["--ignored", "--exact", &test, "--nocapture"])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
@@ -83,6 +84,7 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv, strace and sandbox level 2"]
 async fn the_files_are_on_the_disk_before_their_record() {
     rc_rig::needs!(PackageManagers, Program("strace"));
     if let Ok(order) = std::env::var(VICTIM) {
@@ -97,7 +99,7 @@ async fn the_files_are_on_the_disk_before_their_record() {
         traced
             .args(["-f", "-y", "-b", "execve", "-e", "trace=fsync,syncfs,openat"])
             .arg(std::env::current_exe().unwrap());
-        traced.args(["--exact", std::thread::current().name().unwrap()]).env("TMPDIR", &dir.0);
+        traced.args(["--ignored", "--exact", std::thread::current().name().unwrap()]).env("TMPDIR", &dir.0);
         let traced = traced.env(VICTIM, format!("2\n{}\n{}", dir.0.display(), pack.dir.0.display())).output().unwrap();
         let calls = String::from_utf8_lossy(&traced.stderr);
         let calls: Vec<_> =
@@ -109,6 +111,7 @@ async fn the_files_are_on_the_disk_before_their_record() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn an_installation_that_is_given_up_ends_and_the_next_one_waits_for_that() {
     rc_rig::needs!(PackageManagers);
     let (dir, word) = (TestDirectory::new(), token());
@@ -131,6 +134,7 @@ async fn an_installation_that_is_given_up_ends_and_the_next_one_waits_for_that()
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn the_next_start_removes_an_environment_that_is_not_as_it_was_recorded() {
     rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), TestPack::of("tool", &[("bin/tool", "x"), ("bin/other", "y")]));
@@ -153,6 +157,7 @@ async fn the_next_start_removes_an_environment_that_is_not_as_it_was_recorded() 
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn a_command_never_runs_without_its_software() {
     rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), TestPack::of("tool", &[("bin/tool", "#!/bin/sh\necho ran\n")]));

@@ -171,14 +171,13 @@ impl DeviceHome {
         Self { dir: dir.to_owned(), settings, tier, software: None }
     }
 
-    /// Starts the device, at a lower level if this system lacks its own.
     pub(super) async fn start(&mut self) -> TestDevice {
         let work_root = self.dir.join("work");
         fs::create_dir_all(&work_root).expect(SET_UP);
         open(&work_root, 0o711);
         let config = SandboxConfig { program: program(), work_root: work_root.clone(), tier_max: self.tier };
         let sandbox = Arc::new(Sandbox::new(config).await.expect(SET_UP));
-        crate::cell::has_tier(&sandbox, self.tier);
+        crate::cell::require_tier(&sandbox, self.tier);
         let environments = EnvironmentStore::open(self.settings.clone(), Arc::clone(&sandbox)).await.expect(SET_UP);
         environments.loaded().await;
         self.software.get_or_insert_with(|| TestDirectory(environments.directory().to_owned()));

@@ -30,6 +30,7 @@ fn no_room<T: std::fmt::Debug>(done: Result<T, InstallError>) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn locks_with_equal_sections_share_an_environment_until_both_are_removed() {
     rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), pack_of(0, "a"));
@@ -56,6 +57,7 @@ async fn locks_with_equal_sections_share_an_environment_until_both_are_removed()
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn software_stays_as_long_as_a_warm_process_uses_it() {
     rc_rig::needs!(PackageManagers);
     let (dir, pack) = (TestDirectory::new(), pack_of(0, "a"));
@@ -72,6 +74,7 @@ async fn software_stays_as_long_as_a_warm_process_uses_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba, uv and sandbox level 2"]
 async fn the_least_recently_used_goes_first_and_never_one_that_is_needed() {
     rc_rig::needs!(PackageManagers);
     let (dir, [a, b, c]) = (TestDirectory::new(), ["a", "b", "c"].map(|name| pack_of(1, name)));
@@ -119,13 +122,18 @@ async fn the_least_recently_used_goes_first_and_never_one_that_is_needed() {
 const OWN_DISK: &str = "RC_TEST_OWN_DISK";
 
 #[tokio::test]
+#[ignore = "needs root, Python, micromamba, uv and sandbox level 2"]
 async fn a_full_disk_costs_unused_environments_and_damages_none() {
     rc_rig::needs!(PackageManagers, Root);
     let Some(disk) = std::env::var_os(OWN_DISK) else {
         let dir = TestDirectory::new();
         let mut own = Command::new("unshare");
         own.args(["--mount", "sh", "-ec", r#"mount -t tmpfs -o mode=755 disk "$TMPDIR"; exec "$@""#, "sh"]);
-        own.arg(std::env::current_exe().unwrap()).args(["--exact", std::thread::current().name().unwrap()]);
+        own.arg(std::env::current_exe().unwrap()).args([
+            "--ignored",
+            "--exact",
+            std::thread::current().name().unwrap(),
+        ]);
         let output = own.env(OWN_DISK, &dir.0).env("TMPDIR", &dir.0).output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
         assert!(said.contains("ok. 1 passed"), "{said}{}", String::from_utf8_lossy(&output.stderr));

@@ -18,6 +18,7 @@ fn is_stopped(rig: &WarmRig) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_timeout_and_a_cancel_kill_it_with_its_children() {
     for rig in WarmRig::all().await {
         let child = token();
@@ -41,6 +42,7 @@ async fn a_timeout_and_a_cancel_kill_it_with_its_children() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn it_ends_when_it_has_idled_or_the_device_has_no_room() {
     let memory = |available_mib: u64| Capacity {
         memory_total_bytes: Some(2_000 << 20),
@@ -66,6 +68,7 @@ async fn it_ends_when_it_has_idled_or_the_device_has_no_room() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn an_idle_process_ends_when_it_exceeds_a_limit() {
     let check = |rig: WarmRig| async move {
         let mut filling = rig.task("head -c 2000000 /dev/zero >large; echo");
@@ -87,6 +90,7 @@ async fn an_idle_process_ends_when_it_computes() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_suspended_task_stands_still_and_its_process_does_not_stay() {
     for rig in WarmRig::all().await {
         let gate = rig.work_dir().await;
@@ -104,6 +108,7 @@ async fn a_suspended_task_stands_still_and_its_process_does_not_stay() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn a_process_that_died_before_it_read_a_task_does_not_fail_it() {
     for rig in WarmRig::all().await {
         let first = rig.say(NAME).await;
@@ -126,6 +131,7 @@ async fn a_process_that_died_before_it_read_a_task_does_not_fail_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn few_idle_processes_stay_and_none_on_a_gpu_that_another_task_needs() {
     for rig in WarmRig::all().await {
         let of_kind = |kind: usize| {
@@ -151,6 +157,7 @@ async fn few_idle_processes_stay_and_none_on_a_gpu_that_another_task_needs() {
 }
 
 #[tokio::test]
+#[ignore = "needs sandbox level 2"]
 async fn its_data_stays_as_long_as_it_does() {
     for rig in WarmRig::all().await {
         let hash = rig.blob("weights\n").await;

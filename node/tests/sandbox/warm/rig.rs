@@ -56,7 +56,7 @@ impl WarmRig {
     pub(super) async fn all() -> Vec<Self> {
         let mut all = Vec::new();
         for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
-            let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+            let cell = SandboxRig::new(tier, CommandGrants::default()).await;
             let dir = tempfile::tempdir().expect("a temporary directory");
             let blobs = BlobRepository::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
             let (state, grants) = (WarmState::default(), CommandGrants { network: true, ..CommandGrants::default() });

@@ -51,11 +51,13 @@ fn compare(kind: &str, read: impl Fn(&FileAccess<'_>) -> Result<ListedSoftware, 
 }
 
 #[test]
+#[ignore = "needs Python 3.11 with pip"]
 fn requirements_are_read_as_pip_reads_them() {
     compare("requirements", |access| super::requirements::read(Path::new("r.txt"), access));
 }
 
 #[test]
+#[ignore = "needs Python 3.11 with pip"]
 fn headers_are_read_as_the_reference_implementation_reads_them() {
     compare("scripts", |access| metadata::of_script(Path::new("s.py"), &access.text(Path::new("s.py"))?));
 }

@@ -78,6 +78,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs dpkg-query"]
     fn the_packages_are_those_that_dpkg_lists() {
         rc_rig::needs!(Program("dpkg-query"));
         let format = "${db:Status-Status} ${Package} ${Version}\n";

@@ -13,6 +13,7 @@ fn printed(line: &str, dir: &std::path::Path) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_pack_has_what_an_installation_needs_and_each_package_is_downloaded_once() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -44,6 +45,7 @@ async fn a_pack_has_what_an_installation_needs_and_each_package_is_downloaded_on
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_file_with_another_sum_is_refused_or_downloaded_again() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -64,6 +66,7 @@ async fn a_file_with_another_sum_is_refused_or_downloaded_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn progress_is_reported_during_a_download_and_dropping_the_call_ends_it() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -97,6 +100,7 @@ async fn progress_is_reported_during_a_download_and_dropping_the_call_ends_it() 
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn the_lists_of_an_interrupted_call_are_not_used() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -111,6 +115,7 @@ async fn the_lists_of_an_interrupted_call_are_not_used() {
 }
 
 #[tokio::test]
+#[ignore = "needs root, Python, micromamba and uv"]
 async fn a_full_disk_is_named_and_leaves_no_damage() {
     rc_rig::needs!(PackageManagers, Root);
     let channel = TestChannel::start();
@@ -129,6 +134,7 @@ async fn a_full_disk_is_named_and_leaves_no_damage() {
 
 /// The test runs itself in other processes, and kills each after some more requests.
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_killed_call_leaves_no_damage() {
     rc_rig::needs!(PackageManagers);
     const CACHE: &str = "RC_TEST_KILLED_CACHE";
@@ -145,7 +151,10 @@ async fn a_killed_call_leaves_no_damage() {
     for file in ["repodata.json", "/uv-", "/simple/pure", "/large-", "/pure-2.0-py3-none-any.whl "] {
         let before = channel.requests().len();
         let mut call = Command::new(std::env::current_exe().unwrap());
-        call.arg("a_killed_call").env_clear().envs(channel.variables()).env(CACHE, device.dir.path().join("cache"));
+        call.args(["--ignored", "a_killed_call"])
+            .env_clear()
+            .envs(channel.variables())
+            .env(CACHE, device.dir.path().join("cache"));
         let mut call = call.stdout(std::process::Stdio::null()).spawn().unwrap();
         while !channel.requests()[before..].iter().any(|line| line.contains(file)) {
             assert_eq!(call.try_wait().unwrap(), None, "the call ended before it asked for {file}");

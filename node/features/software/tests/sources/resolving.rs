@@ -17,6 +17,7 @@ async fn check(channel: &TestChannel, rows: &[(&str, &str, &str)]) {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn conda_packages_are_chosen_or_the_mistake_is_named() {
     rc_rig::needs!(PackageManagers);
     let rows = [
@@ -35,6 +36,7 @@ async fn conda_packages_are_chosen_or_the_mistake_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn wheels_get_a_python_that_has_them() {
     rc_rig::needs!(PackageManagers);
     let rows = [
@@ -59,6 +61,7 @@ async fn wheels_get_a_python_that_has_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
     rc_rig::needs!(PackageManagers);
     let rows = [
@@ -75,6 +78,7 @@ async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_mistake_in_the_wheels_is_named() {
     rc_rig::needs!(PackageManagers);
     let unbuilt = |project: &str| {
@@ -104,6 +108,7 @@ async fn a_mistake_in_the_wheels_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn devices_share_the_oldest_section_and_one_without_a_solution_fails_no_other() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -121,6 +126,7 @@ async fn devices_share_the_oldest_section_and_one_without_a_solution_fails_no_ot
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_later_platform_gets_the_same_versions_where_it_can() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -145,6 +151,7 @@ async fn a_later_platform_gets_the_same_versions_where_it_can() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn a_source_that_fails_is_not_the_fault_of_the_request() {
     rc_rig::needs!(PackageManagers);
     let mut channel = TestChannel::start();

@@ -17,6 +17,7 @@ fn with_files(channel: &TestChannel, files: &[(&str, String)]) -> PackingDevice 
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn mirrors_with_passwords_are_used_and_nothing_else_of_the_settings() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();
@@ -45,6 +46,7 @@ async fn mirrors_with_passwords_are_used_and_nothing_else_of_the_settings() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python, micromamba and uv"]
 async fn proxies_are_used() {
     rc_rig::needs!(PackageManagers);
     let (channel, proxy) = (TestChannel::start(), TestChannel::start());

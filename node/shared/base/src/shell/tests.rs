@@ -39,6 +39,7 @@ fn words_have_roles() {
 
 /// The oracle: a line needs bash exactly if dash does something else with it.
 #[test]
+#[ignore = "needs dash and bash"]
 fn a_line_needs_bash_if_dash_reads_it_in_another_way() {
     rc_rig::needs!(Program("dash"), Program("bash"));
     let run = |shell: &str, line: &str| {

@@ -102,6 +102,7 @@ fn version_1_has_a_directory_for_each_controller_and_old_ones_are_swept() {
 }
 
 #[tokio::test]
+#[ignore = "needs control groups"]
 async fn the_kernels_own_groups_are_made_limited_and_removed() {
     let key = format!("test-{}", std::process::id());
     let groups = CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key);

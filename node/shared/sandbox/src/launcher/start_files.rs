@@ -73,6 +73,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs bash"]
     fn bash_reports_a_kill_in_any_pipeline_and_behaves_as_usual_otherwise() {
         rc_rig::needs!(Program("bash"));
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/launcher/report_kills.bash");

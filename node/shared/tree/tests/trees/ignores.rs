@@ -59,6 +59,7 @@ fn listed_by_git(dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn the_files_that_go_along_are_those_that_git_lists() {
     rc_rig::needs!(Program("git"));
     let (options, mut left_out) = (WalkOptions::default(), 0);
@@ -162,6 +163,7 @@ fn regular_files(tree: &LocalTree) -> String {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn tracked_files_go_along_although_a_pattern_names_them() {
     rc_rig::needs!(Program("git"));
     let place = TestPlace::new();

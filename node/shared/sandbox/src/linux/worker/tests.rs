@@ -119,6 +119,7 @@ fn a_restricted_worker_computes_and_can_do_nothing_else() {
 }
 
 #[test]
+#[ignore = "needs Landlock"]
 fn a_grant_opens_one_directory_and_nothing_beside_it() {
     if rc_rig::own_process::ran() {
         return;

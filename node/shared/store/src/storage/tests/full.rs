@@ -48,6 +48,7 @@ fn the_configured_limit_refuses_like_a_full_disk() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_real_full_disk_refuses_and_recovers() {
     rc_rig::needs!(UserNamespaces);
     let dir = tempfile::tempdir().expect("dir");
