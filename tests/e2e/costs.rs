@@ -1,5 +1,5 @@
-//! The cost of a job, in counts that the load of the machine does not change. After a change that is meant to alter one,
-//! record the new count here.
+//! The cost of a job, in counts. After a change that is meant to alter one, record the new count here. These tests run
+//! alone: a node gives up its spare directories after a pause of a second, and its announcements grow with time.
 
 use crate::trio::{Trio, device};
 use rc_rig::shell::Workplace;
@@ -36,16 +36,12 @@ fn small_commands_take_few_file_operations_and_see_no_trace_of_each_other() {
     place.ok("seq 50 | xargs touch");
     for (program, line, recorded) in [
         ("/bin/true", "rc-node batch submit --array 1-50 --wait -- /bin/true", [0, 0, 0, 2]),
-        ("/bin/cp", "rm -f *.copy; rc-node map '/bin/cp {} {}.copy' $(seq 50)", [0, 0, 5, 3]),
+        ("/bin/cp", "rc-node map '/bin/cp {} {}.copy' $(seq 50)", [0, 0, 5, 3]),
     ] {
-        // A pause of the machine can only add calls: the node then gives up its spare directories.
-        let is_cheap = (0..10).any(|_| {
-            place.ok(line);
-            let calls = calls_of(&std::fs::read_to_string(&trace).expect("the trace"), program);
-            println!("{program}: {CALLS:?} {calls:?}");
-            calls.iter().zip(recorded).all(|(now, recorded)| *now <= recorded)
-        });
-        assert!(is_cheap, "{program} takes more than {recorded:?}");
+        place.ok(line);
+        let calls = calls_of(&std::fs::read_to_string(&trace).expect("the trace"), program);
+        let is_cheap = calls.iter().zip(recorded).all(|(now, recorded)| *now <= recorded);
+        assert!(is_cheap, "{program} takes {calls:?} of {CALLS:?}, more than {recorded:?}");
     }
 
     place.ok(r#"cat > leave <<'END'

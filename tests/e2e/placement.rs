@@ -17,12 +17,7 @@ fn run(node: &Device, here: &Path, script: &str) -> String {
 /// Three devices with the same score: each has completed a command, and none sees how busy this machine is. Only a slow
 /// round trip and a task that has just ended can cost one 0.14, which is less than the cost of fetching 40 MB.
 fn equal_devices(here: &Path) -> Trio {
-    let system = here.join("system");
-    std::fs::create_dir_all(system.join("proc")).expect("room");
-    std::fs::write(system.join("proc/meminfo"), "MemTotal: 8000000 kB\nMemAvailable: 4000000 kB\n").expect("room");
-    let trio = Trio::start_with(&["--allow", "command", "--speed", "100"], |node| {
-        node.prefix = vec!["env".to_owned(), format!("RC_NODE_SENSORS={}", system.display())];
-    });
+    let trio = Trio::start(&["--allow", "command"]);
     run(&trio.nodes[0], here, "rc-node exec --all -- true");
     trio
 }

@@ -14,6 +14,7 @@ fn check(part: &str) {
     let output = python
         .envs(rc_rig::settings::LOOPBACK)
         .envs(rc_rig::settings::NO_DOWNLOADS)
+        .envs(rc_rig::settings::FIXED_HARDWARE)
         .env("PROGRAM", rc_rig::device::tested_program())
         .envs(channel.variables())
         .output()

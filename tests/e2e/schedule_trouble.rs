@@ -145,8 +145,7 @@ fn devices_with_other_time_zone_data_run_a_due_time_once() {
     let due_s = now_s() + 15;
     write(43_200 - i32::try_from(due_s % 86_400).expect("less than a day"));
     add(&trio, 0, &["noon", "0 12 * * *", "--zone", "Test", "--type", "echo"]);
-    // On a very busy machine, the due time has passed by now.
-    rc_rig::needs!(Found("an answer within 15 s", now_s() < due_s));
+    assert!(now_s() < due_s, "the schedule was added after its due time");
     statuses(&trio, 0, "noon", &["completed"]);
     // One of the others has the first or the second turn, and turns are 5 s apart.
     let over_s = due_s + u64::from(BEHIND_S.unsigned_abs()) + 8;

@@ -41,7 +41,7 @@ fn fast_and_slow(release: Option<&Path>) -> Trio {
 
 #[test]
 fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
-    let trio = Trio::start(&[]);
+    let trio = Trio::start_with(&[], |node| node.unset(&rc_rig::settings::FIXED_HARDWARE));
     let peers = records(&trio.nodes[0]);
     assert!(peers.as_array().is_some_and(|rows| rows.iter().all(|row| row["speed"].as_u64() > Some(0))), "{peers:#}");
     assert!(trio.nodes[0].say(&["peers"]).out.contains("CORES  SPEED"));
@@ -74,7 +74,7 @@ pub fn overtakes(release: Option<&Path>) {
         assert!(device == "attic\n" && has_waited, "{task:#}");
     }
     // No other device runs a copy.
-    rc_rig::needs!(Found("mains power", cellar["mains"] == true), SandboxLevel(1, attic.sandbox_level()));
+    rc_rig::needs!(SandboxLevel(1, attic.sandbox_level()));
 
     // The first command starts on the slow device, where none ever ends.
     assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);

@@ -52,7 +52,6 @@ fn a_straggler_is_overtaken_by_its_copy_and_stopped() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let nodes = devices(&dir);
     let [attic, barn, cellar] = &nodes[..] else { unreachable!("three of them") };
-    rc_rig::needs!(Found("mains power", peer(cellar, "cellar")["mains"] == true));
 
     // The usual duration is known from attempts that completed.
     let ids: Vec<_> = (0..24).map(|_| attic.submit(&["render", "--idempotent", "--exclude-devices", "barn"])).collect();

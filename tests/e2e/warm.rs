@@ -88,7 +88,7 @@ fn the_example_of_the_manual_loads_its_model_once() {
 fn calls_one_after_the_other_start_one_process_among_three_devices() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let config = declare(&dir);
-    let flags = ["--config", config.to_str().expect("UTF-8"), "--allow", "command", "--speed", "100"];
+    let flags = ["--config", config.to_str().expect("UTF-8"), "--allow", "command"];
     let mut trio = Trio::start(&flags);
     // The device that accepts the tasks must not win by being the nearest.
     assert_eq!(trio.nodes[0].say(&["policy", "pause", "1h"]).code, 0);

@@ -28,6 +28,7 @@ const LOOK: &str = "for node in /dev/dri/* /dev/video0; do (exec 3<>$node && hea
 fn a_command_sees_the_hardware_that_it_asks_for_and_the_owner_allows() {
     let mut lan = Lan::new(2, Family::Both);
     lan.hosts.iter().for_each(|host| drop(host.run_as_root(HARDWARE)));
+    lan.devices.iter_mut().for_each(|device| device.prefix.push("RC_NODE_SENSORS=".to_owned()));
     let open = lan.devices[1].name.clone();
     let allow = |name: &str| if name == open { "command,gpu,camera" } else { "command" };
     lan.start_cluster(|name| ["--allow", allow(name), "--max-concurrent-tasks", "4"].map(String::from).into());

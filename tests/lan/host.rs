@@ -4,7 +4,7 @@
 //! Does not know the host's network, or what runs on the host.
 
 use rc_rig::device::{CliOutput, finish, tested_program};
-use rc_rig::settings::{LOOPBACK, NO_DOWNLOADS};
+use rc_rig::settings::{FIXED_HARDWARE, LOOPBACK, NO_DOWNLOADS, SENSORS};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::chown;
@@ -22,7 +22,7 @@ const PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin
 /// directories that are covered next; for the same reason, paths are relative and must stay so (`-c`).
 const SETUP: &str = r#"
 set -e
-name=$1 id=$2 program=$3 shared=$4
+name=$1 id=$2 program=$3 shared=$4 sensors=$5
 umask 022
 hostname "$name"
 mkdir -p home/user tmp var-tmp layer shared
@@ -34,6 +34,7 @@ mount -c -t overlay -o lowerdir=/usr,upperdir=layer/upper,workdir=layer/work ove
 rm -f layer/usr/local/bin/rc-node
 touch layer/usr/local/bin/rc-node
 mount -c --bind "$program" layer/usr/local/bin/rc-node
+cp -rT --no-preserve=mode "$sensors" layer/usr/local/sensors
 mount -c --bind "$shared" shared
 { echo "user:x:$id:$id::/home/user:/bin/sh"; grep -v '^user:' /etc/passwd; } > passwd
 { echo "user:x:$id:"; grep -v '^user:' /etc/group; } > group
@@ -73,7 +74,7 @@ impl Host {
         fs::create_dir(dir).expect("it is new");
         let mut setup = Command::new("ip");
         setup.args(["netns", "exec", network, "unshare", "--mount", "--uts", "sh", "-c", SETUP, "sh", name]);
-        setup.arg(USER_ID.to_string()).arg(tested_program()).arg(shared).current_dir(dir);
+        setup.arg(USER_ID.to_string()).arg(tested_program()).arg(shared).arg(SENSORS).current_dir(dir);
         let mut host = Self {
             wrapper: Vec::new(),
             anchor: setup.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts"),
@@ -102,7 +103,14 @@ impl Host {
             names.filter(|name| name.starts_with("XDG_")).chain(["TMPDIR", "RC_NODE_DATA_DIR"].map(String::from));
         words.extend(names.map(|name| format!("--unset={name}")));
         // The host's network belongs to the test.
-        words.extend(LOOPBACK.iter().chain(&NO_DOWNLOADS).map(|(name, _)| format!("--unset={name}")));
+        let settings = [&LOOPBACK[..], &NO_DOWNLOADS, &FIXED_HARDWARE].concat();
+        words.extend(settings.iter().map(|(name, _)| format!("--unset={name}")));
+        // The nodes of a benchmark measure their machine.
+        if cfg!(test) {
+            words.extend(
+                FIXED_HARDWARE.map(|(name, value)| format!("{name}={value}").replace(SENSORS, "/usr/local/sensors")),
+            );
+        }
         words.extend([format!("HOME={HOME}"), "USER=user".to_owned(), format!("PATH={PATH}")]);
         words.extend(self.wrapper.clone());
         words

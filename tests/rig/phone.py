@@ -161,6 +161,8 @@ def main(directory: str, program: str, *args: str) -> None:
     for ignored in [signal.SIGPIPE, signal.SIGXFSZ]:
         signal.signal(ignored, signal.SIG_DFL)
     started = f"{PREFIX}/bin/{'rc-node' if '/' in program else program}"
+    # The phone has sensors of its own.
+    os.environ.pop("RC_NODE_SENSORS", None)
     os.execve(started, [started, *args], {**os.environ, **VARIABLES, "HOME": directory})
 
 

@@ -11,3 +11,9 @@ pub const LOOPBACK: [(&str, &str); 3] =
 /// Public package sources cannot be reached, and requests to the test's servers bypass the machine's proxy.
 pub const NO_DOWNLOADS: [(&str, &str); 4] =
     [("HTTPS_PROXY", NOWHERE), ("https_proxy", NOWHERE), ("NO_PROXY", OWN_HOSTS), ("no_proxy", OWN_HOSTS)];
+
+/// The files of an idle device on mains power, with 6 of 8 GB free. The Python tests use them, too.
+pub const SENSORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sensors");
+
+/// The node measures neither the load nor the speed of the machine. Tests of these measurements unset it.
+pub const FIXED_HARDWARE: [(&str, &str); 2] = [("RC_NODE_SENSORS", SENSORS), ("RC_NODE_SPEED", "100")];

@@ -23,12 +23,17 @@ QUIET = ["--disable-background-networking", "--disable-component-update", "--dis
 
 
 def environment(home):
-    """Variables for a node that neither finds others, nor looks for the Internet, nor reads this user's files."""
+    """Variables for a node that neither finds others, nor looks for the Internet, nor sees this machine's load."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("RC_NODE_", "XDG_"))}
     # Without the detour over a version manager, which can take longer than Python itself.
     path = os.pathsep.join([sysconfig.get_config_var("BINDIR"), os.environ["PATH"]])
     alone = {"RC_NODE_LISTEN": "127.0.0.1:0", "RC_NODE_NO_MDNS": "true", "RC_NODE_INTERNET_PROBE": "off"}
-    return {**kept, "PATH": path, "HOME": str(home), **alone}
+    if not os.environ.get("RC_TEST_SOURCES"):
+        # Nothing can listen on port 0, so the public package sources are out of reach.
+        alone |= dict.fromkeys(["HTTPS_PROXY", "https_proxy"], "http://127.0.0.1:0")
+        alone |= dict.fromkeys(["NO_PROXY", "no_proxy"], "127.0.0.1,localhost")
+    hardware = {"RC_NODE_SENSORS": str(SOURCES.parents[1] / "tests/rig/sensors"), "RC_NODE_SPEED": "100"}
+    return {**kept, "PATH": path, "HOME": str(home), **alone, **hardware}
 
 
 def needs(*names):

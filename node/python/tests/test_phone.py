@@ -14,7 +14,7 @@ ANDROID = ["unshare", "--mount", "--net", sys.executable, str(Path(__file__).wit
 class Phone(Node):
     def command(self, *words):
         # In a network of its own, it can listen and search as a node does by default.
-        return ["env", "-u", "RC_NODE_LISTEN", "-u", "RC_NODE_NO_MDNS", *ANDROID, *super().command(*words)]
+        return ["env", "-uRC_NODE_LISTEN", "-uRC_NODE_NO_MDNS", "-uRC_NODE_SENSORS", *ANDROID, *super().command(*words)]
 
 
 @unittest.skipUnless(sys.platform == "linux" and os.geteuid() == 0, "needs root on Linux")

@@ -37,6 +37,8 @@ impl Device {
         config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
         config.mdns = false;
         config.internet_probe.clear();
+        config.speed_percent = Some(100);
+        rc_node_device::capabilities::use_test_sensors(rc_rig::settings::SENSORS);
         config.allow.extend(["command", "file_operation", "http_request"].map(str::to_owned));
         config.worker_program = Some(env!("CARGO_BIN_EXE_rc-node").into());
         change(&mut config);

@@ -14,6 +14,8 @@ pub(crate) fn config(dir: &Path, name: &str, peers: &[&Node]) -> NodeConfig {
     config.peers = peers.iter().flat_map(|node| node.listening()).collect();
     config.mdns = false;
     config.internet_probe.clear();
+    config.speed_percent = Some(100);
+    rc_node_device::capabilities::use_test_sensors(rc_rig::settings::SENSORS);
     // The battery of the machine that runs the tests must not matter.
     config.policy = None;
     config.allow.remove("python_eval");

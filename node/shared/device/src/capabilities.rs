@@ -114,9 +114,21 @@ struct SystemDirs {
 /// battery runs low or its files are forbidden.
 const ROOT_VARIABLE: &str = "RC_NODE_SENSORS";
 
+static TEST_ROOT: std::sync::OnceLock<PathBuf> = std::sync::OnceLock::new();
+
+/// Does what `RC_NODE_SENSORS` does, for tests whose nodes run in their own process. The first call counts.
+#[doc(hidden)]
+pub fn use_test_sensors(root: &str) {
+    TEST_ROOT.get_or_init(|| root.into());
+}
+
 impl SystemDirs {
     /// The system's directories, or those that the environment sets.
     fn from_environment() -> Self {
+        if let Some(root) = TEST_ROOT.get() {
+            return Self::below(root);
+        }
+
         let root = std::env::var_os(ROOT_VARIABLE).filter(|root| !root.is_empty());
         if let Some(root) = root.as_ref().filter(|root| !std::path::Path::new(root).is_dir()) {
             tracing::warn!(

@@ -169,22 +169,17 @@ async fn a_cancel_kills_the_group_and_processes_that_left_it() {
 async fn a_timeout_kills_processes_that_ignore_sigterm() {
     let fixture = Fixture::new("timeout").await;
     let script = "trap '' TERM; echo $$; (sleep 1000; echo never) & echo $!; while :; do wait; sleep 1000; done";
-    // A machine that is too busy to begin in time gets ten times as long.
-    for timeout in [0.3, 3.0, 30.0] {
-        let ctx = fixture.ctx(TaskLimits { stop_grace: Duration::from_millis(100), ..TaskLimits::default() });
-        let payload = json!({"command": script, "shell": true, "timeout": timeout});
-        let begin = Instant::now();
-        let error = fixture.handler.execute(ctx.clone(), payload).await.unwrap_err();
-        assert_eq!(error.class, ErrorClass::TimeoutError);
-        let pids = written_pids(&ctx);
-        eventually("all processes are gone", async || !pids.iter().any(|pid| alive(*pid))).await;
-        if pids.len() == 2 {
-            assert_eq!(error.result.unwrap()["return_code"], 137);
-            assert!(begin.elapsed().as_secs_f64() >= timeout + 0.1, "it had its grace");
-            return;
-        }
-    }
-    panic!("it did not begin within half a minute");
+    let ctx = fixture.ctx(TaskLimits { stop_grace: Duration::from_millis(100), ..TaskLimits::default() });
+    let payload = json!({"command": script, "shell": true, "timeout": 1});
+    let begin = Instant::now();
+    let error = fixture.handler.execute(ctx.clone(), payload).await.unwrap_err();
+    assert!(begin.elapsed() >= Duration::from_millis(1_100), "it had its grace");
+    assert_eq!(error.class, ErrorClass::TimeoutError);
+    assert_eq!(error.result.unwrap()["return_code"], 137);
+
+    let pids = written_pids(&ctx);
+    assert_eq!(pids.len(), 2);
+    eventually("all processes are gone", async || !pids.iter().any(|pid| alive(*pid))).await;
 }
 
 #[tokio::test]
