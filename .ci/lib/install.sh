@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# Installs what the parts need. Outside of CI, a check is left out with a note if its tools cannot be installed.
+# Installs what the parts need. Without root, a check is left out with a note if its tools cannot be installed.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/rc-node
 
-# left_out TEXT: a failure in CI.
+# left_out TEXT: a failure for root.
 left_out() {
     echo "left out: $1" | tee -a "$RC_CI_TMP/left-out"
-    [ "${CI:-}" != true ]
+    [ $EUID -ne 0 ]
 }
 
 # from_debian NEED…: each is a program or a path, followed by `:PACKAGE` if that has another name.
@@ -26,6 +26,14 @@ from_conda() {
         { left_out "checks that need $1 from micromamba; node/docs/guides/jobs/software.md says how to install that"; return; }
     [ -x "$cache/$1/bin/$1" ] || micromamba create -qy --no-rc -p "$cache/$1" -c conda-forge "$1${2:-}" || return
     cp "$cache/$1/bin/$1" "$RC_CI_TMP/bin"
+}
+
+# from_pypi PROGRAM==VERSION…
+from_pypi() {
+    local need
+    [ -x "$cache/pypi/bin/pip" ] || python3 -m venv "$cache/pypi" || { left_out "checks that need $*"; return; }
+    "$cache/pypi/bin/pip" install -q --disable-pip-version-check "$@" || return
+    for need; do ln -sf "$cache/pypi/bin/${need%%=*}" "$RC_CI_TMP/bin"; done
 }
 
 install_tools() {
@@ -52,7 +60,7 @@ install_tools() {
         ffmpeg convert:imagemagick tesseract:tesseract-ocr javac:default-jdk-headless node:nodejs git make
         pytest-3:python3-pytest espeak-ng jq /usr/share/fonts/truetype/dejavu:fonts-dejavu-core
         /usr/lib/python3/dist-packages/{ipykernel:python3-ipykernel,psutil:python3-psutil}
-        # Lints, and the peers of the benchmarks. Parts that run side by side cannot both call apt.
+        # Lints, and the peers of the benchmarks.
         shellcheck haproxy '/usr/lib/python3/dist-packages/libtorrent*:python3-libtorrent'
     )
     command -v npx >/dev/null || needs+=(npx:npm)

@@ -22,12 +22,11 @@ def tcp(is_seed, address):
             ready()
             with server.accept()[0] as stream:
                 stream.sendfile(film)
-        return None
+        return
     ready()
     with socket.create_connection((address, PORT)) as stream:
         while stream.recv(1 << 20):
             pass
-    return None
 
 
 def torrent(is_seed, address, directory, *peers):
@@ -63,6 +62,6 @@ def torrent(is_seed, address, directory, *peers):
 
 
 program, role, *arguments = sys.argv[1:]
-running = {"tcp": tcp, "torrent": torrent}[program](role == "seed", *arguments)
+running = tcp(role == "seed", *arguments) if program == "tcp" else torrent(role == "seed", *arguments)
 print("done", flush=True)
 sys.stdin.read()

@@ -1,6 +1,7 @@
 """Runs a program for x86_64 Linux in a stand-in of Android with Termux: `android.py PROGRAM`. Needs no root.
 
-It adds Android's time zone files, resolver and fatal system calls to `tests/rig/phone.py`, as bionic's sources describe them.
+It adds Android's time zone files, resolver and fatal system calls to `tests/rig/phone.py`, as bionic's sources
+describe them.
 """
 
 import fcntl
@@ -19,16 +20,34 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "rig"))
-import phone
-from phone import HOME, PREFIX
+import phone  # noqa: E402
+from phone import HOME, PREFIX  # noqa: E402
 
 VARIABLES = {**phone.VARIABLES, "HOME": HOME}
 NODE = ["--http", "off", "--allow", "command,http_request", "--http-allow", "127.0.0.1,[::1]"]
 HOSTS = {"nas.home": ["127.0.0.1"], "six.home": ["::1"], "twice.home": ["::1", "127.0.0.1"]}
 # The calls that Android 9 answers with SIGSYS in a 32-bit app, by their numbers on x86_64 (bionic's SYSCALLS.TXT and
 # SECCOMP_*.TXT). Left out are those that glibc's programs need: rseq, set_robust_list, clone3 and faccessat2.
-OLD_CALLS = dict(accept=43, rmdir=84, link=86, symlink=88, chmod=90, chown=92, lchown=94, getpgrp=111, mknod=133)
-ROOT_CALLS = dict(setuid=105, setgid=106, setgroups=116, setresgid=119, chroot=161, mount=165, umount2=166)
+OLD_CALLS = {
+    "accept": 43,
+    "rmdir": 84,
+    "link": 86,
+    "symlink": 88,
+    "chmod": 90,
+    "chown": 92,
+    "lchown": 94,
+    "getpgrp": 111,
+    "mknod": 133,
+}
+ROOT_CALLS = {
+    "setuid": 105,
+    "setgid": 106,
+    "setgroups": 116,
+    "setresgid": 119,
+    "chroot": 161,
+    "mount": 165,
+    "umount2": 166,
+}
 NEW_CALLS = [324, 332, *(call for call in range(424, 480) if call not in (435, 439))]
 
 
@@ -65,7 +84,9 @@ class Resolver(socketserver.BaseRequestHandler):
 
 class Page(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\n\r\nto " + self.connection.getsockname()[0].encode())
+        self.wfile.write(
+            b"HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\n\r\nto " + self.connection.getsockname()[0].encode()
+        )
 
 
 class BothFamilies(socketserver.ThreadingTCPServer):
@@ -146,7 +167,10 @@ class Phone(unittest.TestCase):
     def test_the_resolver_of_android_finds_names(self):
         port = serve(BothFamilies(("::", 0), Page))
         submit = ["submit", "http_request", "--max-retries", "0", "--wait", "-p"]
-        get = lambda host, code=0: say(*submit, f"url=http://{host}:{port}/", code=code)
+
+        def get(host, code=0):
+            return say(*submit, f"url=http://{host}:{port}/", code=code)
+
         self.assertIn("to ::ffff:127.0.0.1", get("nas.home"))
         self.assertIn("to ::1", get("six.home"))
         self.assertIn("Android's resolver has no address", get("unknown.home", code=1))

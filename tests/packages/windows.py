@@ -127,7 +127,8 @@ class WindowsTest(unittest.TestCase):
         code = (
             "import json, os, socket, sys; socket.socket(); os.urandom(1); env = os.environ;"
             "print(json.dumps([sys.argv[1:], sys.stdin.buffer.read().hex(), env['A'], env['SYSTEMROOT'].lower(),"
-            "[env['TEMP'], env['USERPROFILE']] == [*map(os.path.abspath, ['../tmp', '../home'])], 'RC_NODE_HTTP' in env]))"
+            "[env['TEMP'], env['USERPROFILE']] == [*map(os.path.abspath, ['../tmp', '../home'])], "
+            "'RC_NODE_HTTP' in env]))"
         )
         data = b"\r\n\x1a\0" * 5000
         said = self.python(code, *words, flags=["-i", "--env", "A=ö"], input=data)

@@ -1,11 +1,26 @@
 """A tiny conda channel and wheel index on loopback; see channel.rs. Prints its port, and ends with its input.
 
 The directory in the first argument receives `requests`, a line for each request. Its file `control` has lines that
-change the answers: `VERB TEXT` applies to the paths that contain the text. A second directory, if any, outlasts the test.
+change the answers: `VERB TEXT` applies to the paths that contain the text. A second directory, if any, outlasts the
+test.
 """
 
-import ensurepip, glob, hashlib, http.server, importlib.util, io, json, marshal, os, pathlib, shutil, struct, sys
-import tarfile, threading, zipfile
+import ensurepip
+import glob
+import hashlib
+import http.server
+import importlib.util
+import io
+import json
+import marshal
+import os
+import pathlib
+import shutil
+import struct
+import sys
+import tarfile
+import threading
+import zipfile
 
 DIRECTORY, CACHE = sys.argv[1], sys.argv[-1]
 PYTHON = "/usr/bin/python3"
@@ -71,17 +86,26 @@ def conda(name, version, members, depends=(), subdirs=LINUX, build="0"):
             paths[-1].update(file_mode="text", prefix_placeholder=PREFIX)
     for subdir in subdirs:
         stem = f"{name}-{version}-{build}"
-        index = dict(name=name, version=version, build=build, build_number=0, depends=list(depends), subdir=subdir)
+        index = {
+            "name": name,
+            "version": version,
+            "build": build,
+            "build_number": 0,
+            "depends": list(depends),
+            "subdir": subdir,
+        }
         if subdir == "noarch":
             index["noarch"] = "generic"
         info = {"info/index.json": index, "info/paths.json": {"paths": paths, "paths_version": 1}}
-        data = zipped({
-            "metadata.json": '{"conda_pkg_format_version": 2}',
-            f"info-{stem}.tar.zst": tar_zst({path: json.dumps(value).encode() for path, value in info.items()}),
-            f"pkg-{stem}.tar.zst": tar_zst(members),
-        })
+        data = zipped(
+            {
+                "metadata.json": '{"conda_pkg_format_version": 2}',
+                f"info-{stem}.tar.zst": tar_zst({path: json.dumps(value).encode() for path, value in info.items()}),
+                f"pkg-{stem}.tar.zst": tar_zst(members),
+            }
+        )
         files[f"/conda-forge/{subdir}/{stem}.conda"] = data
-        sums = dict(sha256=hashlib.sha256(data).hexdigest(), md5=hashlib.md5(data).hexdigest(), size=len(data))
+        sums = {"sha256": hashlib.sha256(data).hexdigest(), "md5": hashlib.md5(data).hexdigest(), "size": len(data)}
         records.setdefault(subdir, {})[f"{stem}.conda"] = index | sums
 
 
@@ -95,7 +119,12 @@ def metadata(name, version, lines=()):
 
 def publish(name, file, data, core_metadata=None):
     files[f"/files/{file}"] = data
-    entry = dict(filename=file, url=f"/files/{file}", size=len(data), hashes={"sha256": hashlib.sha256(data).hexdigest()})
+    entry = {
+        "filename": file,
+        "url": f"/files/{file}",
+        "size": len(data),
+        "hashes": {"sha256": hashlib.sha256(data).hexdigest()},
+    }
     entry["upload-time"] = "2002-01-01T00:00:00Z" if "-2.0" in file else "2001-01-01T00:00:00Z"
     if core_metadata:
         files[f"/files/{file}.metadata"] = core_metadata
@@ -132,7 +161,7 @@ def tool(name):
 
 
 def with_bytecode(path: str) -> bytes:
-    """A wheel with its modules compiled. Python cannot save them in an archive, and would take seconds for each call."""
+    """A wheel with its modules compiled. Python cannot save them in an archive, and would take seconds per call."""
     kept = pathlib.Path(CACHE, f"{sys.implementation.cache_tag}-{os.path.basename(path)}")
     if not kept.exists():
         draft = kept.with_suffix(f".{os.getpid()}")
@@ -175,7 +204,9 @@ def build_channel():
     for minor in [MINOR, MINOR + 1]:
         links = {"bin/python": f"->{PYTHON}", "bin/python3": "->python", f"bin/python3.{minor}": "->python"}
         links[f"{site}/README.txt"] = ""
-        conda("python", f"3.{minor}.0", links | {"pyvenv.cfg": "home = /usr/bin\ninclude-system-site-packages = false\n"})
+        conda(
+            "python", f"3.{minor}.0", links | {"pyvenv.cfg": "home = /usr/bin\ninclude-system-site-packages = false\n"}
+        )
         for version in ["1.0", "2.0"]:
             members = {
                 f"{site}/arrays.py": f"VERSION = '{version}'\nSOURCE = 'conda'\n",
@@ -240,7 +271,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def content(self, path):
         parts = path.strip("/").split("/")
         if parts[0] == "conda-forge" and parts[2:] == ["repodata.json"]:
-            listed = {file: record for file, record in records.get(parts[1], {}).items() if not controlled("hide", file)}
+            listed = {
+                file: record for file, record in records.get(parts[1], {}).items() if not controlled("hide", file)
+            }
             return json.dumps({"info": {"subdir": parts[1]}, "packages": {}, "packages.conda": listed}).encode()
         if parts[0] == "simple" and parts[-1] in wheels:
             listed = [entry for entry in wheels[parts[-1]] if not controlled("hide", entry["filename"])]

@@ -1,3 +1,4 @@
+# shellcheck disable=SC2016 # The variables are those of make.
 inputs() {
     mkdir -p src/calc tests
     cat >pyproject.toml <<'END'

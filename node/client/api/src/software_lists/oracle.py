@@ -1,5 +1,8 @@
 """Prints generated requirements files and scripts as JSON, each with the entries that pip's parser, or the reference
-implementation of PEP 723, finds in it; null if they refuse it. Usage: python3 oracle.py requirements|scripts CASES SEED"""
+implementation of PEP 723, finds in it; null if they refuse it.
+
+Usage: python3 oracle.py requirements|scripts CASES SEED
+"""
 
 import json
 import os
@@ -7,8 +10,8 @@ import random
 import re
 import sys
 import tempfile
-import tomllib
 
+import tomllib
 from pip._internal.req.constructors import install_req_from_line, install_req_from_parsed_requirement
 from pip._internal.req.req_file import parse_requirements
 
@@ -36,7 +39,9 @@ def marker(depth=0):
     if depth < 2 and random.random() < 0.3:
         both = f"{marker(depth + 1)} {pick(['and', 'or'])} {marker(depth + 1)}"
         return pick([both, f"({space()}{both})"])
-    name, value = pick([("python_version", "3.12"), ("sys_platform", "win32"), ("os.name", "nt"), ("platform_machine", "x86_64 arm64")])
+    name, value = pick(
+        [("python_version", "3.12"), ("sys_platform", "win32"), ("os.name", "nt"), ("platform_machine", "x86_64 arm64")]
+    )
     quote, operator = pick("'\""), pick(["==", "!=", "<", ">=", " in ", " not in "])
     return (space() + operator + space()).join(random.sample([name, quote + value + quote], 2))
 
@@ -47,13 +52,17 @@ def requirement(has_extras=True):
     operators = random.sample(["==", "!=", ">=", "<=", "<", ">", "~="], random.randint(0, 3))
     versions = f"{space()},{space()}".join(map(comparison, operators))
     versions = f"({versions})" if versions and random.random() < 0.1 else versions
-    return name + maybe(space() + extras, 0.3 * has_extras) + space() + versions + maybe(f"{space()};{space()}{marker()}")
+    return (
+        name + maybe(space() + extras, 0.3 * has_extras) + space() + versions + maybe(f"{space()};{space()}{marker()}")
+    )
 
 
 def requirements_file(files, name, are_constraints):
     lines = []
     for _ in range(random.randint(1, 6)):
-        line = pick([requirement(not are_constraints)] * 6 + ["", "# café \\", "--prefer-binary", "--only-binary :all:", "-r"])
+        line = pick(
+            [requirement(not are_constraints)] * 6 + ["", "# café \\", "--prefer-binary", "--only-binary :all:", "-r"]
+        )
         if line == "-r" and len(name) < 20:
             option = pick(["-r ", "-r", "--requirement=", "--requirement ", "-c ", "--constraint="])
             other = pick(["", "d/"]) + f"{len(files)}{pick(['', ' b'])}.txt"
@@ -63,7 +72,9 @@ def requirements_file(files, name, are_constraints):
         elif line == "-r":
             line = ""
         elif line[:1].isalnum():
-            line += maybe(f" \\\n    --hash=sha256:{'ab' * 32} \\\n    --hash sha256:{'cd' * 32}" + maybe(" \\\n  # via a"), 0.15)
+            line += maybe(
+                f" \\\n    --hash=sha256:{'ab' * 32} \\\n    --hash sha256:{'cd' * 32}" + maybe(" \\\n  # via a"), 0.15
+            )
             at = random.randrange(len(line))
             line = line[:at] + maybe("\\\n", 0.15 * ("\n" not in line)) + line[at:]
         lines.append(space() + line + maybe(pick([" # why", "\t#-r x", " "])))
@@ -74,10 +85,15 @@ def requirements_file(files, name, are_constraints):
 
 def entry(found, start="pip:"):
     """The spelling of rc-node, without parentheses: pip drops some of them."""
-    plain = lambda name: re.sub(r"[-_.]+", "-", name).lower()
+
+    def plain(name):
+        return re.sub(r"[-_.]+", "-", name).lower()
+
     extras = "[" + ",".join(sorted(map(plain, found.extras))) + "]" if found.extras else ""
     versions = ",".join(sorted(str(one).lower() for one in found.specifier))
-    return re.sub("[()]", "", start + plain(found.name) + extras + versions + (f"; {found.markers}" if found.markers else ""))
+    return re.sub(
+        "[()]", "", start + plain(found.name) + extras + versions + (f"; {found.markers}" if found.markers else "")
+    )
 
 
 def requirements_case():
@@ -86,18 +102,26 @@ def requirements_case():
     is_damaged = random.random() < 0.3 and files["r.txt"].isascii()
     if is_damaged:
         at = random.randint(0, len(files["r.txt"]))
-        files["r.txt"] = files["r.txt"][:at] + pick(list("#;,=[]() \\'x") + [""]).encode() + files["r.txt"][at + pick([0, 1]) :]
+        files["r.txt"] = (
+            files["r.txt"][:at] + pick([*list("#;,=[]() \\'x"), ""]).encode() + files["r.txt"][at + pick([0, 1]) :]
+        )
     with tempfile.TemporaryDirectory() as folder:
         for name, content in files.items():
             os.makedirs(os.path.dirname(path := os.path.join(folder, name)), exist_ok=True)
             with open(path, "wb") as file:
                 file.write(content)
         try:
-            found = map(install_req_from_parsed_requirement, parse_requirements(os.path.join(folder, "r.txt"), session=None))
+            found = map(
+                install_req_from_parsed_requirement, parse_requirements(os.path.join(folder, "r.txt"), session=None)
+            )
             entries = [entry(one, "pip-constraint:" if one.constraint else "pip:") for one in found]
         except Exception:
             entries = None
-    return {"files": {name: list(content) for name, content in files.items()}, "entries": entries, "is_damaged": is_damaged}
+    return {
+        "files": {name: list(content) for name, content in files.items()},
+        "entries": entries,
+        "is_damaged": is_damaged,
+    }
 
 
 def read(script):
@@ -113,13 +137,33 @@ def read(script):
 
 
 def script_case():
-    odd = ["# ///", "# /// script", "# /// other", "#", "#x", "", "# /// ", "import os", " # ///", "# # note", "# ///script"]
+    odd = [
+        "# ///",
+        "# /// script",
+        "# /// other",
+        "#",
+        "#x",
+        "",
+        "# /// ",
+        "import os",
+        " # ///",
+        "# # note",
+        "# ///script",
+    ]
     lines = []
     for _ in range(pick([0, 1, 1, 1, 1, 2])):
         listed = [json.dumps(requirement()) + "," for _ in range(random.randint(0, 3))]
-        fields = [[f'requires-python = "{pick([">=3.11", "<3.14, >= 3.9", "==3.12.*", "~=3.10"])}"'], ["dependencies = [", *listed, "]"]]
-        fields = random.sample(fields + [['note = """', "///", '"""']], random.randint(0, 3))
-        lines += ["# /// script", *(f"# {line}" for field in fields for line in field), "# ///", pick(["", "pass", "# more"])]
+        fields = [
+            [f'requires-python = "{pick([">=3.11", "<3.14, >= 3.9", "==3.12.*", "~=3.10"])}"'],
+            ["dependencies = [", *listed, "]"],
+        ]
+        fields = random.sample([*fields, ['note = """', "///", '"""']], random.randint(0, 3))
+        lines += [
+            "# /// script",
+            *(f"# {line}" for field in fields for line in field),
+            "# ///",
+            pick(["", "pass", "# more"]),
+        ]
     for _ in range(pick([0, 0, 1, 2, 3])):
         lines.insert(random.randint(0, len(lines)), pick(odd))
     text = "\n".join(lines[: pick([None, -1])])

@@ -1,3 +1,4 @@
+# shellcheck shell=sh source=/dev/null
 # Activates the conda environment $2 with the micromamba $1, and prints all variables as `env -0` does.
 # The scripts of the packages run one by one, because micromamba's own commands ignore their failures.
 

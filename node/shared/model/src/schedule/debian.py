@@ -10,8 +10,8 @@ from cronsim import CronSim, CronSimError
 
 cases, seed = ([int(word) for word in sys.argv[1:]] + [300, 1][len(sys.argv) - 1 :])[:2]
 random.seed(seed)
-MONTHS = "- jan feb mar apr may jun jul aug sep oct nov dec".split()
-DAYS = "sun mon tue wed thu fri sat 7".split()
+MONTHS = ["-", "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
+DAYS = ["sun", "mon", "tue", "wed", "thu", "fri", "sat", "7"]
 
 
 def part(low, high, names):
