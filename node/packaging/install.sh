@@ -1,8 +1,8 @@
 #!/bin/sh
-# Installs rc-node on Linux or in Termux, without root: picks the archive for this device, and verifies its checksum.
+# Installs rc-node on Linux, on macOS or in Termux, without root: picks the archive for this device, and verifies its checksum.
 set -eu
 
-# `.ci/package` fills this in.
+# `.ci/checksums` fills this in.
 default_address=''
 # `rc-node invite --serve` fills in both, so that the checksum of this script covers all that it downloads.
 checksums=''
@@ -31,7 +31,12 @@ in_termux() { [ -n "${PREFIX:-}" ] && [ -n "${TERMUX_VERSION:-}${ANDROID_ROOT:-}
 
 # Prints the kinds of archives that may run here, the best first.
 find_kinds() {
-    [ "$(uname -s)" = Linux ] || fail "there is no archive for $(uname -s): build rc-node with cargo; Windows has a .zip"
+    case $(uname -s):$(uname -m) in
+        Linux:*) ;;
+        Darwin:arm64) echo aarch64-macos && return ;;
+        Darwin:x86_64) echo x86_64-macos && return ;;
+        *) fail "there is no archive for $(uname -s): build rc-node with cargo; Windows has a .zip" ;;
+    esac
     case $(uname -m) in
         x86_64) arch=x86_64 ;;
         aarch64 | arm64)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 PACKAGING = Path(__file__).resolve().parents[2] / "node/packaging"
 KINDS = ["x86_64", "aarch64", "armv7", "x86_64-musl", "aarch64-musl", "armv7-musl", "armv6-musl"]
+KINDS += ["aarch64-macos", "x86_64-macos"]
 TOOLS = ["cat", "chmod", "cp", "dirname", "grep", "gzip", "head", "mkdir", "mktemp", "mv", "rm", "tail", "tar"]
 
 
@@ -114,6 +115,8 @@ class Install(WithPrograms):
             ("aarch64", "aarch64", 64, "2.41"),
             ("aarch64-musl", "aarch64"),
             ("armv7-musl", "aarch64", 32),
+            ("aarch64-macos", "arm64", 64, None, "Darwin"),
+            ("x86_64-macos", "x86_64", 64, None, "Darwin"),
             ("armv7-musl", "armv8l", 32),
             ("armv7", "armv7l", 32, "2.36"),
             ("armv6-musl", "armv6l", 32, "2.36"),
@@ -169,8 +172,8 @@ class Install(WithPrograms):
     def test_other_devices_are_told(self):
         self.device("riscv64")
         self.assertIn("processor riscv64", self.install(self.url, code=1))
-        self.device("arm64", system="Darwin")
-        self.assertIn("no archive for Darwin", self.install(self.url, code=1))
+        self.device("arm64", system="FreeBSD")
+        self.assertIn("no archive for FreeBSD", self.install(self.url, code=1))
         self.assertFalse(self.program.exists())
 
 

@@ -1,0 +1,33 @@
+name: checks
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+permissions:
+  contents: read
+concurrency:
+  group: checks-${{ github.ref }}
+  cancel-in-progress: true
+env:
+  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_AUTO_INSTALL: 1
+  CARGO_INCREMENTAL: 0
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run lints tests
+
+  smoke:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-15, windows-2025, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/smoke
+        shell: bash
