@@ -40,6 +40,9 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_troubles_come_first": "it expects an alarm of its own for an effect of an offline device",
         "test_wheel": "it builds the release",
     },
+    "715e4114": {
+        "test_wheel": "it builds the release",
+    },
 }
 
 

@@ -12,7 +12,7 @@ tmp=$(mktemp -d -p "$RC_CI_TMP")
 chmod 755 "$tmp"
 
 program=$CARGO_TARGET_DIR/debug/rc-node
-releases=(fd43b88 b447ad51 89935ab1 1293ec7d)
+releases=(fd43b88 b447ad51 89935ab1 1293ec7d 715e4114)
 old_programs=$CARGO_TARGET_DIR/releases/rc-node
 # A command has a host name of its own.
 uname_in_sandbox=$(uname -a | sed "s/ $(uname -n) / rc-node /")

@@ -5,6 +5,7 @@ mod before_0_2;
 mod only_0_2;
 mod since_0_2;
 mod since_0_3;
+mod since_0_4;
 mod topics;
 
 use crate::doctor::shows_version;
@@ -26,6 +27,7 @@ pub fn release() -> (PathBuf, String) {
         "fd43b88" | "b447ad51" => format!("0.1.0+{commit}"),
         "89935ab1" => "0.2.0".to_owned(),
         "1293ec7d" => "0.3.0".to_owned(),
+        "715e4114" => "0.4.0".to_owned(),
         _ => panic!("{commit} is not a release"),
     };
     (PathBuf::from(&program), version)

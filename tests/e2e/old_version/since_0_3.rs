@@ -15,13 +15,13 @@ use tempfile::TempDir;
 
 /// Runs a script with the present program of a device, in a directory that outlasts the upgrade.
 #[track_caller]
-fn run_in(dir: &TempDir, node: &Device, script: &str) -> String {
+pub(super) fn run_in(dir: &TempDir, node: &Device, script: &str) -> String {
     Workplace::new(node).ok(&format!("cd {}; {script}", dir.path().display()))
 }
 
 /// The same for a script that ends with work for a paused device: exit code 7 says that it is accepted, and waits.
 #[track_caller]
-fn queue_in(dir: &TempDir, node: &Device, script: &str) -> String {
+pub(super) fn queue_in(dir: &TempDir, node: &Device, script: &str) -> String {
     run_in(dir, node, &format!("{script} || test $? = 7"))
 }
 
