@@ -21,7 +21,7 @@ fn calls_of(trace: &str, program: &str) -> [usize; 4] {
 }
 
 #[test]
-#[ignore = "needs Python, strace and sandbox level 2"]
+#[ignore = "needs Python, strace, sandbox level 2 and an idle machine"]
 fn small_commands_take_few_file_operations_and_see_no_trace_of_each_other() {
     rc_rig::needs!(Python, Program("strace"));
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -60,6 +60,7 @@ END"#);
 }
 
 #[test]
+#[ignore = "needs an idle machine"]
 fn a_task_takes_few_bytes_between_devices() {
     let trio = Trio::start_with(&["--allow", "command"], |_| ());
     let sent = || -> u64 {

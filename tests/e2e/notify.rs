@@ -304,7 +304,7 @@ pub fn beside_release(old: &Path) {
 }
 
 #[test]
-#[ignore = "needs the server of ntfy in RC_NTFY"]
+#[ignore = "starts the server of ntfy in RC_NTFY"]
 fn a_real_ntfy_shows_title_and_text_as_they_were_written() {
     struct ServerProcess(std::process::Child);
     impl Drop for ServerProcess {

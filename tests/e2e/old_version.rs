@@ -66,7 +66,7 @@ fn all_work_for_all(trio: &Trio) {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
     let (old, version) = release();
     let today = Device::new("".as_ref(), "", &[]).program.clone();
@@ -119,7 +119,7 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -133,7 +133,7 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_older_device_is_a_second_disk_for_a_large_file_and_has_one() {
     let (old, _) = release();
     let mut trio = Trio::start_with(&[], |node| {
@@ -160,7 +160,7 @@ fn an_older_device_is_a_second_disk_for_a_large_file_and_has_one() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn files_travel_to_an_older_device_and_back() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -186,7 +186,7 @@ fn files_travel_to_an_older_device_and_back() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn films_pass_through_a_small_store_to_and_from_an_older_device() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| match node.name.as_str() {
@@ -209,7 +209,7 @@ fn films_pass_through_a_small_store_to_and_from_an_older_device() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn groups_of_files_work_with_an_older_node() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -231,7 +231,7 @@ fn groups_of_files_work_with_an_older_node() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -250,7 +250,7 @@ fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn frequent_schedules_run_beside_older_devices() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -273,7 +273,7 @@ fn frequent_schedules_run_beside_older_devices() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_upgrade() {
     let (old, version) = release();
     let mut trio = Trio::start_with(&[], |node| {
@@ -296,7 +296,7 @@ fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_up
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command", "--max-concurrent-tasks", "1"], |node| {
@@ -324,13 +324,13 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
     no_first_run_is_refused("--in d -- cat d/x");
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn older_devices_leave_a_schedule_that_reserves_cores_to_the_others() {
     no_first_run_is_refused("--cores 0.1 -- echo 1");
 }
@@ -360,7 +360,7 @@ fn no_first_run_is_refused(work: &str) {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_blob_reaches_old_and_new_devices_from_either() {
     let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
@@ -382,7 +382,7 @@ fn a_blob_reaches_old_and_new_devices_from_either() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_older_device_runs_no_command_with_here() {
     let mut trio = old_cluster(&COMMANDS);
     upgrade(&mut trio, &["barn"]);

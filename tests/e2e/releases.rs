@@ -193,7 +193,7 @@ fn a_sample_of_lines_gives_the_recorded_answers() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn all_lines_give_the_answers_of_the_release() {
     let version = release().1;
     let [old, today] = [VersionedNode::released(), VersionedNode::today()];
@@ -227,7 +227,7 @@ fn all_lines_give_the_answers_of_the_release() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn generated_lines_give_the_answers_of_the_release() {
     let version = release().1;
     let nodes = [VersionedNode::released(), VersionedNode::today()];

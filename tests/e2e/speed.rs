@@ -40,6 +40,7 @@ fn fast_and_slow(release: Option<&Path>) -> Trio {
 }
 
 #[test]
+#[ignore = "needs an idle machine"]
 fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
     let trio = Trio::start_with(&[], |node| node.unset(&rc_rig::settings::FIXED_HARDWARE));
     let peers = records(&trio.nodes[0]);

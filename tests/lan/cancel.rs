@@ -33,7 +33,7 @@ fn running(lan: &Lan, host: usize) -> Value {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_cancel_on_another_device_ends_every_type_within_1_s() {
     let (lan, _place) = Lan::with_commands(3);
     for (task_type, payload) in [
@@ -55,7 +55,7 @@ fn a_cancel_on_another_device_ends_every_type_within_1_s() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_command_may_clean_up_when_it_is_cancelled_and_is_killed_if_it_does_not_end() {
     let (lan, _place) = Lan::with_commands(3);
     let submit = |script: &str| {

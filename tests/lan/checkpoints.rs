@@ -6,7 +6,7 @@ use crate::net::Link;
 use rc_rig::wait::until;
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn unchanged_files_are_not_sent_again() {
     let lan = cases::cluster(4, &[]);
     let times = cases::checkpoint_after_a_change(&lan, 40, 500_000);

@@ -36,7 +36,7 @@ fn second_disk(lan: &Lan, reply: &Value) -> usize {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn tasks_with_one_model_leave_it_on_few_disks_and_one_transfer_replaces_a_lost_copy() {
     let mut lan = Lan::cluster(8, &["--allow", "command"]);
     let (model, before) = (new_file(&lan, 0, "model"), sent(&lan));
@@ -70,7 +70,7 @@ fn tasks_with_one_model_leave_it_on_few_disks_and_one_transfer_replaces_a_lost_c
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn the_second_disk_of_a_batch_alone_runs_all_of_it() {
     let mut lan = Lan::cluster(6, &["--allow", "command"]);
     let task = |name: &str| {
@@ -107,7 +107,7 @@ fn a_device_that_leaves_hands_over_what_it_keeps_and_not_its_cache() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_directory_is_whole_on_the_second_disk_and_an_edit_moves_little_of_it() {
     let mut lan = Lan::cluster(5, &["--allow", "command"]);
     lan.hosts[0].run(&format!("mkdir project; cd project; head -c {} /dev/urandom | split -b 400000", 3 * BYTES));

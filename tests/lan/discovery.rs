@@ -34,7 +34,7 @@ fn in_time(lan: &mut Lan, what: &str, hosts: &[usize]) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn devices_with_the_ticket_find_each_other_by_mdns_within_3_s() {
     let mut lan = Lan::new(3, Family::Both);
     lan.join(&[0, 1, 2]);

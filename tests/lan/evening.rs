@@ -8,7 +8,7 @@ const FILES: u64 = 24;
 const FILE_BYTES: u64 = 2 << 20;
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn no_file_of_the_nas_passes_through_the_laptop_and_the_job_outlasts_a_pulled_cable_and_a_full_disk() {
     let mut lan = Lan::new(3, Family::Both);
     lan.net.shape(0, Link { mbit: Some(10), delay_ms: 20, ..Link::default() });

@@ -42,7 +42,7 @@ pub fn leases_in_history(asked: &Device, id: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_completes() {
     let (mut lan, place) = Lan::with_commands(4);
     // Two ways to say that another device than the acceptor must run it.

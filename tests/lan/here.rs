@@ -9,7 +9,7 @@ const SOLVE: &str = "set -e; . ./.env; name=${1##*/}
 cat $TABLE $1 | gzip | gzip -d | cksum > out/$name; echo $name >> log; mv $1 done/";
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
     let mut lan = Lan::cluster(3, &["--allow", "command"]);
     lan.net.shape(2, Link { mbit: Some(8), ..Link::default() });

@@ -55,7 +55,7 @@ fn a_home_of_limited_size_fills_up_and_can_grow() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_link_has_its_bandwidth_in_both_directions_and_its_bytes_are_counted() {
     let mut lan = Lan::cluster(3, &[]);
     lan.net.shape(0, Link { mbit: Some(8), ..Link::default() });
@@ -80,7 +80,7 @@ fn ping(lan: &Lan, count: usize) -> Vec<f64> {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_link_delays_and_loses_packets_until_it_is_mended() {
     let mut lan = Lan::new(2, Family::Both);
     let quickest = |times: &[f64]| times.iter().copied().fold(f64::INFINITY, f64::min);

@@ -156,7 +156,7 @@ fn no_acknowledged_write_is_lost_in_a_commute_a_power_cut_and_a_bad_update() {
 }
 
 #[test]
-#[ignore = "needs Avahi"]
+#[ignore = "starts Avahi"]
 fn a_name_that_is_taken_stays_with_its_host() {
     let home = Household::start();
     let resolve = |name: &str| home.lan.hosts[PHONE].say(&format!("python3 app/household.py resolve {name}"));

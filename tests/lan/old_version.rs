@@ -36,7 +36,7 @@ fn is_served(lan: &Lan, lines: &str) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, curl and the program of a release"]
+#[ignore = "compares with a release, and needs root"]
 fn a_published_service_keeps_its_name_its_port_and_its_folder() {
     let add = "rc-node serve add web --here --port 3000 --publish --only-device attic -- sh go";
     let files = "echo one >word; echo 'cat word >>starts; exec python3 -m http.server 3000' >go";

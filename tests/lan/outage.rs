@@ -29,7 +29,7 @@ fn runs(epoch: &str) -> bool {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_task_whose_device_lost_its_link_completes_elsewhere_and_stays_so_when_the_link_returns() {
     let (lan, place) = Lan::with_commands(4);
     let starts = place.path().join("all/starts");

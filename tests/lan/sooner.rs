@@ -16,7 +16,7 @@ fn make_files(count: u32, size: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_log_travels_compressed_and_the_inputs_of_ended_tasks_not_at_all() {
     let lan = slow_pair(2);
     let laptop = &lan.hosts[0];

@@ -143,7 +143,7 @@ fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn every_transfer_goes_on_where_it_was_after_a_dropout() {
     const BYTES: u64 = 3_000_000;
     let mut lan = Lan::new(2, Family::Both);
@@ -193,7 +193,7 @@ fn every_transfer_goes_on_where_it_was_after_a_dropout() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
     const BYTES: u64 = 6_000_000;
     let mut lan = Lan::new(2, Family::Both);

@@ -96,7 +96,7 @@ fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
     let lan = Lan::cluster(2, &["--allow", "command"]);
     let (host, other) = (&lan.hosts[0], &lan.hosts[1]);

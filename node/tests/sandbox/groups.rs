@@ -21,7 +21,7 @@ fn left(cell: &SandboxRig) -> Vec<String> {
 }
 
 #[tokio::test]
-#[ignore = "needs control groups, Python and sandbox level 2"]
+#[ignore = "needs control groups, Python, sandbox level 2 and an idle machine"]
 async fn processor_time_is_that_of_all_processes_together() {
     for cell in cells().await {
         rc_rig::needs!(ControlGroups(cell.shelter.limits_cpu()));

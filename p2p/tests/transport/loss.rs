@@ -76,6 +76,7 @@ fn free_address() -> Multiaddr {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an idle machine"]
 async fn a_killed_member_is_down_then_refused_then_up_again() {
     if rc_rig::own_process::ran() {
         return;

@@ -6,7 +6,7 @@ use rc_rig::device::Device;
 use rc_rig::wait::until;
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
     let (old, _) = release();
     let mut trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -34,7 +34,7 @@ fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
     use crate::removal::{UserDirectory, on_disk, until_empty, until_ended};
     let (old, today) = (release().0, Device::new("".as_ref(), "", &[]).program.clone());
@@ -68,7 +68,7 @@ fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_node_that_is_too_old_for_software_says_so() {
     let mut desk = crate::with::SoftwareDesk::new(None);
     let today = std::mem::replace(&mut desk.node.program, release().0);
@@ -82,25 +82,25 @@ fn a_node_that_is_too_old_for_software_says_so() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_runs_a_warm_command_cold() {
     crate::warm::beside_release(&release().0);
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
     crate::checkpoints::beside_release(&release().0);
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_stores_a_secret_and_cannot_use_it() {
     crate::secrets::beside_release(&release().0);
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_has_neither_kept_directories_nor_terminals() {
     crate::workdir::beside_release(&release().0);
 }

@@ -8,13 +8,13 @@ use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_copy_that_an_old_device_passes_on_unchecked_has_a_notice() {
     crate::downloads::through_release(&release().0);
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn old_devices_neither_get_a_volume_nor_run_its_commands() {
     let mut trio = old_cluster(&SERVING);
     upgrade(&mut trio, &["barn"]);
@@ -42,7 +42,7 @@ fn old_devices_neither_get_a_volume_nor_run_its_commands() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_old_device_gets_no_command_that_it_would_run_differently() {
     let mut trio = old_cluster(&SERVING);
     upgrade(&mut trio, &["barn"]);
@@ -67,7 +67,7 @@ fn an_old_device_gets_no_command_that_it_would_run_differently() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_schedule_with_cores_of_0_3_gets_its_mark_and_runs_on_no_old_device() {
     let mut trio = old_cluster(&SERVING);
     trio.nodes[1].program = release().0.with_file_name("rc-node-1293ec7d");
@@ -86,7 +86,7 @@ fn a_schedule_with_cores_of_0_3_gets_its_mark_and_runs_on_no_old_device() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_stored_service_only_requires_its_memory() {
     let mut trio = old_cluster(&SERVING);
     let free = trio.nodes[0].json(&["peers"])[0]["memory_available_gb"].as_f64().expect("a number");

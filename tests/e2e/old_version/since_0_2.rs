@@ -12,7 +12,7 @@ use rc_rig::wait::until;
 use serde_json::json;
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_service_runs_again_and_takes_an_update() {
     for names in UPGRADED {
         let mut trio = old_cluster(&SERVING);
@@ -32,7 +32,7 @@ fn a_service_runs_again_and_takes_an_update() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_secret_keeps_its_value_and_the_schedule_that_was_approved() {
     for names in UPGRADED {
         let mut trio = old_cluster(&COMMANDS);
@@ -54,7 +54,7 @@ fn a_secret_keeps_its_value_and_the_schedule_that_was_approved() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn software_keeps_its_version_and_needs_no_source() {
     for names in UPGRADED {
         let mut channel = TestChannel::start();
@@ -77,7 +77,7 @@ fn software_keeps_its_version_and_needs_no_source() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_task_resumes_from_its_checkpoint() {
     for names in UPGRADED {
         let mut trio = old_cluster(&COMMANDS);
@@ -100,7 +100,7 @@ fn a_task_resumes_from_its_checkpoint() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_notification_target_is_told_of_later_failures() {
     for names in UPGRADED {
         let mut trio = old_cluster(&[]);
@@ -117,7 +117,7 @@ fn a_notification_target_is_told_of_later_failures() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn the_later_parts_of_a_large_batch_are_submitted_once() {
     let tasks = 2 * large_batches::PART + 1;
     let lines = large_batches::lines(tasks, |n| ("echo", json!({ "n": n })));
@@ -138,7 +138,7 @@ fn the_later_parts_of_a_large_batch_are_submitted_once() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_waiting_task_keeps_its_directory_and_a_failed_one_its_files() {
     for names in UPGRADED {
         let mut trio = old_cluster(&COMMANDS);
@@ -170,7 +170,7 @@ fn a_waiting_task_keeps_its_directory_and_a_failed_one_its_files() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_request_with_a_key_is_the_same_as_before() {
     let mut trio = old_cluster(&COMMANDS);
     upgrade(&mut trio, &NAMES);
@@ -197,7 +197,7 @@ fn a_request_with_a_key_is_the_same_as_before() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn stored_work_keeps_the_meaning_that_it_had() {
     let mut trio = old_cluster(&SERVING);
     let layout = "test ~ -ef . && echo one || echo three";

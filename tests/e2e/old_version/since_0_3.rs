@@ -26,7 +26,7 @@ pub(super) fn queue_in(dir: &TempDir, node: &Device, script: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_volume_keeps_its_files_its_snapshots_and_its_schedule() {
     let append = |node: &Device, line: &str| {
         Workplace::new(node).ok(&format!("rc-node exec --volume notes:data -- sh -c '{line}'"))
@@ -65,7 +65,7 @@ fn a_volume_keeps_its_files_its_snapshots_and_its_schedule() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_cache_keeps_its_files() {
     let count = "rc-node exec --cache n:c --only-device barn -- sh -c 'echo >>c/f; wc -l <c/f'";
     for names in UPGRADED {
@@ -78,7 +78,7 @@ fn a_cache_keeps_its_files() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_project_keeps_its_packages_and_needs_no_source() {
     let project = r#"
         mkdir src; /usr/bin/python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])' >.python-version
@@ -110,7 +110,7 @@ fn a_project_keeps_its_packages_and_needs_no_source() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn detached_maps_deliver_their_results_and_a_journal_is_resumed() {
     let map = |flags: &str| format!("rc-node map {flags} -r in --include '*.txt' --to out {UPPER}");
     for names in UPGRADED {
@@ -135,7 +135,7 @@ fn detached_maps_deliver_their_results_and_a_journal_is_resumed() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn an_agent_ends_its_job_and_its_schedule_does_only_what_is_new() {
     for names in UPGRADED {
         let share = tempfile::tempdir().expect("a temporary directory");

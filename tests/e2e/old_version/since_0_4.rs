@@ -10,7 +10,7 @@ use rc_rig::wait::until;
 use serde_json::json;
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn a_kept_folder_keeps_its_files_and_knows_who_changed_them() {
     let add = "rc-node schedule add job @yearly --here --only-device barn -- sh go >&2";
     let run = "rc-node attach $(rc-node schedule run job --force)";
@@ -31,7 +31,7 @@ fn a_kept_folder_keeps_its_files_and_knows_who_changed_them() {
 }
 
 #[test]
-#[ignore = "needs the program of a release"]
+#[ignore = "compares with a release"]
 fn each_kind_of_job_keeps_its_name_its_command_and_its_counts() {
     let step = |line| json!({"task_type": "command", "payload": {"command": line}});
     let flow = json!({"name": "flow", "tasks": {"a": step("echo first"), "b": step("sleep 600")}});

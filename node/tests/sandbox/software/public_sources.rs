@@ -18,7 +18,7 @@ async fn pack(dir: &Path, conda: &[&str], pip: &[&str], platform: &SoftwarePlatf
 }
 
 #[tokio::test]
-#[ignore = "needs conda-forge and PyPI"]
+#[ignore = "downloads from conda-forge and PyPI"]
 async fn python_its_certificates_and_console_scripts_work_at_every_level() {
     let (dir, platform) = (TestDirectory::new(), SoftwarePlatform::detect());
     let lock = pack(&dir.0, &["python=3.12"], &["pytest"], &platform).await;
@@ -39,7 +39,7 @@ pytest -q | grep -c '^1 passed'"#;
 }
 
 #[tokio::test]
-#[ignore = "needs conda-forge"]
+#[ignore = "downloads from conda-forge"]
 async fn ffmpeg_works_with_the_scripts_of_its_packages() {
     let (dir, platform) = (TestDirectory::new(), SoftwarePlatform::detect());
     let lock = pack(&dir.0, &["ffmpeg"], &[], &platform).await;
@@ -65,7 +65,7 @@ mount -t overlay -o lowerdir=more:/usr/lib more /usr/lib
 exec "$@""#;
 
 #[tokio::test]
-#[ignore = "needs conda-forge, PyPI and an emulator"]
+#[ignore = "downloads from conda-forge and PyPI, and needs an emulator"]
 async fn a_pack_for_aarch64_installs_there_without_network() {
     let platform: SoftwarePlatform = "linux-aarch64 2.36".parse().unwrap();
     let Some(dir) = std::env::var_os(EMULATED) else {

@@ -81,7 +81,7 @@ async fn an_idle_process_ends_when_it_exceeds_a_limit() {
 }
 
 #[tokio::test]
-#[ignore = "needs a free core: on a busy machine, the process gets too little of one"]
+#[ignore = "needs sandbox level 2 and an idle machine"]
 async fn an_idle_process_ends_when_it_computes() {
     for rig in WarmRig::all().await {
         rig.say("(while :; do :; done) & echo").await;

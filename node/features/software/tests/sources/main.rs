@@ -78,7 +78,7 @@ fn the_calls_can_move_between_threads() {
 }
 
 #[tokio::test]
-#[ignore = "needs conda-forge and PyPI"]
+#[ignore = "downloads from conda-forge and PyPI"]
 async fn public_sources_have_programs_and_wheels_for_both_processors() {
     let dir = tempfile::tempdir().unwrap();
     let device = PackingDevice { sources: PackageSources::new(dir.path().join("cache"), None), dir };
@@ -101,7 +101,7 @@ async fn public_sources_have_programs_and_wheels_for_both_processors() {
 }
 
 #[tokio::test]
-#[ignore = "needs conda-forge"]
+#[ignore = "downloads from conda-forge"]
 async fn public_sources_have_older_versions_of_micromamba_which_work_too() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();

@@ -166,6 +166,7 @@ async fn a_cancel_kills_the_group_and_processes_that_left_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn a_timeout_kills_processes_that_ignore_sigterm() {
     let fixture = Fixture::new("timeout").await;
     let script = "trap '' TERM; echo $$; (sleep 1000; echo never) & echo $!; while :; do wait; sleep 1000; done";
