@@ -1,24 +1,26 @@
-//! The releases since 0.2.0 are oracles: a command line gives the same exit code, standard output and files today, or
-//! `tests/cases/releases/accepted.txt` says why not.
+//! The releases since 0.2.0 are oracles: a command line gives the same exit code, standard output, files and number
+//! of effects today, or `tests/cases/releases/accepted.txt` says why not.
 //!
 //! An ordinary run compares a sample with the recorded answers of the releases. `.ci/run programs` compares all lines,
 //! and those of the differential test, with their programs; with `UPDATE_ANSWERS=1`, that test records the answers.
 
 use crate::differential::case::{Case, cases};
 use crate::old_version::release;
-use crate::trio::device;
+use crate::trio::{PATIENCE, address, device};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use rc_rig::device::{Device, finish, tested_program};
+use rc_rig::receiver::WebhookReceiver;
 use rc_rig::served::SERVING;
 use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-const VERSIONS: [&str; 2] = ["0.2.0", "0.3.0"];
+const VERSIONS: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/releases");
 const GENERATED_CASES: usize = 60;
 /// Lists all but backups, with modes, checksums and the targets of links.
@@ -36,22 +38,25 @@ fn entries(file: &str) -> Vec<(String, String)> {
 }
 
 fn is_recorded(name: &str) -> bool {
-    !name.contains(' ')
+    !name.contains(' ') || name.ends_with(" unequal")
 }
 
-/// The effects of a command line.
+/// The outcome of a command line.
 struct LineAnswer {
     code: i32,
     out: String,
     /// The entries that it has added (`+`) and removed (`-`).
     files: Vec<String>,
+    /// How often it has run `$EFFECT`.
+    effects: usize,
     err: String,
 }
 
 impl LineAnswer {
     /// The parts that are compared.
     fn text(&self) -> String {
-        json!([self.code, self.out, self.files]).to_string()
+        let text = json!([self.code, self.out, self.files]).to_string();
+        if self.effects == 0 { text } else { format!("{text} effects={}", self.effects) }
     }
 }
 
@@ -79,15 +84,46 @@ impl VersionedNode {
         Self::start(release().0, env::var_os("RC_TEST_RELEASE").expect("RC_TEST_RELEASE names its sources").into())
     }
 
-    fn run_line(&self, line: &str) -> LineAnswer {
-        let place = Workplace::new(&self.node);
+    /// A new cluster of this version. `attic` is faster and has the program `rare`; `barn` lacks it and has no sandbox.
+    fn unequal_pair(&self, dir: &tempfile::TempDir) -> [Device; 2] {
+        let programs = dir.path().join("bin").display().to_string();
+        fs::create_dir(&programs).expect("it is new");
+        rc_rig::executable::write(&dir.path().join("bin/rare"), "#!/bin/sh\necho rare \"$@\"\n");
+        // The commands of root run as another user.
+        assert!(rc_rig::succeeds(&format!("chmod -R 755 '{}'", dir.path().display())));
+
+        let mut pair = ["attic", "barn"].map(|name| device(dir, name, &SERVING));
+        pair.iter_mut().for_each(|node| node.program.clone_from(&self.node.program));
+        let [attic, barn] = &mut pair;
+        attic.flags.extend(["--speed=200".to_owned(), format!("--software={programs}")]);
+        attic.start();
+        barn.join(&attic.ticket());
+        barn.flags.push(format!("--peer={}", address(attic)));
+        barn.prefix = rc_rig::sandbox_level::at_level(0);
+        barn.start();
+
+        until("both take commands", PATIENCE, || match attic.say(&["exec", "--all", "--", "echo", "up"]) {
+            said if said.out.matches("up\n").count() == 2 => Ok(()),
+            said => Err(format!("{said:?}")),
+        });
+        pair
+    }
+
+    fn run_line(&self, name: &str, line: &str) -> LineAnswer {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let pair = name.ends_with(" unequal").then(|| self.unequal_pair(&dir));
+        let place = Workplace::new(pair.as_ref().map_or(&self.node, |[attic, _]| attic));
+        let counter = WebhookReceiver::start();
+
         let bash = |line: &str| {
             let mut command = place.command("exec bash -c \"$0\"");
             command.arg(format!(". '{CASES}/prelude.sh'\n{line}")).env("PYTHONPATH", self.sources.join("node/python"));
+            command.env("EFFECT", format!("answer=$(curl -sd 1 {})", counter.url()));
             command
         };
         assert_eq!(finish(bash("plant"), b"").code, 0);
-        observe(&place, bash(line))
+        let answer = observe(&place, bash(line));
+        LineAnswer { effects: counter.messages().len(), ..answer }
     }
 
     fn run_case(&self, case: &Case, verb: &str) -> LineAnswer {
@@ -113,7 +149,7 @@ fn observe(place: &Workplace<'_>, command: Command) -> LineAnswer {
 
     let removed = before.difference(&after).map(|entry| format!("-{entry}"));
     let files = removed.chain(after.difference(&before).map(|entry| format!("+{entry}"))).collect();
-    LineAnswer { code: said.code, out: said.out, files, err: said.err }
+    LineAnswer { code: said.code, out: said.out, files, effects: 0, err: said.err }
 }
 
 /// An entry of `accepted.txt`.
@@ -178,15 +214,15 @@ fn each_accepted_difference_has_a_line_a_reason_and_an_expected_answer() {
 }
 
 #[test]
-#[ignore = "needs Python, sandbox level 2 and git"]
+#[ignore = "needs Python, git, curl and sandbox level 2"]
 fn a_sample_of_lines_gives_the_recorded_answers() {
     let today = VersionedNode::today();
-    rc_rig::needs!(Python, Program("git"), SandboxLevel(2, today.node.sandbox_level()));
+    rc_rig::needs!(Python, Program("git"), Program("curl"), SandboxLevel(2, today.node.sandbox_level()));
     let recorded = VERSIONS.map(|version| (version, BTreeMap::from_iter(entries(&format!("{version}.txt")))));
 
     let mut complaints = String::new();
     for (name, line) in rc_rig::sample::sampled(entries("programs.txt").iter().filter(|(name, _)| is_recorded(name))) {
-        let answer = today.run_line(line);
+        let answer = today.run_line(name, line);
         complaints.extend(recorded.iter().filter_map(|(version, all)| judge(name, version, &all[name], &answer)));
     }
     assert!(complaints.is_empty(), "{complaints}");
@@ -202,7 +238,7 @@ fn all_lines_give_the_answers_of_the_release() {
     let mut complaints = String::new();
     let mut answers = Vec::new();
     for (name, line) in entries("programs.txt") {
-        let [mut then, mut now] = [&old, &today].map(|node| node.run_line(&line));
+        let [mut then, mut now] = [&old, &today].map(|node| node.run_line(&name, &line));
         if name.ends_with(" grows") {
             assert!(!then.out.is_empty(), "{name}: {}", then.err);
             then.out = then

@@ -34,7 +34,7 @@ impl WebhookReceiver {
     fn answer(&self, mut stream: &TcpStream) -> io::Result<()> {
         let (mut reader, mut head) = (BufReader::new(stream), String::new());
         while reader.read_line(&mut head)? > "\r\n".len() {}
-        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        let length = head.lines().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
         let mut body = vec![0; length.unwrap_or(0)];
         reader.read_exact(&mut body)?;
         let line = head.lines().next().unwrap_or_default();
