@@ -12,12 +12,15 @@ tmp=$(mktemp -d -p "$RC_CI_TMP")
 chmod 755 "$tmp"
 
 program=$CARGO_TARGET_DIR/debug/rc-node
-releases=(fd43b88 b447ad51 89935ab1 1293ec7d 715e4114)
+mapfile -t releases <.ci/releases
+$is_full || releases=("${releases[-1]}")
 old_programs=$CARGO_TARGET_DIR/releases/rc-node
 # A command has a host name of its own.
 uname_in_sandbox=$(uname -a | sed "s/ $(uname -n) / rc-node /")
 first_command=(cargo run -- exec -- uname -a)
 alone=(env XDG_DATA_HOME="$tmp" RC_NODE_NO_MDNS=true RC_NODE_LISTEN=127.0.0.1:0)
+offline=(env)
+[ $EUID -ne 0 ] || offline=(.ci/offline)
 clippy=(cargo clippy --target-dir "$CARGO_TARGET_DIR/lints")
 for_others=(env RC_CROSS_PROFILE=dev CARGO_TARGET_DIR="$CARGO_TARGET_DIR/cross")
 
@@ -27,13 +30,14 @@ step() {
     printf '\n== %s: %s\n' "$part" "$1"
     "${@:2}" 2>&1 | tee "$tmp/log" || code=$?
     echo "$((SECONDS - began)) $part: $1" >>"$RC_CI_TMP/steps"
-    sed -nE 's/^test (.*) \.\.\. [a-zA-Z]+ <([0-9.]+)s>$/\2 \1/p' "$tmp/log" >>"$RC_CI_TMP/tests"
+    sed -nE 's/^test (.*) \.\.\. [a-zA-Z]+ <([0-9.]+)s>$/\2 \1/p; s/^ *PASS \[ *([0-9.]+)s\].* /\1 /p' "$tmp/log" >>"$RC_CI_TMP/tests"
     [ $code -ne 0 ] || return 0
 
     {
         printf '\n== failed: %s\n' "$1"
-        awk -f .ci/lib/failed-tests.awk "$tmp/log" | grep . || tail -n 20 "$tmp/log"
-        printf 'command: %s\nrepeat: .ci/run %s\n' "${*:2}" "$part"
+        grep -m 3 -A 4 'panicked at' "$tmp/log" | cut -c -300 || true
+        tail -n 20 "$tmp/log"
+        printf 'command: RC_TEST_PART=%s %.300s\nrepeat: .ci/run %s\n' "$RC_TEST_PART" "${*:2}" "$part"
     } | tee -a "$RC_CI_TMP/failures"
     $is_full
 }
@@ -41,9 +45,21 @@ step() {
 # prints TEXT COMMAND…: fails unless the command succeeds and prints the text.
 prints() { "${@:2}" | tee "$tmp/printed" && grep -qF -- "$1" "$tmp/printed"; }
 
-# ignored PROGRAM FILTER [FLAG…]: runs ignored tests, at least one. tests/tidy.rs checks that these calls reach them all.
+# ignored PROGRAM FILTER [FLAG…]: runs ignored tests, at least one. tests/tidy.rs checks that none is forgotten.
 ignored() {
     step "$2${RC_OLD_NODE:+ beside ${RC_OLD_NODE##*-}}" prints '... ok' timeout 40m cargo test --workspace --test "$1" -- --ignored "${@:2}"
+}
+
+# ignored_for REASON: nextest's filter for the ignored tests whose reason begins like this.
+ignored_for() {
+    printf 'test(/\\b(%s)$/)' "$(git grep -hA 2 "#\[ignore = \"$1" -- '*.rs' | grep -oP '\bfn \K\w+' | paste -sd '|')"
+}
+idle='needs .*an idle machine'
+
+# nextest NAME FLAG…: runs ignored tests, each in a process of its own.
+nextest() {
+    step 'install nextest' from_conda cargo-nextest
+    RC_TEST_PROGRAM=$program step "$1" .ci/offline cargo nextest run --workspace --run-ignored only --retries 0 "${@:2}"
 }
 
 # Builds the programs of the releases, once on a machine.

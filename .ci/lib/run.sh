@@ -36,35 +36,51 @@ begin_run() {
 
     RC_CI_COMMIT=$((16#$(git rev-parse HEAD | cut -c 1-7)))
     export RC_CI_TMP RC_CI_COMMIT RC_SOAK_SEED=$RC_CI_COMMIT RC_FUZZ_SEED=$RC_CI_COMMIT PATH=$RC_CI_TMP/bin:$PATH
-    export "CARGO_TARGET_$(rustc --print host-tuple | tr 'a-z.-' 'A-Z__')_RUNNER=$PWD/.ci/lib/timed-test"
 }
 
-# Runs parts one after the other, also after a failure.
+# Runs parts one after the other, also after a failure. Notes when each has passed, and with which files.
 run_parts() {
-    local part began
+    local part began failures
+    mkdir -p "$CARGO_TARGET_DIR/passed"
     for part; do
-        began=$SECONDS
+        began=$SECONDS failures=$(wc -c <"$RC_CI_TMP/failures")
+        echo '-1 failed' >"$CARGO_TARGET_DIR/passed/$part"
         ".ci/parts/$part" </dev/null || echo "== $part has failed" >>"$RC_CI_TMP/failures"
         echo "== $part took $((SECONDS - began)) s"
+        if [ "$(wc -c <"$RC_CI_TMP/failures")" = "$failures" ]; then
+            echo "$(date +%s%N) $(git write-tree)" >"$CARGO_TARGET_DIR/passed/$part"
+        fi
         if $RC_CI_FULL && ((SECONDS - began >= 1800)); then
             echo "== $part took more than 30 minutes" >>"$RC_CI_TMP/failures"
-        fi
-        if [ "$part" = simulator ] && ! grep -qE '^(repeat: .ci/run|==) simulator' "$RC_CI_TMP/failures"; then
-            simulated_sources >"$CARGO_TARGET_DIR/simulated"
         fi
     done
 }
 
-# The same beside other work: prints the output of a part when it has ended, to the standard error.
-aside() {
-    local part
-    for part; do printf '%s\n' "$(run_parts "$part" 2>&1)" >&2; done
+# Prints the name and the minutes of each long part whose paths have changed: a failed one first, then by waiting time.
+due_parts() {
+    local row time tree note
+    grep '^[a-z]' .ci/long-parts | while read -ra row; do
+        # The commit shuffles the parts that have never run here.
+        time=$(cksum <<<"$RC_CI_COMMIT ${row[0]}" | cut -d ' ' -f 1) tree=$(tail -n 1 .ci/releases)
+        note=$CARGO_TARGET_DIR/passed/${row[0]}
+        [ ! -e "$note" ] || read -r time tree <"$note"
+        git diff --cached --quiet "$tree" -- ".ci/parts/${row[0]}" "${row[@]:2}" 2>/dev/null || echo "$time ${row[*]:0:2}"
+    done | sort -n | cut -d ' ' -f 2-
 }
 
-simulated_sources() { git ls-files --stage scheduler p2p/membership tests/sim | git hash-object --stdin; }
-
-# Whether the part `simulator` has passed with exactly these sources.
-has_met_simulator() { grep -qsx "$(simulated_sources)" "$CARGO_TARGET_DIR/simulated"; }
+# Runs the due parts that fit into RC_CI_MINUTES, and names the others.
+run_due_parts() {
+    local part minutes left=${RC_CI_MINUTES:-6} waiting=()
+    while read -r part minutes; do
+        if ((minutes <= left)); then
+            left=$((left - minutes))
+            run_parts "$part"
+        else
+            waiting+=("$part")
+        fi
+    done < <(due_parts)
+    [ ${#waiting[@]} -eq 0 ] || echo "due in the next runs: ${waiting[*]}" >>"$RC_CI_TMP/left-out"
+}
 
 # Ends the run. Failures come last, where people look.
 report() {

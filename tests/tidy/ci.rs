@@ -1,22 +1,22 @@
-//! Runs `.ci/run` in small repositories, with stand-ins for cargo, the installation and the parts.
+//! Runs `.ci/run` in small repositories, with stand-ins for the installation and the parts.
 
 use std::process::Command;
 
 /// Makes the clone `one` and enters it. Each part fails if a file `fail-PART` exists.
 const SETUP: &str = r#"
-    mkdir -p bin one/scheduler; ln -s /bin/true bin/cargo; printf '#!/bin/sh\necho host' >bin/rustc; chmod +x bin/rustc
-    export HOME=$PWD PATH=$PWD/bin:$PATH CARGO_TARGET_DIR=$PWD/target RC_CI_MIRRORS=$PWD
+    mkdir -p one/scheduler/src
+    export HOME=$PWD CARGO_TARGET_DIR=$PWD/target RC_CI_MIRRORS=$PWD
     log=$PWD/log
-    cd one; cp -r "$0/.ci" .; echo '#!/bin/sh' >.ci/python; echo 'install_tools() { :; }' >>.ci/lib/install.sh
+    cd one; cp -r "$0/.ci" .; echo 'install_tools() { :; }' >>.ci/lib/install.sh
     for part in .ci/parts/*; do
-        sed -i '4,$d' $part
+        sed -i '/^\. /q' $part
         echo 'step check test ! -e fail-$part; step time echo "test of $part ... ok <7.0s>"' >>$part
     done
-    echo 1 | tee a b scheduler/rule; echo ignored >.gitignore
+    echo 1 | tee a b scheduler/src/rule; echo ignored >.gitignore
     commit() { git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; }
     git init -q; git add .; commit
-    # The turn of the sources, which is not that of the simulator.
-    while ((16#$(git rev-parse HEAD | cut -c 1-7) % 4 != 3)); do commit; done
+    git rev-parse HEAD >.ci/releases; sed -i 's| .ci/releases||' .ci/long-parts; git add .; commit
+    long() { .ci/run | sed -n 's/^== \(.*\) took .*/\1/p' | tail -n +4 | sort | xargs; }
 "#;
 
 fn check(script: &str) {
@@ -52,8 +52,9 @@ fn only_files_that_differ_get_new_dates() {
 fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
     check(
         r#"simulations() { .ci/run |& grep -c '^== simulator took'; }
+        test $(simulations) = 0; echo 3 >scheduler/src/rule
         test $(simulations) = 1; test $(simulations) = 0
-        echo 2 >scheduler/rule; touch fail-simulator
+        echo 2 >scheduler/src/rule; touch fail-simulator
         test $(simulations) = 1; .ci/run simulator || rm fail-simulator
         test $(simulations) = 1; test $(simulations) = 0"#,
     );
@@ -63,11 +64,38 @@ fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
 #[ignore = "needs git, bash and flock"]
 fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
     check(
-        r#"for part in simulator lints tests sources cookbook python; do
+        r#"export RC_CI_MINUTES=99
+        for part in simulator lints tests sources cookbook python; do
             touch fail-$part
             if .ci/run $part || .ci/run >$log; then exit 1; fi
             tail $log | grep "repeat: .ci/run $part"; rm fail-$part
         done
         .ci/run >$log; grep '7 s  of python' $log"#,
+    );
+}
+
+#[test]
+#[ignore = "needs git, bash and flock"]
+fn changed_paths_choose_the_long_parts_which_take_turns() {
+    check(
+        r#"mkdir -p node/src; echo 2 >a; test "$(long)" = ''
+        echo 1 >node/src/lib.rs; test "$(RC_CI_MINUTES=99 long)" = 'api depth programs upgrades'; test "$(long)" = ''
+        echo 2 >node/src/lib.rs; .ci/run | grep 'due in the next runs: '
+        for edit in 3 4 5 6; do echo $edit >node/src/lib.rs; long; done >$log
+        test "$(xargs -n 1 <$log | sort -u | xargs)" = 'api depth programs upgrades'
+        rm -r $CARGO_TARGET_DIR/passed; echo unknown >.ci/releases
+        test $(for run in {1..10}; do long; done | wc -w) = $(grep -c '^[a-z]' .ci/long-parts)"#,
+    );
+}
+
+#[test]
+#[ignore = "needs root, git, bash, flock, ip and nft"]
+fn an_offline_command_fails_if_it_tries_to_leave_loopback() {
+    rc_rig::needs!(Root, Program("ip"), Program("nft"));
+    // The outer namespace holds even if the script is broken.
+    check(
+        r#"send() { unshare --net .ci/offline bash -c "echo >/dev/udp/$1/9; exit $2" >$log; }
+        send 127.0.0.1 0; if send 127.0.0.1 3; then exit 1; fi
+        for host in 192.0.2.1 2001:db8::1; do if send $host 0; then exit 1; fi; grep "$host . 9" $log; done"#,
     );
 }
