@@ -302,12 +302,9 @@ fn a_wrong_directory_is_refused_with_its_cause() {
     let file = dir.path().join("state");
     fs::write(&file, "").expect("room");
     let file = file.to_str().expect("UTF-8");
-    let cases: [(&[&str], &str); 7] = [
-        (&["--checkpoint", "."], "must be a directory or a file below the work directory"),
+    let cases: [(&[&str], &str); 4] = [
         (&["--checkpoint", "/tmp/state"], "must be a directory or a file below the work directory"),
-        (&["--checkpoint", "a/../.."], "without `..`"),
         (&["--checkpoint-every", "1m"], "--checkpoint"),
-        (&["--checkpoint", "state", "--checkpoint-every", "0s"], "at least 0.1 seconds"),
         (&["--checkpoint", "state/a", "--data", file], "overlaps `data`"),
         (&["--checkpoint", "state/a", "--in", file], "has a file or a link in the place of state/a"),
     ];

@@ -295,9 +295,6 @@ fn what_cannot_work_is_refused_with_its_cause() {
     place.ok("mkdir data; touch data/x; rc-node exec --volume notes:data -- touch data/y");
     for (line, cause) in [
         ("exec --volume notes -- true", "NAME:DIR"),
-        ("exec --volume /srv/notes:data -- true", "--allowed-path"),
-        ("exec --volume notes:/var/lib/notes -- true", "below the command's own"),
-        ("exec --volume notes:../data -- true", "below the command's own"),
         ("exec --volume notes:data --in data -- true", "overlaps"),
         ("exec --volume notes:data --out data/x -- true", "volume get"),
         ("exec --volume notes:data --speculative --idempotent -- true", "one command at a time"),

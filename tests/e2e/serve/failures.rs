@@ -119,12 +119,8 @@ fn a_wrong_request_names_its_field() {
     let cases = [
         (json!({"name": "a/b"}), json!({}), "name"),
         (json!({"port": 0}), json!({}), "port"),
-        (json!({"idle": 5}), json!({}), "needs a `port`"),
-        (json!({"port": 1, "ready": "/a\r\nb"}), json!({}), "ready"),
         (json!({"replicas": 101}), json!({}), "replicas"),
         (json!({}), json!({"task_type": "echo"}), "task.task_type"),
-        (json!({}), json!({"retry": {"max_retries": 1}}), "always started again"),
-        (json!({}), json!({"requirements": {"timeout_seconds": 5}}), "does not end"),
     ];
     let merged = |mut base: Value, more: &Value| {
         more.as_object().into_iter().flatten().for_each(|(key, value)| base[key] = value.clone());

@@ -80,3 +80,18 @@ fn replace_with_link(path: &Path, target: &Path) -> io::Result<Option<PathBuf>> 
     std::os::windows::fs::symlink_file(target.components().collect::<PathBuf>(), path)?;
     Ok(backup)
 }
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_may_not_lead_to_other_files() {
+        let top = tempfile::tempdir().unwrap();
+        let is_made = |target: &str| is_harmless(&top.path().join("link"), target.as_ref(), top.path()).unwrap();
+        for target in ["../other", "/etc/passwd", ".git/config", "/usr/bin", "/usr/../etc/passwd", "a/../../other"] {
+            assert!(!is_made(target), "{target}");
+        }
+        assert!(is_made("a/b"));
+    }
+}

@@ -157,3 +157,24 @@ pub(super) async fn of<N: NodeApi>(
     shorten(std::iter::once(&mut what), &[]);
     Ok((ReplicaTemplate::new(&task)?, what))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_that_makes_no_sense_for_a_service_is_named() {
+        for (fields, of_task, words) in [
+            (r#""idle": 5,"#, "", "needs a `port`"),
+            (r#""port": 1, "ready": "/a\r\nb","#, "", "ready"),
+            ("", r#""retry": {"max_retries": 1},"#, "always started again"),
+            ("", r#""requirements": {"timeout_seconds": 5},"#, "does not end"),
+        ] {
+            let task = format!(r#"{{{of_task} "task_type": "command", "payload": {{"command": "true"}}}}"#);
+            let service = serde_json::from_str(&format!(r#"{{{fields} "name": "web", "task": {task}}}"#)).unwrap();
+            let task = RawValue::from_string(task).unwrap();
+            let error = options(&service).and_then(|options| request("web", &task, &options)).unwrap_err();
+            assert!(error.to_string().contains(words), "{error}");
+        }
+    }
+}

@@ -114,3 +114,19 @@ fn refusals_name_what_is_wrong() {
         assert!(error.message.contains(expected), "{expected}: {}", error.message);
     }
 }
+
+#[test]
+fn a_wrong_checkpoint_or_volume_is_refused_with_its_cause() {
+    for (mut payload, cause) in [
+        (json!({"checkpoint": "."}), "must be a directory or a file below the work directory"),
+        (json!({"checkpoint": "a/../.."}), "without `..`"),
+        (json!({"checkpoint": "state", "checkpoint_every": 0}), "at least 0.1 seconds"),
+        (json!({"volume": "/srv/notes:data"}), "--allowed-path"),
+        (json!({"volume": "notes:/var/lib/notes"}), "below the command's own"),
+        (json!({"volume": "notes:../data"}), "below the command's own"),
+    ] {
+        payload["command"] = "true".into();
+        let error = CheckedCommand::read(&payload).unwrap_err();
+        assert!(error.message.contains(cause), "{payload}: {error}");
+    }
+}
