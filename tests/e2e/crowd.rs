@@ -41,6 +41,7 @@ fn all_see_all(nodes: &[Device]) {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn a_crowd_meets_through_one_address_and_finishes_its_work_when_the_power_returns() {
     starts_and_returns(None);
 }

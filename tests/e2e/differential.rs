@@ -15,6 +15,7 @@ use crate::trio::{PATIENCE, Trio};
 use case::{Case, cases};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
+use rc_rig::depth::amount;
 use rc_rig::device::{Device, finish};
 use rc_rig::wait::until;
 use std::cell::Cell;
@@ -35,7 +36,7 @@ pub fn number(variable: &str, default: u32) -> u32 {
 }
 
 fn compare(count: u32, cases: impl Strategy<Value = Case>, remote: Remote) {
-    compare_on(&Trio::start(&["--allow", "command"]), count, cases, remote);
+    compare_on(&Trio::shared(), amount(count, 10), cases, remote);
 }
 
 fn compare_on(trio: &Trio, count: u32, cases: impl Strategy<Value = Case>, remote: Remote) {

@@ -45,6 +45,7 @@ fn data_has_the_files_that_git_ignores() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn the_later_parts_of_a_large_batch_keep_their_directory() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir a b; echo 1 > a/x; echo 2 > b/x; rc-node policy pause");

@@ -36,6 +36,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
     let (mut trio, tasks) = (Trio::start(&["--keep-tasks", "50"]), 3 * PART + 10);
     trio.nodes.iter().for_each(|node| assert_eq!(node.say(&["policy", "pause"]).code, 0));
@@ -70,6 +71,7 @@ fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn a_batch_in_parts_is_accepted_as_a_whole_once_and_cancelled_and_retried_as_one() {
     let (trio, tasks) = (Trio::alone(), 2 * PART + 1);
     let node = &trio.nodes[0];
@@ -111,6 +113,7 @@ fn a_batch_with_a_key_is_not_cancelled_because_its_first_part_has_no_room() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn one_command_takes_more_points_than_one_request_holds() {
     let trio = Trio::alone();
     let node = &trio.nodes[0];
@@ -175,6 +178,7 @@ fn a_barrier_between_groups_is_no_task_of_the_user() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn a_long_payload_that_is_only_passed_on_takes_a_few_times_its_length() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let config = dir.path().join("config.toml");

@@ -88,7 +88,7 @@ fn results_are_where_the_command_would_have_written_them() {
 #[test]
 fn failures_are_counted_and_named_and_only_the_rest_is_done_again() {
     let here = tempfile::tempdir().expect("a temporary directory");
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     let write = |name: &str, text: &str| fs::write(here.path().join(name), text).expect("room");
     let is_there = |name: &str| here.path().join(name).exists();
     // The content says what the command does with the file.
@@ -139,7 +139,7 @@ fn failures_are_counted_and_named_and_only_the_rest_is_done_again() {
 #[test]
 fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     let here = tempfile::tempdir().expect("a temporary directory");
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     for dir in ["p", "q"] {
         fs::create_dir(here.path().join(dir)).expect("room");
         fs::write(here.path().join(dir).join("i"), dir).expect("room");

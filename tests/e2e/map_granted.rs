@@ -89,6 +89,7 @@ fn the_results_on_the_nas_equal_a_local_loop_and_a_schedule_does_what_is_new() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
     let mut nas = NasCluster::start(WRITES, &["--blobs-max-bytes", "12MiB"]);
     nas.on_nas("mkdir in; for name in $(seq 40); do head -c 400000 /dev/urandom | base64 >in/$name.txt; done");

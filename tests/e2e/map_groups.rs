@@ -222,7 +222,7 @@ fn a_plain_command_needs_no_shell_and_does_the_same() {
 
 #[test]
 fn a_name_on_a_slow_pipe_does_not_wait_for_others_and_ctrl_c_leaves_no_task() {
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     let here = tempfile::tempdir().expect("a temporary directory");
     fs::write(here.path().join("quick"), "echo quick").expect("room");
     let slow: Vec<_> = (0..40).map(|number| format!("slow{number}")).collect();

@@ -25,7 +25,7 @@ pub const EQUALS_LOOP: &str = r#"
 
 #[test]
 fn the_results_mirror_the_tree_and_only_new_and_changed_files_are_done_again() {
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     let place = Workplace::new(&trio.nodes[0]);
     let map = format!("rc-node map --resume -r in --include '*.txt' --to out {UPPER} >done; sort done");
     place.ok(&format!("{TREE}; cp -a in before"));
@@ -41,7 +41,7 @@ fn the_results_mirror_the_tree_and_only_new_and_changed_files_are_done_again() {
 
 #[test]
 fn results_inside_the_tree_are_not_taken_for_its_files() {
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     let place = Workplace::new(&trio.nodes[0]);
     place.ok("mkdir -p in/a in/b; echo 1 >in/a/x; echo 2 >in/b/x; ln -s .. in/a/loop");
 
@@ -63,7 +63,7 @@ fn results_inside_the_tree_are_not_taken_for_its_files() {
 
 #[test]
 fn an_archived_file_survives_a_new_one_of_its_name() {
-    let trio = Trio::start(&["--allow", "command"]);
+    let trio = Trio::shared();
     let place = Workplace::new(&trio.nodes[0]);
     for (dir, rest) in [
         ("moved", "--delete gzip"),
@@ -83,6 +83,7 @@ fn an_archived_file_survives_a_new_one_of_its_name() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs much CPU time"]
 fn a_hundred_thousand_files_begin_at_once_and_take_little_memory() {
     let trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);

@@ -200,6 +200,7 @@ fn commands_say_that_files_were_removed() {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn rm_frees_a_batch_in_parts() {
     let (trio, dir) = (Trio::start(&[]), UserDirectory::with(&["shared"]));
     let node = &trio.nodes[0];

@@ -3,6 +3,7 @@
 use rc_rig::device::Device;
 pub use rc_rig::wait::PATIENCE;
 use rc_rig::wait::until;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tempfile::TempDir;
 
 /// The names of the nodes.
@@ -37,6 +38,17 @@ impl Trio {
     /// Starts three nodes and waits until they see each other.
     pub fn start(more: &[&str]) -> Self {
         Self::start_with(more, |_| ())
+    }
+
+    /// A cluster that allows commands, shared by the tests that run at the same time. Such a test changes no node, needs
+    /// no free slot, and looks only at its own tasks: not at `last`.
+    pub fn shared() -> Arc<Self> {
+        // Weak, so that the last test stops the nodes.
+        static RUNNING: Mutex<Weak<Trio>> = Mutex::new(Weak::new());
+        let mut running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
+        let trio = running.upgrade().unwrap_or_else(|| Arc::new(Self::start(&["--allow", "command"])));
+        *running = Arc::downgrade(&trio);
+        trio
     }
 
     /// Changes each node before it starts.

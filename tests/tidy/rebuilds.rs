@@ -23,6 +23,7 @@ fn names(arguments: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs much CPU time"]
 fn the_tests_of_one_crate_use_the_build_of_the_workspace() {
     // They have few libraries, and should build without the others.
     let small = ["rc-membership", "rc-rig", "rc-scheduler", "rc-sim"];

@@ -45,7 +45,8 @@ fn compare(client: impl Fn(&Workplace<'_>)) {
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
 
-    for (size, count) in [(4095, 1), (32 * 1024, 9), (32 * 1024 + 1, 22), (256 * 1024 + 1, 60)] {
+    let cases = [(4095, 1), (32 * 1024, 9), (32 * 1024 + 1, 22), (256 * 1024 + 1, 60)];
+    for (size, count) in cases.into_iter().step_by(rc_rig::depth::amount(1, 3)) {
         let [local, cluster] = [(); 2].map(|()| planted(&node, size, count));
         local.ok("scratch=$(mktemp -d); HOME=$scratch TMPDIR=$scratch sh -e job.sh; rm -r $scratch");
         client(&cluster);
