@@ -185,9 +185,14 @@ fn without_failover_every_acknowledged_insert_is_in_the_volume() {
 #[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
 fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none_returns() {
     let mut all = DatabaseLan::start("--failover 5s");
+    // An earlier snapshot may show a database that has no table yet.
+    let ready_at = jiff::Timestamp::now();
     all.insert_from(0);
     all.all_answer(0, "at first");
-    all.volumes_until(0, "they are copied", |volume| volume["copies"].as_array().is_some_and(|it| it.len() == 2));
+    all.volumes_until(0, "they are copied", |volume| {
+        let copied_at = volume["copied_at"].as_str().and_then(|time| time.parse().ok());
+        copied_at > Some(ready_at) && volume["copies"].as_array().is_some_and(|it| it.len() == 2)
+    });
 
     all.lan.devices[1].kill();
     all.all_answer(0, "after a kill");
