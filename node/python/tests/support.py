@@ -20,6 +20,7 @@ SOURCES = Path(__file__).parents[1]
 PATIENCE = 60.0
 # Options of Chromium, so that nothing is asked of the Internet.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"]
+QUIET += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"]
 
 
 def environment(home):
