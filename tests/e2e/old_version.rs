@@ -318,10 +318,18 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
         let is_new = |peer: &serde_json::Value| peer["name"] == "attic" && peer["max_concurrent_tasks"] == 2;
         peers.as_array().expect("a list").iter().any(is_new).then_some(()).ok_or_else(|| peers.to_string())
     });
-    let line = "for n in 1 2 3 4 5 6; do (echo $n; cat film) > part$n; done; rc-node map 'sleep 2; test -s {}' part?";
-    crate::placement::drawn(attic, here.path(), 100, line);
-    let tasks = attic.json(&["ps", "--limit", "6"]);
-    assert!(tasks.as_array().expect("a list").iter().any(|task| task["device"] == "barn"), "{tasks:#}");
+    // The other devices stay busy, so the older one is worth its transfer however slow this machine is.
+    let place = rc_rig::shell::Workplace::new(attic);
+    place.ok("for n in 1 2 3 4 5 6; do head -c 6000000 /dev/urandom > part$n; done");
+    let line = "rc-node map 'test $RC_DEVICE = barn || sleep 600; test -s {}' part?";
+    let mut map = crate::map_jobs::start(&place, line);
+    until("the older device has done a file", PATIENCE, || {
+        let tasks = attic.json(&["ps", "--status", "completed"]);
+        let is_its =
+            |task: &serde_json::Value| task["device"] == "barn" && task["command"].to_string().contains("(part");
+        tasks.as_array().expect("a list").iter().any(is_its).then_some(()).ok_or_else(|| attic.say(&["ps"]).out)
+    });
+    map.kill().and_then(|()| map.wait()).expect("a child");
 }
 
 #[test]
