@@ -16,6 +16,8 @@ if sys.argv[1] == "serve":
         connection.send(" ".join(lines).encode())
         connection.close()
 host, port = sys.argv[2].split(":")
+is_listed = host.startswith("127.") or host in open("/etc/hosts").read().split()
+assert is_listed or len(open("/proc/self/net/route").readlines()) <= 1, "this would ask the machine's name server"
 connection = socket.create_connection((host, int(port)))
 connection.send(" ".join(sys.argv[3:]).encode() + b"\n")
 if sys.argv[1] == "ask":
@@ -149,7 +151,7 @@ fn a_command_can_look_up_its_own_host_name() {
     rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
 
     let hosts = Workplace::new(&node)
-        .ok("rc-node exec --allow-network -- sh -c 'grep -w $(uname -n) /etc/hosts; cat /etc/hosts'");
+        .ok("rc-node exec --allow-network -- sh -c 'grep -w $(uname -n) /etc/hosts && cat /etc/hosts'");
     assert!(hosts.contains(&std::fs::read_to_string("/etc/hosts").unwrap_or_default()), "{hosts}");
     Workplace::new(&node)
         .ok("rc-node exec --allow-network -- python3 -c 'import socket; socket.gethostbyname(socket.gethostname())'");

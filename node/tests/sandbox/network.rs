@@ -100,6 +100,7 @@ attempt("other's port", lambda: socket.create_connection(("127.0.0.1", port)))
 attempt("other's name", lambda: socket.socket(socket.AF_UNIX).connect("\0name"))
 attempt("address", lambda: talk("127.0.0.1", "127.0.0.1"))
 attempt("localhost", lambda: talk("localhost", "localhost"))
+assert socket.gethostname() in open("/etc/hosts").read().split(), "this would ask a name server"
 attempt("host name", lambda: talk("0.0.0.0", socket.gethostname()))
 attempt("manager", lambda: multiprocessing.Manager().list([1]).pop())
 if os.path.exists("/proc/net/if_inet6") and open("/proc/net/if_inet6").read():
