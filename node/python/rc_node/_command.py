@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import logging
 import os
 import sys
 import tempfile
@@ -19,7 +18,7 @@ from urllib.parse import parse_qs
 from . import _calls, _inputs
 from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
 from ._fields import Argv, Files, Input
-from ._files import SeenFile, SentFile, database_log, list_files
+from ._files import SeenFile, SentFile, database_log, list_files, log
 from ._inputs import StoreOptions
 from ._naming import InputNaming
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
@@ -27,8 +26,6 @@ from ._saver import FileSaver
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
-
-log = logging.getLogger("rc_node")
 
 #: A text is a URL.
 Source = Union[bytes, Path, str]
