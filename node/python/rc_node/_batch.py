@@ -9,13 +9,14 @@ from concurrent.futures import Future
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _calls, _changes, _command, _notes, _packages, _reports
 from ._client import iterate
 from ._errors import Error, NoDevice, RequestRefused
 from ._job import PackedJob, PreparedCall
 from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
+from ._rerun import may_rerun
 from ._results import Json, TaskOutcome
 from ._wire import finish
 
@@ -32,6 +33,15 @@ _START_SECONDS = 0.5
 _WANTS_MAX, _LOSSES_MAX = 64, 5
 # After so many conflicts, calls take turns, because only one of those that run at once can succeed.
 _CONFLICTS_FREE = 1
+
+
+class CallEffects(NamedTuple):
+    """The last part of a report about a call that has ended; see ``_worker/main.py``."""
+
+    changes: Any
+    printed: int
+    is_mixed: bool
+    has_others: bool
 
 
 class CallFuture(Future[Any]):
@@ -70,11 +80,17 @@ class CallFuture(Future[Any]):
             batch.cancel_if_unwanted()
         return True
 
-    def settle(self, value: Any = None, error: BaseException | None = None) -> None:
+    def is_decided(self) -> bool:
+        return self.done() or super().running()
+
+    def decide(self) -> bool:
+        """Returns true to the one thread that may set the outcome."""
         with self._end:
-            if self.done() or super().running():
-                return
-            self.set_running_or_notify_cancel()
+            return not self.is_decided() and self.set_running_or_notify_cancel()
+
+    def settle(self, value: Any = None, error: BaseException | None = None) -> None:
+        if not self.decide():
+            return
         self.batch = self.prepared = self.described = None
         if error is None:
             self.set_result(value)
@@ -97,13 +113,16 @@ class CallBatch:
         self._seconds_in_calls = 0.0
         self._reader = ReportReader()
         self._held: list[Report] = []
-        self._is_cancelled = self._is_stopped = False
+        self._is_cancelled = self._is_stopped = self._has_process = False
 
     def futures(self) -> list[CallFuture]:
         return [future for future, _ in list(self.open.values())]
 
     def current(self) -> CallFuture | None:
         return next(iter(self.futures()), None) if self._id is not None else None
+
+    def is_running(self, future: CallFuture) -> bool:
+        return self._has_process and self.current() is future
 
     def left(self) -> float:
         """How many calls are probably still to do."""
@@ -113,7 +132,7 @@ class CallBatch:
     def cancel_if_unwanted(self, is_forced: bool = False) -> None:
         """Takes no lock, because the handler of a signal calls it."""
         futures = self.futures()
-        self._is_cancelled |= is_forced or (bool(futures) and all(future.cancelled() for future in reversed(futures)))
+        self._is_cancelled |= is_forced or (bool(futures) and all(future.done() for future in reversed(futures)))
         if self._is_cancelled and self._id is not None:
             # If the node is away, the result is ignored.
             with suppress(Error):
@@ -152,7 +171,10 @@ class CallBatch:
                 raise
             # Long results were only on a device that is gone.
             reports, is_lost = self._reader.finish(self._client, replace(outcome, value=None)), True
+        self._executor._second_tries.note_progress(outcome.device)
         self._executor._free(outcome, job)
+        for rerun in outcome.raw.get("reruns") or ():
+            _notes.warn("rerun", f"{rerun['device']}: {rerun['message']}")
         reports, self._held = [*self._held, *reports], []
         reports.reverse()
         while reports:
@@ -213,7 +235,11 @@ class CallBatch:
 
     def _follow(self, task_id: str) -> None:
         for line in iterate(self._client._api._logs(task_id)):
-            for report in self._reader.add(line):
+            reports = self._reader.add(line)
+            self._has_process |= line.stream == "stdout"
+            if line.stream == "stdout" or line.event == "attempt":
+                self._executor._second_tries.note_progress(self._reader.device)
+            for report in reports:
                 # The last answer waits for the end of the task, so that the next call finds its process free.
                 if self._held or len(self.open) == 1 or report[0] not in ("value", "error", "returns"):
                     self._held.append(report)
@@ -236,12 +262,13 @@ class CallBatch:
             if kind in ("value", "error"):
                 self._executor._took(future.kind, details[0], number == 0)
                 self._seconds_in_calls += details[0]
+                effects = CallEffects(*details[2])
                 if kind == "value":
                     self._note_success(future, call)
-                elif self._try_here(number, details[1], *details[2]):
+                elif self._try_here(number, details[0], details[1], effects):
                     return
                 del self.open[number]
-                if not future.cancelled() and self._write(future, call, *details[2]):
+                if not future.is_decided() and self._write(future, call, effects):
                     if kind == "value":
                         future.settle(_reports.loads(details[1]))
                     else:
@@ -257,68 +284,93 @@ class CallBatch:
             self.open.pop(number, None)
             future.settle(error=error)
 
-    def _try_here(self, number: int, described: Any, changes: Any, printed: int, is_mixed: bool) -> bool:
+    def _check_restart(self, error: BaseException, has_begun: bool, has_effects: bool) -> None:
+        """Raises the error unless the call may begin again. A grant counts only if the call may have used it."""
+        traits = self._executor._traits
+        traits = traits._replace(has_grant=traits.has_grant and has_effects)
+        if not may_rerun("call_restart" if has_begun else "not_started", traits):
+            if isinstance(error, Error):
+                error.message += "; the call had begun, and a restart could repeat its effects"
+                error.hint += "; if it is safe to run twice: Executor(idempotent=True)" * traits.has_retries
+            raise error
+
+    def _try_here(self, number: int, seconds: float, described: Any, effects: CallEffects) -> bool:
         """Gives a call that has raised to the caller's device, if it may succeed there."""
         (future, call), device = self.open[number], self._reader.device
-        own = self._executor._second_tries.failed(device)
-        if own is None or own in future.unfit or future.failed_on or is_mixed:
+        second_tries = self._executor._second_tries
+        own = second_tries.failed(device, future.kind, seconds, time.monotonic() - self._start - self._seconds_in_calls)
+        if own is None or own in future.unfit or future.failed_on or effects.is_mixed:
             return False
 
-        if changes:
+        if effects.changes:
             self._executor._packer.forget_processes(call.setting)
         future.unfit = {other: (other, "fault", "") for other in self._executor._able - {own}}
-        future.failed_on, future.own_error = device, (_reports.raised(described, device), False)
-        call.printed = max(call.printed, printed)
+        error = _reports.raised(described, device)
+        future.failed_on, future.own_error = device, (error, False)
+        call.printed = max(call.printed, effects.printed)
         self._put_back([number])
+        second_tries.watch(future, lambda: self._give_up(future, call, error, effects))
+        _notes.warn("second try", future.kind)
         return True
+
+    def _give_up(self, future: CallFuture, call: PreparedCall, error: BaseException, effects: CallEffects) -> None:
+        """Ends a call with the exception and the files of its first try."""
+        if future.decide():
+            with suppress(Error, OSError):
+                self._executor._packer.write(call, effects.changes)
+            future.set_exception(error)
+        if batch := future.batch:
+            batch.cancel_if_unwanted()
 
     def _note_success(self, future: CallFuture, call: PreparedCall) -> None:
         if spoiler := self._executor._second_tries.succeeded(self._reader.device, future.failed_on):
             self._executor._avoid(call, {spoiler: (str(future.failed_on), "fault", "")})
             _notes.warn("fault", str(future.failed_on))
 
-    def _write(self, future: CallFuture, call: PreparedCall, changes: Any, printed: int, is_mixed: bool) -> bool:
+    def _write(self, future: CallFuture, call: PreparedCall, effects: CallEffects) -> bool:
         """Writes the files of a call. If others have changed them meanwhile, the call runs again on what they left."""
         try:
-            self._executor._packer.write(call, changes)
+            self._executor._packer.write(call, effects.changes)
         except _changes.WriteConflict as conflict:
             self._executor._packer.forget_processes(call.setting)
             # A call that has lost against another one will get its turn, but a program may write a file for ever.
             future.losses += self._writes == _changes.writes
-            if is_mixed or not self._executor._repeats or future.losses > _LOSSES_MAX:
+            if effects.is_mixed or future.losses > _LOSSES_MAX:
                 raise
-            if printed:
-                _notes.warn("conflict", conflict.path)
+            self._check_restart(conflict, True, effects.has_others)
+            _notes.warn("conflict" if effects.printed else "silent conflict", conflict.path)
             future.conflicts, call.printed = future.conflicts + 1, 0
             self._executor._put_back([future])
             return False
         except OSError:
             self._executor._packer.forget_processes(call.setting)
             raise
-        self._writes += bool(changes)
+        self._writes += bool(effects.changes)
         return True
 
-    def _grant(
-        self, future: CallFuture, call: PreparedCall, path: str, is_shared: bool, printed: int, tree_bytes: int | None
-    ) -> None:
+    def _grant(self, future: CallFuture, call: PreparedCall, path: str, tree_bytes: int | None, *stop: Any) -> None:
+        is_shared, printed, has_effects = stop
         if future.wants.count(path) > 4 or len(future.wants) >= _WANTS_MAX:
             raise call.setting.project.refusal(path, "the call needs too many further files")
         self._executor._packer.grant(call, path, is_shared, tree_bytes)
-        if not is_shared and not self._executor._repeats:
-            raise call.setting.project.refusal(path, "the call has begun, and must not be repeated")
+        self._check_restart(call.setting.project.refusal(path, "it was not named"), not is_shared, has_effects)
+        if not is_shared:
+            _notes.warn("file", path)
         future.wants.append(path)
         call.printed = max(call.printed, printed)
 
     def _send_elsewhere(self, number: int, outcome: TaskOutcome, kind: str, what: str, *details: Any) -> None:
-        (future, call), (is_shared, printed, described) = self.open[number], details
+        (future, call), (is_shared, printed, has_effects, described) = self.open[number], details
         lack = {str(outcome.raw.get("device_id") or outcome.device): (str(outcome.device), kind, what)}
         future.unfit, future.described, call.printed = {**future.unfit, **lack}, described, max(call.printed, printed)
         if kind == "import" and not _packages.remedy(what):
             future.own_error = _reports.raised(described, outcome.device), is_shared
         elif is_shared:
             self._executor._avoid(call, lack)
-        if kind == "import" and not is_shared and not self._executor._repeats:
-            raise self._nowhere(future)
+        if kind == "import" and not is_shared:
+            self._check_restart(self._nowhere(future), True, has_effects)
+            if not self._executor._is_nowhere(future.unfit):
+                _notes.warn("module", what)
         self._put_back([number])
 
     def _nowhere(self, future: CallFuture) -> BaseException:
@@ -347,13 +399,15 @@ class CallBatch:
         failure = ProcessDied(f"{text}\n{said}".strip(), code=outcome.error_class or outcome.status, result=outcome)
         # Another program, or `rc-node blob prune`, may remove the inputs before the task has begun.
         lacks_input = code is None and outcome.error_class == "network_error" and self._may_lose()
-        if lacks_input or (is_lost and self._executor._repeats):
+        if lacks_input or (is_lost and may_rerun("lost_call", self._executor._traits)):
             self._executor._packer.forget_blobs()
+            if is_lost:
+                _notes.warn("rerun", f"{outcome.device}: it went offline with their results")
             for future in self.futures():
                 future.losses += 1
         elif code in (126, 127) and not outcome.stdout:
             for number in list(self.open):
-                self._send_elsewhere(number, outcome, "program", self._executor._python, True, 0, None)
+                self._send_elsewhere(number, outcome, "program", self._executor._python, True, 0, False, None)
         elif code is None or is_lost or not outcome.stdout:
             for future in self.futures():
                 future.settle(error=failure)

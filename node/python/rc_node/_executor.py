@@ -26,6 +26,7 @@ from ._errors import Error
 from ._fields import ExecutorOptions, NoOptions, Unpack
 from ._job import JobOptions, JobPacker, PackedJob, PreparedCall
 from ._paths import AnyPath
+from ._rerun import CallTraits
 from ._results import Json, TaskOutcome
 from ._second_try import SecondTries
 from ._wire import finish
@@ -120,8 +121,8 @@ class Executor(BaseExecutor):
         sandbox = fields.get("sandbox") or {}
         options.has_device_files = bool(sandbox.get("allow_filesystem") or sandbox.get("allowed_paths"))
         options.is_one_process = max_workers == 1 and not max_tasks_per_child
-        self._repeats = all((fields.get(part) or {}).get("max_retries") != 0 for part in ("retry", "requirements"))
-        options.repeats, options.backup = self._repeats, backup
+        self._traits = options.traits = CallTraits.of(fields)
+        options.backup = backup
         self._packer = JobPacker(client or Client(), options)
         self._client = self._packer.client
         self._own = None if client else self._client
@@ -132,7 +133,6 @@ class Executor(BaseExecutor):
         self._most_calls = min(max_tasks_per_child or _CALLS_MAX, _CALLS_MAX)
         self._seconds = _WARM_SECONDS if warm else _SECONDS
         self._forget_calls()
-        self._width = (1, -math.inf)
         #: The usual seconds of each kind of call, and those of the latest one that was the first of its process.
         self._means: dict[str, float] = {}
         self._firsts: dict[str, float] = {}
@@ -144,7 +144,6 @@ class Executor(BaseExecutor):
         #: The devices that cannot run a function, and when that was found out.
         self._unfit: dict[int, tuple[Unfit, float]] = {}
         self._able: set[str] = set()
-        self._second_tries = SecondTries(fields, self._repeats)
         self._bar = _bar() if progress else None
         _lifetime.watch(self)
 
@@ -157,6 +156,8 @@ class Executor(BaseExecutor):
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
+        self._second_tries = SecondTries(self._client, self._fields)
+        self._width = (1, -math.inf)
         self._packer.reset()
 
     # The interface of `concurrent.futures`.
@@ -318,6 +319,7 @@ class Executor(BaseExecutor):
                 future.add_done_callback(lambda _: update())
         with self._lock:
             self._check_open()
+            self._second_tries.submitted[kind] += len(made)
             self._queue.extend(future for future in made if not future.done())
             self._start_lanes()
         return made

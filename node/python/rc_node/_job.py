@@ -19,6 +19,7 @@ from ._files import umask
 from ._paths import AnyPath
 from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
+from ._rerun import CallTraits, may_rerun
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
 from ._uploads import ProjectUploads, input_fields
@@ -55,8 +56,7 @@ class JobOptions:
     initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
     warm: str | None = None
     backup: bool = True
-    #: A call may begin again.
-    repeats: bool = False
+    traits: CallTraits = field(default_factory=CallTraits)
     #: The task may use files of the device, so fewer absolute paths lead into the copy.
     has_device_files: bool = False
     #: The standard pool would run all calls in one process.
@@ -126,6 +126,8 @@ class JobPacker:
         for path in self._named:
             os.stat(path)
         self._is_wide = not options.is_task and not options.has_device_files
+        # A call may ask for a file before it has used its grant.
+        self._can_ask = may_rerun("call_restart", options.traits._replace(has_grant=False))
         self.reset()
         self._uploads = ProjectUploads(client)
         self._wanted: set[str] = set()
@@ -144,7 +146,7 @@ class JobPacker:
 
     def _renew(self) -> CallSetting:
         old, self._setting = self._setting, None
-        project = ProjectFiles(self._named, self._options.is_keyed, self._is_wide, self._options.repeats)
+        project = ProjectFiles(self._named, self._options.is_keyed, self._is_wide, self._can_ask)
         if old and (old.project.cwd, old.project.roots) == (project.cwd, project.roots):
             project = old.project
         snapshot = Snapshot(project.roots, self._is_wide, old.snapshot if old else None)
@@ -339,7 +341,7 @@ class JobPacker:
             }
             chosen, job.count = self._choose_files(job, calls, words, heavy_max)
             files, changes = dict(files), dict(changes)
-            may_mount = uses_data and self._options.repeats
+            may_mount = uses_data and may_rerun("call_restart", self._options.traits)
             has_process = bool(warm) and not is_first
             large = self._uploads.files(project, chosen, changes, LARGE_FILES_MAX, may_mount, has_process)
             job.has_large_files = bool(large)
@@ -349,7 +351,7 @@ class JobPacker:
             fields["variables"] = snapshot.dumps(variables).data
             fields["settings"] = snapshot.dumps((settings.argv, settings.calls)).data
         trees = {path: size for call in calls[: job.count] for path, size in call.trees.items()}
-        fields["trees"] = trees if self._options.repeats else None
+        fields["trees"] = trees if self._can_ask else None
         fields.update(has_written=self._has_written, umask=umask(), filters=settings.filters)
         fields.update(version=BYTECODE, cwd=project.cwd, path=project.path, changes=changes)
         fields["plans"] = [[(key, is_required, made.version) for key, is_required, made in plan] for plan in plans]

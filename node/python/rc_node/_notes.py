@@ -45,7 +45,14 @@ _TEXTS = {
     "partial": "a program has got {0} without its hidden, ignored or large files; name them in Executor(data=[…])",
     "fault": "{0} gets no more calls of this function: one has raised there, and then succeeded on this device",
     "conflict": "{0} has changed during a call that changed it too, so the call runs again and repeats its output",
+    "silent conflict": "{0} has changed during a call that changed it too, so the call runs again",
+    "file": "a call needs {0}, so it begins again with that file; to send it at once: Executor(data=[{0!r}])",
+    "module": "a call has imported {0} on a device that lacks it, so the call begins again on another one",
+    "rerun": "some calls run again because of {0}",
+    "second try": "a call of {0} has raised an exception on another device, so it is tried again on this one",
 }
+# Many programs restart calls for these reasons, and behave as with the standard pool.
+_ROUTINE = ("silent conflict", "file")
 # A program that has ever new reasons has been told enough.
 _WARNINGS_MAX = 20
 
@@ -69,4 +76,4 @@ def warn(kind: str, subject: str) -> None:
         earlier = sum(each == kind for each, _ in list(_warned))
         if earlier < _WARNINGS_MAX:
             _warned.add((kind, subject))
-            log.warning("%s", _TEXTS[kind].format(subject))
+            (log.info if kind in _ROUTINE else log.warning)("%s", _TEXTS[kind].format(subject))

@@ -45,3 +45,10 @@ def fail(kind):
         # Cannot be built from its text again.
         raise Odd(1, 2)
     raise ValueError("größer", 7)
+
+
+def log_and_fail(path, seconds):
+    with open(path, "a") as log:
+        log.write(os.environ["RC_DEVICE"])
+    time.sleep(seconds)
+    raise ValueError

@@ -21,7 +21,7 @@ def work(number):
 os.chdir(os.path.dirname(__file__))
 logging.basicConfig(stream=sys.stdout)
 open("log", "w").close()
-with rc_node.Executor(OPTIONS) as pool:
+with rc_node.Executor() as pool:
     calls = [pool.submit(work, number) for number in range(24)]
 print(sum(bool(call.exception()) for call in calls), "failed,", len(open("log").readlines()), "lines")
 """
@@ -88,12 +88,10 @@ class Functions(NodeCase):
         self.assertEqual(devices, {"two"})
 
     def test_a_device_that_raises_where_this_one_succeeds_spoils_nothing(self):
-        done = self.script(SPOILED.replace("OPTIONS", ""))
+        done = self.script(SPOILED)
         self.assertEqual(done.splitlines()[-1], "0 failed, 24 lines")
         self.assertIn("two gets no more calls of this function", done)
-
-        once = self.script(SPOILED.replace("OPTIONS", 'retry={"max_retries": 0}'))
-        self.assertRegex(once, r"^[1-9]\d* failed, 24 lines")
+        self.assertIn("so it is tried again on this one", done)
 
     def test_a_warm_process_takes_calls_with_large_files_of_their_own(self):
         self.assertEqual(self.script(LARGE_FILES), "True True\n")

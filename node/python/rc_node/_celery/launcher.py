@@ -9,6 +9,7 @@ from typing import Any
 from .. import _calls, _command
 from .._client import Client
 from .._errors import RemoteError
+from .._rerun import CallTraits, may_rerun
 from .._results import Json, TaskOutcome
 from . import reports
 from .bundle import WorkerBundle
@@ -39,10 +40,9 @@ class TaskLauncher:
     def _options(self, task: Any) -> Json:
         return {"name": task.name, "warm": _WARM, **self._fields, **(getattr(task, "rc_node", None) or {})}
 
-    def has_grants(self, task: Any) -> bool:
-        """Whether the task may reach anything outside its sandbox."""
-        options = self._options(task)
-        return bool(options.get("sandbox") or options.get("required_permissions"))
+    def may_restart(self, task: Any) -> bool:
+        """Whether a run that has begun, but has sent the worker no call, may begin again."""
+        return may_rerun("call_restart", CallTraits.of(self._options(task))._replace(has_retries=True))
 
     def request(self, task: Any, call: Json) -> Json:
         fields = self._options(task)

@@ -120,7 +120,7 @@ class RemoteRun:
                 self._launcher.bundle.forget_blobs()
                 losses += 1
                 # A run without grants has no effect but its reports.
-                is_unseen = not self._has_started and self._is_watched and not self._launcher.has_grants(self.task)
+                is_unseen = not self._has_started and self._is_watched and self._launcher.may_restart(self.task)
                 if losses >= _LOSSES_MAX or not (self.task.acks_late or is_unseen or isinstance(lost, _InputLost)):
                     raise ProcessEnded(WorkerLostError(f"Worker exited prematurely: {lost}.")) from None
                 _log.warning("%s[%s] starts again: %s", self.task.name, self.task.request.id, lost)
@@ -285,7 +285,7 @@ class RemoteRun:
     def _send_with(self, path: str) -> None:
         """The run was stopped at a file that had not been sent. It may begin again if it has had no effect so far."""
         self._launcher.grant(self.task, path)
-        has_effects = self._has_called or (self._has_started and self._launcher.has_grants(self.task))
+        has_effects = self._has_called or (self._has_started and not self._launcher.may_restart(self.task))
         if has_effects or path in self._wanted:
             text = f"{self.task.name} needs {path}, which was not sent to the device"
             raise reports.refusal(text, data_hint(path), "input_failed")

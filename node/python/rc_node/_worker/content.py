@@ -132,11 +132,16 @@ def without_prefix(data: bytes, prefix: str) -> bytes:
         return data
 
 
-def is_open(path: str) -> bool:
+def open_files() -> "set[tuple[int, int]]":
+    """The inode and the device of each file, pipe and socket that this process has open."""
+    found = set()
     for descriptor in range(3, 256):
         try:
-            if os.path.samestat(os.fstat(descriptor), os.stat(path)):
-                return True
+            found.add(os.fstat(descriptor)[1:3])
         except OSError:
             continue
-    return False
+    return found
+
+
+def is_open(path: str) -> bool:
+    return os.access(path, os.F_OK) and os.stat(path)[1:3] in open_files()

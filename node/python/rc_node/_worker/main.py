@@ -3,7 +3,8 @@
 A report is a kind, the number of a call and details:
 
 - ``value``, ``error``: the seconds, the pickle or the description of the exception, and the effects: the
-  changed files, the amount of output, and whether earlier calls may have made some of the changes
+  changed files, the amount of output, whether earlier calls may have made some of the changes, and whether the call
+  may also have changed something outside its directory
 - ``unfit``: this device cannot run the call; why, and whether that holds for all calls of the function
 - ``wants``: the call has touched a path that was not sent, and was stopped
 - ``broken``: the initializer has failed
@@ -19,7 +20,7 @@ import time
 import types
 
 from . import pickle, rebuild
-from .content import without_prefix
+from .content import open_files, without_prefix
 from .files import PREFIX, ProjectCopy
 from .guards import is_users, watch_hashes, watch_variables
 from .output import RESULTS, CallerChannel
@@ -69,6 +70,7 @@ class CallRunner:
         self.files = ProjectCopy(self.stop_for, self._note)
         self.channel = CallerChannel(self.files.prefix)
         self.state = ModuleState(self.files.prefix, self.channel.note)
+        self._own_files = open_files()
         self.job: dict[str, Any] = {}
         self.has_failed = self.is_initialized = False
         self._lock = _thread.allocate_lock()
@@ -228,6 +230,7 @@ class CallRunner:
                 self.files.stale.update(self.files.emptied() if self.job["has_written"] else ())
                 stage = "load"
             self.is_initialized, self._is_shared = True, False
+            self.files.forget_effects(self._own_files)
             words, named = self._load(plan, args) if self.job["plans"][plan] else self.state.loads(args)
             self._adopt_late()
             stage, start = "call", time.monotonic()
@@ -250,16 +253,24 @@ class CallRunner:
             self.channel.flush()
             os.write(2, f"\nModuleNotFoundError: No module named {missing!r}\n".encode())
         if stage == "load" and not missing and isinstance(error, Exception) and self.job["version"] != rebuild.BYTECODE:
-            return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, described
+            return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, False, described
         if stage == "load" and missing:
-            return "unfit", "module", missing, self._is_shared, 0, described
+            return "unfit", "module", missing, self._is_shared, 0, False, described
         if stage == "load" and isinstance(error, (AttributeError, ImportError)):
             advice = "; if the device has another version of a package, name that in Executor(software=[…])"
             is_own = any(mark in str(error) for mark in ("'__main__'", self.files.prefix))
             is_package = not is_own and (isinstance(error, ImportError) or "module '" in str(error))
             described = None, f"the call cannot be unpickled: {described[1]}{advice * is_package}", described[2]
         if missing:
-            return "unfit", "import", missing, self._is_shared, self.channel.printed, described
+            return (
+                "unfit",
+                "import",
+                missing,
+                self._is_shared,
+                self.channel.printed,
+                self.files.has_effects(),
+                described,
+            )
         return ("broken", described) if stage == "initializer" else ("error", seconds, described)
 
     def _described(self, error: BaseException) -> "tuple[bytes | None, str, str]":
@@ -288,10 +299,12 @@ class CallRunner:
                 is_due = is_last or self._number == 0 or self.files.was_changed or details[0] > _LOOK_SECONDS
                 # Nobody writes the files of a task back to the caller.
                 changes = self.files.changes() if is_due and not self.job["is_task"] else []
-                details += ((changes, self.channel.printed, self.files.has_unexplained and not self._has_looked),)
+                is_mixed = self.files.has_unexplained and not self._has_looked
+                details += ((changes, self.channel.printed, is_mixed, self.files.has_effects()),)
                 self._has_looked = is_due
             except OSError as error:
-                kind, details, self.has_failed = "error", (details[0], self._described(error), ([], 0, False)), True
+                kind, details = "error", (details[0], self._described(error), ([], 0, False, True))
+                self.has_failed = True
             self.files.guard.end_call(details[1] if kind == "value" else b"")
             if kind == "value" and PREFIX.encode() in details[1]:
                 self._note("prefix", "a result")
@@ -302,7 +315,8 @@ class CallRunner:
     def stop_for(self, path: str, tree_bytes: "int | None" = None) -> None:
         """Ends the process, because a function could catch an exception. ``tree_bytes`` asks for all below a path."""
         self.channel.flush()
-        self.channel.report("wants", self._number, path, self._is_shared, self.channel.printed, tree_bytes)
+        progress = self._is_shared, self.channel.printed, self.files.has_effects()
+        self.channel.report("wants", self._number, path, tree_bytes, *progress)
         self.has_failed = True
         self.exit()
 
