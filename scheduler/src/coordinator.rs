@@ -17,6 +17,7 @@ mod offer;
 mod overtaken;
 mod place;
 mod rebalance;
+mod reruns;
 mod settle;
 mod siblings;
 mod slow_devices;
@@ -30,8 +31,9 @@ pub(crate) use faults::why_avoided;
 pub(crate) use live::{handle_live, progress};
 pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
+pub(crate) use reruns::were_failures_sandboxed;
 pub(crate) use settle::alert;
-pub(crate) use tail::{is_harmless_on, may_fall_behind};
+pub(crate) use tail::{may_fall_behind, may_run_twice_on};
 pub(crate) use transfers::{FETCH_MIN, is_job_with_data};
 
 use crate::device::DeviceRecord;

@@ -80,7 +80,7 @@ impl Scheduler {
     }
 
     /// Lets the core recognise the tasks that it may copy unasked (rule 28e): commands among many, whose output nobody
-    /// follows, and which ask neither for the network nor to write files. To be called before the first input.
+    /// follows. To be called before the first input.
     #[doc(hidden)]
     pub const fn recognise_bulk_commands_with(&mut self, test: fn(&TaskSpec) -> bool) {
         self.env.set_bulk_command_test(test);

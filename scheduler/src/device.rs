@@ -153,6 +153,22 @@ impl Capacity {
     #[doc(hidden)]
     pub const GPU_MAKER_TAG: &'static str = "gpu:";
 
+    /// The beginning of a device's note about software that it is installing.
+    #[doc(hidden)]
+    pub const INSTALLING_NOTE: &'static str = "preparing";
+
+    /// Whether the device is installing the software of this permission.
+    pub(crate) fn installs(&self, permission: &str) -> bool {
+        self.notes.get(permission).is_some_and(|note| note.split(' ').next() == Some(Self::INSTALLING_NOTE))
+    }
+
+    /// Whether the device's sandbox keeps a command without grants inside its directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn confines(&self) -> bool {
+        ["network", "filesystem"].iter().all(|limit| self.enforces.contains(*limit))
+    }
+
     /// Whether a device that accepted no work for this reason before it went offline will accept none when it returns.
     /// True for its owner's orders; everything else was measured and may have changed.
     pub(crate) fn stays_blocked(&self, by: Blocked) -> bool {

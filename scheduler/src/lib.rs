@@ -109,6 +109,8 @@ pub use input::{AttemptEvent, CommandId, DurableState, NewTask, SchedulerInput, 
 pub use invariant::InvariantViolation;
 pub use member::{ClusterMember, MemberRights, MemberSet};
 pub use message::*;
+#[doc(hidden)]
+pub use placement::fits_soon;
 pub use placement::{
     ContentionTerms, ExplanationRow, FetchEstimate, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate,
     PlacementRemedy, QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply, ScoreTerms,
@@ -116,6 +118,8 @@ pub use placement::{
     view_hash,
 };
 pub use queue::WaitingTasks;
+#[doc(hidden)]
+pub use record::RerunMark;
 pub use record::{
     AttemptOutcome, CancelAsked, ClosedFact, CommittedFact, DepDone, DeviceFault, Fact, FactKey, FactRecord, LeaseEnd,
     LeasedFact, MergeOutcome, RefusalGrounds, ReleaseReason, ReopenedFact, ResolvedState, SettledFact, SubmittedFact,
@@ -129,7 +133,10 @@ pub use task::{
     dependency_groups,
 };
 #[doc(hidden)]
-pub use task::{BlobSizes, DataReader, JobPlace, LARGE_DATA_BYTES};
+pub use task::{
+    BlobSizes, DataReader, JobPlace, LARGE_DATA_BYTES, OutsideGrant, RerunCause, RerunRefusal, RunSandboxes,
+    TaskTraits, may_rerun,
+};
 pub use time::{ClockTimes, MonoTime, TimeSpan};
 pub use view::{EndedAsk, Liveness, PeerSnapshot, SchedulerView};
 pub use why::{DeviceWait, PlacementExplanation, why_it_waits};

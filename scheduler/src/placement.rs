@@ -25,7 +25,7 @@ pub(crate) use explain::explain_fetching;
 pub use explain::{ExplanationRow, explain, nearest, nearest_row};
 pub use fetch::FetchEstimate;
 pub(crate) use fetch::FetchEstimates;
-pub use filter::{QUEUE_MAX, Requirements, fits, refusal, unmet};
+pub use filter::{QUEUE_MAX, Requirements, fits, fits_soon, refusal, unmet};
 pub use names::namesakes;
 pub use pick::{PickedDevice, pick, rank};
 pub(crate) use pick::{ScoreAdjustments, pick_adjusted};

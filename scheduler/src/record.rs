@@ -15,7 +15,7 @@ pub use fact::{
     AttemptOutcome, CancelAsked, ClosedFact, CommittedFact, DepDone, Fact, FactKey, LeaseEnd, LeasedFact,
     RefusalGrounds, ReleaseReason, ReopenedFact, SettledFact, SubmittedFact, TaskVerdict,
 };
-pub use fault::DeviceFault;
+pub use fault::{DeviceFault, RerunMark};
 pub(crate) use identity::is_still;
 pub use identity::{keyed_task_id, task_id, verify};
 pub use resolve::ResolvedState;

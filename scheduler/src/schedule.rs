@@ -11,7 +11,6 @@ pub use runs::{RunStanding, ScheduleEdit, done_here, is_left_to_others};
 use crate::id::{DeviceId, TaskId};
 use crate::replication::rendezvous;
 use crate::task::words;
-use serde::{Deserialize, Serialize};
 
 // The names of earlier releases.
 #[doc(hidden)]

@@ -243,6 +243,13 @@ impl<'a> SchedulerView<'a> {
         self.0.store.is_stored_by(task, device)
     }
 
+    /// Whether all attempts that have failed since a task was submitted or retried ran in a sandbox.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn were_failures_sandboxed(&self, record: &FactRecord) -> bool {
+        crate::coordinator::were_failures_sandboxed(record, &self.0.devices)
+    }
+
     /// The progress of a running attempt, if this device holds or granted it.
     #[must_use]
     pub fn live(&self, task: TaskId) -> Option<LiveState> {

@@ -113,7 +113,10 @@ impl SchedulerView<'_> {
         record: &FactRecord,
     ) -> (Vec<PlacementCandidate<'_>>, AvoidedDevices) {
         let core = self.core();
-        let objections = core.coordinator.objections_to(&core.env, &core.peers, core.store.get(task), spec, record);
+        let objections = match core.store.get(task) {
+            Some(entry) => core.coordinator.objections(&core.env, &core.peers, &core.devices, entry),
+            None => core.coordinator.objections_to(&core.env, &core.peers, None, spec, record),
+        };
         let candidates: Vec<_> = self
             .told_by_all()
             .map(|(record, reachable)| PlacementCandidate {

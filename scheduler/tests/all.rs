@@ -7,5 +7,6 @@ mod laws;
 mod members;
 mod placement;
 mod records;
+mod reruns;
 mod schedules;
 mod shell;

@@ -4,7 +4,9 @@
 use super::{KnownData, KnownNeeds};
 use crate::id::DeviceId;
 use crate::queue::InputSize;
+use crate::task::TaskTraits;
 use crate::time::MonoTime;
+use alloc::boxed::Box;
 
 /// Kept with a task that this device coordinates.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +16,8 @@ pub(crate) struct CoordinatedTask {
     pub(super) counted: [Option<(DeviceId, u64)>; 2],
     /// Its needs of a device besides its requirements.
     pub(super) needs: KnownNeeds,
+    /// Its traits, if it is a command and has waited here.
+    pub(super) traits: Option<Box<TaskTraits>>,
     /// Its large data.
     pub(super) data: KnownData,
     /// The size of its input, if it is a command of a job and has waited here.

@@ -1,22 +1,18 @@
-//! Failures that are the device's fault and not the task's (rule 24c): the task is handed to another device at once,
-//! and work of its kind is kept away from the device for a while.
+//! Ranks the devices for a task by what has gone wrong on them (rule 23a). After a failure that was a device's fault, work
+//! of its kind is kept away from the device for a while (rule 24c).
 
 use super::Coordinator;
-use super::crash::crashes;
-use super::jobs::{is_smaller, is_too_small, memory_needs};
-use super::next_action::{DecisionInputs, NextAction};
+use super::jobs::{is_smaller, memory_needs};
 use super::offer::{PlacementHistory, past};
-use super::siblings::SiblingEvidence;
+use super::reruns::PendingRerun;
+use super::siblings::{SiblingEvidence, may_try_again};
 use crate::core::{LocalContext, PendingWork};
 use crate::device::{DeviceRecord, DeviceRecords};
-use crate::id::{DeviceId, Epoch, TaskId};
-use crate::placement::{PlacementCandidate, fits};
-use crate::record::{AttemptOutcome, ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact};
-use crate::schedule::RUN_KEY_PREFIX;
-use crate::service::{could_run, is_replica};
-use crate::session::{PeerLiveness, PeerSession, PeerSessions};
+use crate::id::{DeviceId, TaskId};
+use crate::record::{AttemptOutcome, FactRecord};
+use crate::session::PeerSessions;
 use crate::store::{RecordEntry, RecordStore};
-use crate::task::{TaskNeeds, TaskSpec};
+use crate::task::{RerunCause, TaskNeeds, TaskSpec, TaskTraits};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -26,16 +22,6 @@ use alloc::vec::Vec;
 
 /// Most pairs of a kind of work and a device that are remembered.
 const FAULTS_MAX: usize = 4_096;
-
-/// Pause before a device that killed a task gets it again, if no other one fits; multiplied by the number of times.
-const KILLED_PAUSE: TimeSpan = TimeSpan::from_secs(1);
-
-/// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
-/// a mistyped program fails that much later.
-const ABSENCE_MAX: TimeSpan = TimeSpan::from_secs(120);
-
-/// The beginning of a device's note about software that it is installing.
-const PREPARING_NOTE: &str = "preparing ";
 
 /// When devices last failed work by their own fault, by kind of work. Not stored: a new coordinator finds out again.
 #[derive(Clone, Debug, Default)]
@@ -97,23 +83,28 @@ pub(crate) struct DevicePenalties<'a> {
     /// The memory that the task or its job has turned out to need.
     memory_need: u64,
     siblings: Option<SiblingEvidence<'a>>,
+    rerun: Option<PendingRerun>,
 }
 
+/// The task must not run again there.
+const BARRED: u16 = 256;
 /// The owner does not grant the paths that the task uses.
-const PATHS: u8 = 64;
+const PATHS: u16 = 128;
 /// The device has less memory than the task or its job has turned out to need.
-const SMALL: u8 = 32;
+const SMALL: u16 = 64;
+/// The last holder has named other devices for the task.
+pub(super) const UNNAMED: u16 = 32;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried. Or the task has failed, and is not worth a try there.
-const TRIED: u8 = 16;
+const TRIED: u16 = 16;
 /// It has failed commands of the job that succeeded elsewhere.
-const DROPPED: u8 = 8;
+const DROPPED: u16 = 8;
 /// It would run the task in another way.
-const OLDER: u8 = 4;
+const OLDER: u16 = 4;
 /// It failed the task or crashed with it before.
-const BLAMED: u8 = 2;
+const BLAMED: u16 = 2;
 /// It could not run the same kind of work lately, or has no success in the job of a failed command.
-const FAULTY: u8 = 1;
+const FAULTY: u16 = 1;
 
 impl DevicePenalties<'_> {
     /// How devices have dealt with the task so far.
@@ -121,8 +112,23 @@ impl DevicePenalties<'_> {
         &self.past
     }
 
+    /// Whether the task must not run again on a device.
+    pub(super) fn bars(&self, record: &DeviceRecord) -> bool {
+        self.rerun.as_ref().is_some_and(|rerun| !rerun.permits(record))
+    }
+
+    /// Whether the last holder has only passed the task on, so that it waits for none of the devices that it named.
+    pub(super) fn is_passed_on(&self) -> bool {
+        self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::PassedOn)
+    }
+
+    /// Whether placement would choose, among these devices, one that was not at fault with the task.
+    pub(super) fn is_best_untried<'r>(&self, fitting: impl Iterator<Item = &'r DeviceRecord>) -> bool {
+        fitting.map(|record| self.against(record)).min().is_some_and(|least| least & TRIED == 0)
+    }
+
     /// The objections against a device; the greater, the worse.
-    pub(crate) fn against(&self, record: &DeviceRecord) -> u8 {
+    pub(crate) fn against(&self, record: &DeviceRecord) -> u16 {
         let device = record.device;
         let fault = self.work.and_then(|work| self.faults.seen.get(&(work, device)).copied());
         let mut all = 0;
@@ -133,6 +139,10 @@ impl DevicePenalties<'_> {
         add(self.needs.preferred.is_some_and(|it| !record.capacity.permissions.contains(it)), OLDER);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
+        if let Some(rerun) = &self.rerun {
+            add(!rerun.permits(record), BARRED);
+            add(!rerun.mark.devices.is_empty() && !rerun.mark.names(device), UNNAMED);
+        }
         if let Some(siblings) = &self.siblings {
             add(siblings.is_dropped(device), DROPPED);
             add(siblings.may_move() && !siblings.is_worth_trying(record, self.env.me()), TRIED);
@@ -146,11 +156,15 @@ impl DevicePenalties<'_> {
 pub const DROPPED_FROM_JOB: &str = "commands of this job failed there, and then succeeded on another device";
 
 /// Why a device with objections is chosen only if no other one fits, in words.
-pub(crate) const fn why_avoided(against: u8) -> &'static str {
-    if against & PATHS != 0 {
+pub(crate) const fn why_avoided(against: u16) -> &'static str {
+    if against & BARRED != 0 {
+        "another run there could repeat the effects of the last one"
+    } else if against & PATHS != 0 {
         "its owner does not grant the task's files"
     } else if against & SMALL != 0 {
         "a task of this job has needed more memory than the device has"
+    } else if against & UNNAMED != 0 {
+        "another device has a program that the task needs"
     } else if against & DROPPED != 0 {
         DROPPED_FROM_JOB
     } else if against & OLDER != 0 {
@@ -162,27 +176,17 @@ pub(crate) const fn why_avoided(against: u8) -> &'static str {
     }
 }
 
-/// Whether another device may run a task that one could not run.
-enum AlternativeDevice {
-    /// One fits and has not been tried.
-    Ready,
-    /// One would fit, but has been silent for a moment, or has just handed the task back.
-    Silent,
-    /// One would fit, but its link or that of this device is down.
-    Absent,
-    /// None.
-    No,
-}
-
 impl Coordinator {
     /// The objections to each device for a task with a record here.
-    pub(super) fn objections<'a>(
+    pub(crate) fn objections<'a>(
         &'a self,
         env: &'a LocalContext,
         peers: &PeerSessions,
+        devices: &DeviceRecords,
         entry: &'a RecordEntry,
     ) -> DevicePenalties<'a> {
-        self.objections_to(env, peers, Some(entry), entry.spec(), entry.record())
+        let rerun = PendingRerun::of(env, devices, entry);
+        DevicePenalties { rerun, ..self.objections_to(env, peers, Some(entry), entry.spec(), entry.record()) }
     }
 
     /// The objections to each device for any task. `entry` is its record here, if there is one.
@@ -194,21 +198,26 @@ impl Coordinator {
         spec: &TaskSpec,
         record: &FactRecord,
     ) -> DevicePenalties<'a> {
-        let (now, state) = (env.now(), record.resolve());
+        let now = env.now();
         let needs = needs_of(env, entry, spec, record);
         let known = !self.faults.is_over(now, env.config().fault_pause);
         DevicePenalties {
             env,
             faults: &self.faults,
             past: past(env, peers, record),
-            at_fault: faults(record, state.floor).map(|(device, _)| device).collect(),
+            at_fault: faults(record).map(|(device, _)| device).collect(),
             work: known.then(|| needs.kind.work(&spec.task_type)),
             needs,
             since: entry.map_or(now, |entry| entry.seen().round()),
             memory_need: memory_needs(record)
                 .map(|(_, bytes)| bytes)
                 .fold(entry.map_or(0, |entry| self.jobs.memory_need(env, entry)), u64::max),
-            siblings: self.siblings.evidence(env, spec, record),
+            siblings: self.siblings.evidence_for(
+                || entry.map_or_else(|| env.read_traits(spec), |it| traits_of(env, it)),
+                spec,
+                record,
+            ),
+            rerun: None,
         }
     }
 
@@ -220,11 +229,11 @@ impl Coordinator {
         devices: &DeviceRecords,
         entry: &RecordEntry,
     ) -> Vec<DeviceId> {
-        let objections = self.objections(env, peers, entry);
+        let objections = self.objections(env, peers, devices, entry);
         let mut kept_from = objections.past.devices();
         let AllNeeds { kind, preferred } = &*objections.needs;
         let has_lessons = objections.work.is_some() || objections.memory_need > 0 || objections.siblings.is_some();
-        if has_lessons || !kind.paths.is_empty() || preferred.is_some() {
+        if has_lessons || objections.rerun.is_some() || !kind.paths.is_empty() || preferred.is_some() {
             let against = devices.all().filter(|record| objections.against(record) & !(TRIED | BLAMED) != 0);
             kept_from.extend(against.map(|record| record.device));
         }
@@ -241,7 +250,7 @@ impl Coordinator {
         device: DeviceId,
         outcome: &AttemptOutcome,
     ) {
-        let (now, fault) = (env.now(), outcome.device_fault());
+        let (now, fault) = (env.now(), outcome.cause().filter(|cause| is_fault(*cause)));
         let Some(entry) = store.get(task) else { return };
         self.jobs.learn(env, entry, outcome);
         // With fewer neighbours, the device can still do this work.
@@ -268,10 +277,12 @@ impl Coordinator {
         &mut self,
         env: &LocalContext,
         entry: &RecordEntry,
-        holder: &DeviceRecord,
+        holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
-        env.may_repeat(entry.spec()) && self.siblings.learn(env, entry, holder, outcome)
+        let traits = traits_of(env, entry);
+        let job = traits.job.filter(|_| may_try_again(&traits));
+        job.is_some_and(|job| self.siblings.learn(env.now(), (job, entry), holder, outcome))
     }
 
     /// Whether a lease to this device hands the task over from one that was at fault, and how many losses that counts
@@ -285,132 +296,23 @@ impl Coordinator {
         to: DeviceId,
     ) -> Option<u32> {
         let (_, outcome) = entry.record().resolve().failure()?;
-        match outcome.device_fault() {
-            None => self.siblings.evidence(env, entry.spec(), entry.record())?.may_move().then_some(0),
-            Some(DeviceFault::Killed) => Some(1),
-            Some(DeviceFault::Unable) => {
-                let objections = self.objections(env, peers, entry);
-                (objections.against(devices.get(to)?) & TRIED == 0).then_some(0)
+        match outcome.cause() {
+            None => self.siblings.evidence(env, entry)?.may_move().then_some(0),
+            Some(RerunCause::PassedOn) => Some(0),
+            Some(cause) if cause.is_kill() || matches!(cause, RerunCause::Placeholder | RerunCause::Fallback) => {
+                Some(1)
+            }
+            Some(_) => {
+                let objections = self.objections(env, peers, devices, entry);
+                objections.is_best_untried(devices.get(to).into_iter()).then_some(0)
             }
         }
     }
 }
 
-impl DecisionInputs<'_> {
-    /// The next step after a device failed a task by its own fault; `None` if the failure counts like any other,
-    /// because no device can do better.
-    pub(super) fn after_fault(
-        &self,
-        lease: &LeasedFact,
-        closed: &ClosedFact,
-        outcome: &AttemptOutcome,
-    ) -> Option<NextAction> {
-        let (now, ended, record) = (self.env.now(), self.entry.seen().end(), self.entry.record());
-        if outcome.memory_need().is_some() && lease.losses < self.env.config().releases_max {
-            return Some(self.after_lack_of_memory().unwrap_or_else(|| NextAction::fail(closed.epoch, outcome)));
-        }
-        match (outcome.device_fault()?, self.other_device()) {
-            (DeviceFault::Killed, other) => {
-                let killed =
-                    faults(record, self.state.floor).filter(|(_, fault)| *fault == DeviceFault::Killed).count();
-                let (limit, all) =
-                    (self.entry.spec().retry.crash_limit as usize, killed + crashes(self.env, self.peers, record));
-                if (limit > 0 && all >= limit) || lease.losses >= self.env.config().releases_max {
-                    return Some(NextAction::fail(closed.epoch, outcome));
-                }
-                // Memory that was short may be free a little later.
-                let pause = TimeSpan(KILLED_PAUSE.0.saturating_mul(all as u64));
-                Some(if matches!(other, AlternativeDevice::Ready) {
-                    NextAction::Lease
-                } else {
-                    self.lease_from(ended + pause)
-                })
-            }
-            (DeviceFault::Unable, AlternativeDevice::Ready) => Some(NextAction::Lease),
-            (DeviceFault::Unable, AlternativeDevice::Silent) if now < ended + self.env.config().dead => {
-                Some(NextAction::Wait(ended + self.env.config().dead))
-            }
-            // Nothing happens when its time is over, so look again.
-            (DeviceFault::Unable, AlternativeDevice::Absent) => Some(NextAction::Wait(now + self.env.config().dead)),
-            (DeviceFault::Unable, _) => None,
-        }
-    }
-
-    /// The next step for a command of a job that has failed (rule 24j); `None` if no other device should try it.
-    pub(super) fn second_try(&self) -> Option<NextAction> {
-        let (spec, own) = (self.entry.spec(), self.devices.own());
-        let evidence = self.coordinator.siblings.evidence(self.env, spec, self.entry.record());
-        let siblings = evidence.filter(SiblingEvidence::may_move)?;
-        let is_worth = |record: &DeviceRecord| siblings.is_worth_trying(record, own.device);
-
-        let is_awaited = match self.other_device() {
-            AlternativeDevice::Ready => return Some(NextAction::Lease),
-            AlternativeDevice::No => false,
-            _ => self.devices.all().any(|record| siblings.is_proven(record.device) && is_worth(record)),
-        };
-        // A phone that has a program of its own begins long before the others.
-        let mut notes = spec.required_permissions.iter().filter_map(|name| own.capacity.notes.get(name));
-        let is_installing = is_worth(own) && notes.any(|note| note.starts_with(PREPARING_NOTE));
-
-        let now = self.env.now();
-        let waits = is_installing || is_awaited && now < self.entry.seen().end() + ABSENCE_MAX;
-        waits.then(|| NextAction::Wait(now + self.env.config().dead))
-    }
-
-    /// The next step for a task that has run out of memory (rule 24g); `None` if no device has as much as it needs.
-    fn after_lack_of_memory(&self) -> Option<NextAction> {
-        let (now, needs) = (self.env.now(), Vec::from_iter(memory_needs(self.entry.record())));
-        let large = self.devices.all().filter(|record| {
-            !is_too_small(record, &needs)
-                && self.peers.members().may_run(record.device)
-                && could_run(self.entry.spec(), record)
-        });
-        let large: Vec<_> = large.map(|record| record.device).collect();
-        if large.iter().any(|device| *device == self.env.me() || self.peers.is_up(*device)) {
-            return Some(NextAction::Lease);
-        }
-        (!large.is_empty() && now < self.entry.seen().end() + ABSENCE_MAX)
-            .then(|| NextAction::Wait(now + self.env.config().dead))
-    }
-
-    /// Whether other devices may run the task without this one: it came from them, went to them, or is theirs to submit.
-    fn may_run_elsewhere(&self) -> bool {
-        let (me, spec) = (self.env.me(), self.entry.spec());
-        let is_scheduled = spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
-        let has_left = self.entry.record().leases().any(|lease| lease.to != me);
-        !is_replica(spec) && (is_scheduled || has_left || self.entry.acceptors().any(|by| by != me))
-    }
-
-    /// Whether another device should be tried: placement would choose one that was not at fault with the task.
-    fn other_device(&self) -> AlternativeDevice {
-        let objections = self.coordinator.objections(self.env, self.peers, self.entry);
-        let is_best_new = |counts_refusals: bool, may: &dyn Fn(DeviceId) -> bool| {
-            let fit = self.devices.all().filter(|record| {
-                let refused = counts_refusals && objections.past.is_refused_by(record);
-                let may_run = self.peers.members().may_run(record.device);
-                let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
-                may(record.device) && fits(self.entry.spec(), &candidate)
-            });
-            fit.map(|record| objections.against(record)).min().is_some_and(|least| least & TRIED == 0)
-        };
-        let peer = |device| self.peers.get(device);
-        let is_left_to_others = self.peers.hears_nobody() && self.may_run_elsewhere();
-        if is_best_new(true, &|device| device == self.env.me() || peer(device).is_some_and(|peer| peer.is_up())) {
-            AlternativeDevice::Ready
-        } else if is_best_new(false, &|device| {
-            device == self.env.me()
-                || peer(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
-        }) {
-            AlternativeDevice::Silent
-        } else if is_best_new(true, &|device| {
-            let is_awaited = |since| self.env.now() < since + ABSENCE_MAX || is_left_to_others;
-            peer(device).and_then(PeerSession::silent_since).is_some_and(is_awaited)
-        }) {
-            AlternativeDevice::Absent
-        } else {
-            AlternativeDevice::No
-        }
-    }
+/// The traits of a task, read once for each command that waits here.
+pub(crate) fn traits_of(env: &LocalContext, entry: &RecordEntry) -> TaskTraits {
+    entry.coordinated().traits.as_deref().copied().unwrap_or_else(|| env.read_traits(entry.spec()))
 }
 
 /// The needs of any task. `entry` is its record here, if there is one.
@@ -432,22 +334,25 @@ fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> AllNe
     AllNeeds { kind: (env.config().read_needs)(spec, payload), preferred: (env.read_preference)(spec, payload) }
 }
 
-/// Reads the needs of a task that starts to wait here.
+/// Reads the needs and the traits of a task that starts to wait here.
 pub(super) fn learn_needs(env: &LocalContext, entry: &mut RecordEntry) {
     if matches!(entry.coordinated().needs, KnownNeeds::Unread) {
         let needs = read_needs(env, entry.spec(), entry.record());
         let known = if needs == NOTHING { KnownNeeds::Nothing } else { KnownNeeds::These(Box::new(needs)) };
         entry.coordinated_mut().needs = known;
+        // The job of any other task is quick to read.
+        let traits = (entry.spec().task_type == "command").then(|| Box::new(env.read_traits(entry.spec())));
+        entry.coordinated_mut().traits = traits;
     }
 }
 
-/// The faults of devices with a task, in leases above `floor`.
-fn faults(record: &FactRecord, floor: Epoch) -> impl Iterator<Item = (DeviceId, DeviceFault)> {
-    record.facts().filter_map(move |fact| match fact {
-        Fact::Closed(closed) if closed.epoch > floor => match &closed.close {
-            LeaseEnd::Finished(outcome) => Some((closed.by, outcome.device_fault()?)),
-            LeaseEnd::Released(_) => None,
-        },
-        _ => None,
-    })
+/// Whether a cause speaks against the device. With the other two, the device has offered to run the task itself.
+pub(super) const fn is_fault(cause: RerunCause) -> bool {
+    !matches!(cause, RerunCause::PassedOn | RerunCause::Fallback)
+}
+
+/// The faults of devices with a task, since it was submitted or retried.
+pub(super) fn faults(record: &FactRecord) -> impl Iterator<Item = (DeviceId, RerunCause)> {
+    let causes = record.failures().filter_map(|(device, outcome)| Some((device, outcome.cause()?)));
+    causes.filter(|(_, cause)| is_fault(*cause))
 }

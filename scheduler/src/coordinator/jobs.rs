@@ -3,15 +3,14 @@
 
 use super::Coordinator;
 use super::chooser::DeviceChooser;
-use super::faults::needs_of;
+use super::faults::{needs_of, traits_of};
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
 use crate::id::DeviceId;
-use crate::record::{AttemptOutcome, Fact, FactRecord, LeaseEnd};
+use crate::record::{AttemptOutcome, FactRecord};
 use crate::reservation::{Reservation, ReservationNote};
 use crate::service::is_replica;
 use crate::store::{RecordEntry, RecordStore};
-use crate::task::TaskSpec;
 use crate::time::MonoTime;
 use alloc::collections::BTreeMap;
 
@@ -40,25 +39,17 @@ pub(super) struct JobLessons {
     timed: Option<u64>,
 }
 
-/// Identifies the batch or the `map` of a task.
-pub(super) fn named_job(env: &LocalContext, spec: &TaskSpec) -> Option<u64> {
-    let batch = spec.batch.map(|place| u128::from_le_bytes(place.batch.whole().0)).map(|id| (id ^ id >> 64) as u64);
-    batch.or_else(|| Some((env.data_reader().job)(spec)?.job))
-}
-
 /// Identifies the job of a task: its batch, its `map`, or else its kind of work.
 fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let spec = entry.spec();
-    named_job(env, spec).unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
+    traits_of(env, entry)
+        .job
+        .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
 }
 
 /// The needs that holders have found when a task ran out of memory, since it was submitted or retried.
 pub(super) fn memory_needs(record: &FactRecord) -> impl Iterator<Item = (DeviceId, u64)> {
-    record.facts().filter_map(|fact| {
-        let Fact::Closed(closed) = fact else { return None };
-        let LeaseEnd::Finished(outcome) = &closed.close else { return None };
-        Some((closed.by, outcome.memory_need().filter(|_| closed.epoch > record.resolve().floor)?))
-    })
+    record.failures().filter_map(|(device, outcome)| Some((device, outcome.memory_need()?)))
 }
 
 /// Whether a device is known to have less memory in total.
@@ -119,7 +110,8 @@ impl Coordinator {
 
     /// Forgets the run times of the previous job when the commands of another one begin.
     pub(super) fn note_job(&mut self, env: &LocalContext, store: &RecordStore, entry: &RecordEntry) {
-        let has_job = |entry: &RecordEntry| entry.coordinated().size.is_some() || env.may_repeat(entry.spec());
+        let has_job =
+            |entry: &RecordEntry| entry.coordinated().size.is_some() || traits_of(env, entry).wants_second_try;
         if has_job(entry) && !self.leased.keys().any(|(_, task)| store.get(*task).is_some_and(has_job)) {
             let job = job_of(env, entry);
             self.siblings.begin_run(job, entry);

@@ -2,6 +2,7 @@
 //! own leases have taken data, and where they have left results. A wrong belief costs a transfer and nothing else.
 
 use super::chooser::DeviceChooser;
+use super::faults::traits_of;
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::ASK_AGAIN;
 use crate::core::LocalContext;
@@ -98,7 +99,7 @@ pub(super) fn learn_data(env: &LocalContext, entry: &mut RecordEntry) {
         let data = read_data(env, entry.spec(), entry.record());
         entry.coordinated_mut().data = data.map_or(KnownData::Small, |data| KnownData::Large(Box::new(data)));
 
-        let submitted = entry.record().resolve().submitted.filter(|_| env.is_job_command(entry.spec()));
+        let submitted = entry.record().resolve().submitted.filter(|_| traits_of(env, entry).is_job_command);
         let bytes = submitted.map(|submitted| (env.data_reader().work)(entry.spec(), &submitted.payload));
         entry.coordinated_mut().size = bytes.map(InputSize::of_bytes);
     }

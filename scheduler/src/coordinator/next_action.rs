@@ -3,6 +3,7 @@
 
 use super::Coordinator;
 use super::crash::crashed_too_often;
+use super::faults::traits_of;
 use crate::catalog::ENTRY_TYPES;
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
@@ -64,13 +65,13 @@ impl NextAction {
 }
 
 /// Pause before the next lease after one that ended without the task's fault, multiplied by the number of such ends.
-const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
+pub(super) const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
 /// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
 const DATA_PAUSE: TimeSpan = TimeSpan::from_secs(3_600);
 /// The wait for a second disk shortly after one was in vain, and for a task of `map`.
 const LATE_COPY_WAIT: TimeSpan = TimeSpan::from_ms(100);
 /// This many ends without the task's fault cost no pause.
-const LOSSES_FREE: u32 = 2;
+pub(super) const LOSSES_FREE: u32 = 2;
 
 /// The state of an attempt: its lease, and the copy of it, if there is one.
 enum AttemptState {
@@ -218,6 +219,11 @@ impl DecisionInputs<'_> {
         {
             return duty;
         }
+        if duty == NextAction::Lease
+            && let Some(duty) = self.without_permitted_device()
+        {
+            return duty;
+        }
         if let Some(until) = self.earlier_holder_may_answer_until().filter(|_| duty == NextAction::Lease) {
             return NextAction::Wait(until);
         }
@@ -290,7 +296,7 @@ impl DecisionInputs<'_> {
         {
             return Some(NextAction::Nothing);
         }
-        let is_brief = now < self.coordinator.copies_late_until || self.env.awaited_job(self.entry.spec()).is_some();
+        let is_brief = now < self.coordinator.copies_late_until || traits_of(self.env, self.entry).awaited.is_some();
         let wait = if is_brief { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
         let due =
             Some(self.entry.coordinated().copy_due).filter(|due| *due > self.entry.seen().end()).unwrap_or(now + wait);
@@ -363,21 +369,6 @@ impl DecisionInputs<'_> {
             |device| device != self.env.me() && !self.peers.is_up(device) && !self.peers.members().has_left(device);
         let pause = if outcome.data_on().all(is_away) { DATA_PAUSE } else { self.env.config().dead };
         self.lease_from(self.entry.seen().end() + pause)
-    }
-
-    fn after_failure(&self, lease: &LeasedFact, closed: &ClosedFact, outcome: &AttemptOutcome) -> NextAction {
-        if let Some(duty) = self.after_fault(lease, closed, outcome) {
-            return duty;
-        }
-        let retry = &self.entry.spec().retry;
-        let is_retried = |class| retry.retries(class) && !outcome.is_over_own_limit();
-        if outcome.error.as_ref().is_none_or(|(class, _)| !is_retried(*class)) || lease.attempt > retry.max_retries {
-            return self.second_try().unwrap_or_else(|| NextAction::fail(closed.epoch, outcome));
-        }
-        if is_replica(self.entry.spec()) && outcome.run > retry.max_delay {
-            return self.lease_from(self.entry.seen().end() + retry.base_delay);
-        }
-        self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))
     }
 
     /// A lease and its copy are one attempt, which is over when both are.

@@ -5,6 +5,7 @@ use super::account::CreditAccount;
 use super::chooser::DeviceChooser;
 use super::crash::died_with;
 use super::dependencies::waits_for;
+use super::faults::{UNNAMED, is_fault};
 use super::jobs::{is_too_small, memory_needs};
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
@@ -47,7 +48,7 @@ pub(super) struct DeviceOffer<'a> {
     /// The candidate for placement.
     pub(super) candidate: PlacementCandidate<'a>,
     /// The objections to it; see [`super::faults::DevicePenalties`].
-    pub(super) against: u8,
+    pub(super) against: u16,
     /// Whether it is to be avoided: something speaks against it, or, once a device is being chosen, more than against
     /// another one that fits.
     pub(super) avoid: bool,
@@ -100,7 +101,7 @@ pub(super) fn past(env: &LocalContext, peers: &PeerSessions, record: &FactRecord
     for fact in record.facts() {
         let Fact::Closed(closed) = fact else { continue };
         match &closed.close {
-            LeaseEnd::Finished(outcome) if outcome.waits_for_data() => {}
+            LeaseEnd::Finished(outcome) if outcome.waits_for_data() || !outcome.cause().is_none_or(is_fault) => {}
             LeaseEnd::Finished(outcome) if !outcome.is_ok() => _ = past.blamed.insert(closed.by),
             LeaseEnd::Released(ReleaseReason::Refused { record_sequence, .. }) => {
                 past.refused.push((closed.by, closed.by_inc, *record_sequence));
@@ -116,7 +117,7 @@ impl<'a> DeviceChooser<'a> {
     pub(super) fn offers(&self, task: TaskId) -> Vec<DeviceOffer<'a>> {
         let Some(entry) = self.store.get(task) else { return Vec::new() };
         let (me, now, members) = (self.env.me(), self.env.now(), self.peers.members());
-        let objections = self.coordinator.objections(self.env, self.peers, entry);
+        let objections = self.coordinator.objections(self.env, self.peers, self.devices, entry);
         let wanted = self.coordinator.reservation(self.env, entry);
         let memory_needs = Vec::from_iter(memory_needs(entry.record()));
         let (mut peers, mut accounts) =
@@ -134,7 +135,9 @@ impl<'a> DeviceChooser<'a> {
                 record,
                 leased_unseen: account.leases.saturating_sub(shown),
                 reachable: device == me || peer.is_some_and(PeerSession::is_up),
-                refused: objections.past().is_refused_by(record) || is_too_small(record, &memory_needs),
+                refused: objections.past().is_refused_by(record)
+                    || objections.bars(record)
+                    || is_too_small(record, &memory_needs),
                 may_run: members.may_run(device),
             };
             let room = match peer {
@@ -148,6 +151,17 @@ impl<'a> DeviceChooser<'a> {
         };
         let mut offers = Vec::with_capacity(1 + self.devices.others().len());
         offers.extend(mine.chain(others).map(offer));
+
+        let can_start = |offer: &DeviceOffer<'_>| {
+            let has_slot = offer.room.may_be() && self.idle_slots(offer.candidate.record.device) > 0;
+            offer.against & UNNAMED == 0 && has_slot && fits(entry.spec(), &offer.candidate)
+        };
+        if objections.is_passed_on() && !offers.iter().any(can_start) {
+            for offer in &mut offers {
+                offer.against &= !UNNAMED;
+                offer.avoid = offer.against > 0;
+            }
+        }
         offers
     }
 

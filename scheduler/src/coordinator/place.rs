@@ -3,6 +3,7 @@
 //! it is asked first.
 
 use super::chooser::DeviceChooser;
+use super::faults::UNNAMED;
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::{Coordinator, FETCH_MIN, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
@@ -10,7 +11,7 @@ use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
 use crate::message::{CreditGrant, CreditRequest, PeerMessage};
 use crate::placement::{
-    PickedDevice, PlacementCandidate, ResourceSupply, ScoreAdjustments, fits, pick_adjusted, score,
+    PickedDevice, PlacementCandidate, ResourceSupply, ScoreAdjustments, fits, fits_soon, pick_adjusted, score,
 };
 use crate::queue::{AskingHead, OrderInputs, QueueHead, StuckReason, TaskClass};
 use crate::record::{LeaseEnd, RefusalGrounds, ReleaseReason};
@@ -229,7 +230,9 @@ impl DeviceChooser<'_> {
         offers.retain(|offer| offer.candidate.reachable);
         // Devices that failed this task or crashed with it are avoided while another one fits, even a busy one.
         if offers.iter().any(|offer| offer.avoid) {
-            let least = offers.iter().filter(|offer| fits(spec, &offer.candidate)).map(|offer| offer.against).min();
+            // The devices that a holder has named are worth a short wait.
+            let counts = if offers.iter().any(|offer| offer.against & UNNAMED != 0) { fits_soon } else { fits };
+            let least = offers.iter().filter(|offer| counts(spec, &offer.candidate)).map(|offer| offer.against).min();
             offers.iter_mut().for_each(|offer| offer.avoid = least.is_some_and(|least| offer.against > least));
         }
 

@@ -1,7 +1,7 @@
 //! Carries out the coordinator's next step. A decision is a fact, written once and never derived again (rules 7, 24,
 //! 25).
 
-use super::faults::learn_needs;
+use super::faults::{learn_needs, traits_of};
 use super::locality::learn_data;
 use super::next_action::NextAction;
 use super::{Coordinator, lease_hash, watch_waiting};
@@ -119,7 +119,7 @@ impl Coordinator {
         // While the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {
             let share = SubmitterShare::of(entry.spec(), entry.acceptors().min());
-            let job = env.awaited_job(entry.spec()).map(|place| place.job);
+            let job = traits_of(env, entry).awaited.map(|place| place.job);
             let class = TaskClass::of(entry.spec(), share, &kept_from).sized(entry.coordinated().size(), job);
             self.queue.insert(task, entry.spec(), class, entry.seen().record(), env.now());
         }

@@ -1,14 +1,14 @@
 //! Keeps one device from spoiling a job (rule 24j). A device that lacks something fails fast, and so would get most of a
 //! job's commands. Only the outcomes on other devices tell its failures from those of the commands. Nothing is stored.
 
-use super::jobs::{JOBS_MAX, named_job};
-use super::tail::has_no_effects_on;
+use super::faults::traits_of;
+use super::jobs::JOBS_MAX;
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
 use crate::id::DeviceId;
-use crate::record::{AttemptOutcome, Fact, FactRecord, LeaseEnd};
+use crate::record::{AttemptOutcome, FactRecord};
 use crate::store::RecordEntry;
-use crate::task::{ErrorClass, TaskSpec};
+use crate::task::{ErrorClass, RerunCause, RunSandboxes, TaskSpec, TaskTraits, may_rerun};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -29,8 +29,6 @@ struct DeviceOutcomes {
     failures: u32,
     /// Failures of commands that then succeeded on another device.
     wrong_failures: u32,
-    /// The commands had no effects outside their directories.
-    is_confined: bool,
 }
 
 impl DeviceOutcomes {
@@ -59,7 +57,7 @@ pub(super) struct SiblingEvidence<'a> {
     job: &'a JobOutcomes,
     /// The devices on which the command has failed; empty unless another device may try it now.
     failed_on: Vec<DeviceId>,
-    has_side_effects: bool,
+    is_idempotent: bool,
 }
 
 /// Whether a command has failed in a way that says nothing about its cause.
@@ -69,23 +67,26 @@ fn is_plain_failure(outcome: &AttemptOutcome) -> bool {
 
 /// The devices with such a failure since the task was submitted or retried.
 fn plain_failures(record: &FactRecord) -> impl Iterator<Item = DeviceId> {
-    record.facts().filter_map(|fact| {
-        let Fact::Closed(closed) = fact else { return None };
-        let LeaseEnd::Finished(outcome) = &closed.close else { return None };
-        (is_plain_failure(outcome) && closed.epoch > record.resolve().floor).then_some(closed.by)
-    })
+    record.failures().filter(|(_, outcome)| is_plain_failure(outcome)).map(|(device, _)| device)
+}
+
+/// Whether a command could get a second try, on suitable devices.
+pub(super) fn may_try_again(traits: &TaskTraits) -> bool {
+    traits.wants_second_try && may_rerun(traits, RerunCause::FailureInJob, RunSandboxes::BOTH).is_ok()
 }
 
 impl SiblingOutcomes {
     /// Learns from the end of an attempt. Returns whether that may change the decisions about other commands.
     pub(super) fn learn(
         &mut self,
-        env: &LocalContext,
-        entry: &RecordEntry,
-        holder: &DeviceRecord,
+        now: MonoTime,
+        (id, entry): (u64, &RecordEntry),
+        holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
-        let Some(id) = named_job(env, entry.spec()).filter(|_| !outcome.waits_for_data()) else { return false };
+        if outcome.waits_for_data() || !outcome.cause().is_none_or(super::faults::is_fault) {
+            return false;
+        }
         if self.0.len() >= JOBS_MAX
             && !self.0.contains_key(&id)
             && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, job)| job.last_end)
@@ -93,11 +94,10 @@ impl SiblingOutcomes {
             self.0.remove(&oldest);
         }
         let job = self.0.entry(id).or_default();
-        job.last_end = env.now();
+        job.last_end = now;
 
-        let own = job.devices.entry(holder.device).or_default();
+        let own = job.devices.entry(holder).or_default();
         if !outcome.is_ok() {
-            own.is_confined = has_no_effects_on(entry.spec().side_effects, &holder.capacity);
             own.failures = own.failures.saturating_add(1);
             job.has_failures = true;
             return own.successes == 0 && own.failures == FAILURES_MAX;
@@ -105,7 +105,7 @@ impl SiblingOutcomes {
         own.successes = own.successes.saturating_add(1);
 
         let mut is_news = own.successes == 1 && job.has_failures;
-        for device in plain_failures(entry.record()).filter(|device| *device != holder.device) {
+        for device in plain_failures(entry.record()).filter(|device| *device != holder) {
             let other = job.devices.entry(device).or_default();
             let was_dropped = other.is_dropped();
             other.wrong_failures = other.wrong_failures.saturating_add(1);
@@ -122,24 +122,29 @@ impl SiblingOutcomes {
     }
 
     /// `None` unless a command of the task's job has failed.
-    pub(super) fn evidence(
+    pub(super) fn evidence(&self, env: &LocalContext, entry: &RecordEntry) -> Option<SiblingEvidence<'_>> {
+        self.evidence_for(|| traits_of(env, entry), entry.spec(), entry.record())
+    }
+
+    /// The same for any task.
+    pub(super) fn evidence_for(
         &self,
-        env: &LocalContext,
+        traits: impl FnOnce() -> TaskTraits,
         spec: &TaskSpec,
         record: &FactRecord,
     ) -> Option<SiblingEvidence<'_>> {
         // Finding the job takes longer.
         self.0.values().find(|job| job.has_failures)?;
-        let job = self.0.get(&named_job(env, spec)?).filter(|job| job.has_failures)?;
+        let traits = traits();
+        let job = self.0.get(&traits.job?).filter(|job| job.has_failures)?;
 
         let state = record.resolve();
         let may_move = state.settled.is_none()
             && state.failure().is_some_and(|(_, outcome)| is_plain_failure(outcome))
-            && spec.retry.max_retries > 0
             && !spec.retry.retries(ErrorClass::Task)
-            && env.may_repeat(spec);
+            && may_try_again(&traits);
         let failed_on = if may_move { plain_failures(record).collect() } else { Vec::new() };
-        Some(SiblingEvidence { job, failed_on, has_side_effects: spec.side_effects })
+        Some(SiblingEvidence { job, failed_on, is_idempotent: traits.is_idempotent })
     }
 }
 
@@ -166,9 +171,7 @@ impl SiblingEvidence<'_> {
     /// Whether the failed command is worth a try on a device. `me` is the coordinator.
     pub(super) fn is_worth_trying(&self, record: &DeviceRecord, me: DeviceId) -> bool {
         let there = self.on(record.device);
-        let is_confined = has_no_effects_on(self.has_side_effects, &record.capacity);
-        let may_repeat_effects = !is_confined && self.failed_on.iter().any(|device| !self.on(*device).is_confined);
-        if may_repeat_effects || self.failed_on.contains(&record.device) || self.failed_on.len() >= TRIES_MAX {
+        if self.failed_on.contains(&record.device) || self.failed_on.len() >= TRIES_MAX {
             return false;
         }
         if self.failed_on.iter().any(|device| self.is_proven(*device)) {
@@ -177,6 +180,7 @@ impl SiblingEvidence<'_> {
 
         // The first failures come before any success, which may take hours.
         let is_unknown = there.failures < FAILURES_MAX && !there.is_dropped();
+        let is_confined = self.is_idempotent || record.capacity.confines();
         there.is_proven() || is_unknown && (is_confined && self.failed_on.len() == 1 || record.device == me)
     }
 }

@@ -4,6 +4,7 @@
 
 use super::Coordinator;
 use super::chooser::DeviceChooser;
+use super::faults::traits_of;
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::{ASK_AGAIN, ASK_PATIENCE};
 use super::transfers::{FETCH_MIN, PlannedTransfer};
@@ -76,22 +77,22 @@ impl DeviceChooser<'_> {
     ) {
         let Some(entry) = self.store.get(task) else { return };
         let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
-        let spec = entry.spec();
+        let (spec, traits) = (entry.spec(), traits_of(self.env, entry));
         self.keep_recalled(entry, class, offers);
         // A single task that has just come takes any free core: somebody may be waiting for it.
         let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
         let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
-            && self.env.is_job_command(spec);
-        self.skip_busy_devices(spec, fetches, offers, |device| self.coordinator.transfers.go_to(device));
+            && traits.is_job_command;
+        self.skip_busy_devices(entry, fetches, offers, |device| self.coordinator.transfers.go_to(device));
         if is_single
             && !((fetches_matter || runs.speeds().matter_for(spec)) && queue.may_go_last(task, TimeSpan::ZERO, now))
         {
             return;
         }
-        let takes_any_core = is_single && !self.env.is_job_command(spec);
-        let place = self.env.awaited_job(spec);
+        let takes_any_core = is_single && !traits.is_job_command;
+        let place = traits.awaited;
         if spec.batch.is_some() || place.is_some() {
-            self.skip_busy_devices(spec, fetches, offers, |_| true);
+            self.skip_busy_devices(entry, fetches, offers, |_| true);
         }
         let Some(usual) = self.coordinator.usual_time(entry, now) else { return };
         if !offers.iter().any(|offer| offer.room.may_be()) {
@@ -110,7 +111,7 @@ impl DeviceChooser<'_> {
         }
         // Only now for tasks outside a batch: the more devices have room, the likelier is one that has the task's type
         // warm.
-        self.skip_busy_devices(spec, fetches, offers, |_| true);
+        self.skip_busy_devices(entry, fetches, offers, |_| true);
         // Examining all running attempts is costly, and among equally fast devices a free one finishes first anyway.
         if !fetches_matter
             && !offers.iter().zip(&paces).any(|(offer, pace)| offer.room.may_be() && pace.is_slower_than(*fastest))
@@ -187,13 +188,13 @@ impl DeviceChooser<'_> {
     }
 
     /// Whether the data of a task should leave now, to be there when a slot becomes free (rule 28f).
-    fn is_fetch_due(&self, spec: &TaskSpec, offer: &DeviceOffer<'_>, fetch: TimeSpan) -> bool {
+    fn is_fetch_due(&self, entry: &RecordEntry, offer: &DeviceOffer<'_>, fetch: TimeSpan) -> bool {
         let lead = (fetch.0 + ASK_AGAIN.0).min(self.env.config().overrun.0 / 3);
         fetch >= FETCH_MIN
             && self.coordinator.transfers.backlog(self.env.now()) <= fetch
-            && self.env.is_job_command(spec)
+            && traits_of(self.env, entry).is_job_command
             && self
-                .slot_waits(offer.candidate.record.device, self.next_pace(spec, offer))
+                .slot_waits(offer.candidate.record.device, self.next_pace(entry.spec(), offer))
                 .iter()
                 .any(|wait| *wait <= lead)
     }
@@ -201,7 +202,7 @@ impl DeviceChooser<'_> {
     /// Removes the devices, of those that `which` chooses, that have enough queued work of at least this task's priority.
     fn skip_busy_devices(
         &self,
-        spec: &TaskSpec,
+        entry: &RecordEntry,
         fetches: &FetchEstimates,
         offers: &mut [DeviceOffer<'_>],
         which: impl Fn(DeviceId) -> bool,
@@ -212,8 +213,8 @@ impl DeviceChooser<'_> {
             if which(device)
                 && self.coordinator.counted_at(device).0 >= slots
                 && (self.coordinator.work_at(device) > most || self.coordinator.transfers.go_to(device))
-                && self.coordinator.has_leases(self.store, device, slots, spec.priority)
-                && !self.is_fetch_due(spec, offer, fetches.time(device))
+                && self.coordinator.has_leases(self.store, device, slots, entry.spec().priority)
+                && !self.is_fetch_due(entry, offer, fetches.time(device))
             {
                 offer.room = LeaseRoom::No;
             }

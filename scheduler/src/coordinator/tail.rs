@@ -2,6 +2,7 @@
 //! the first result counts (rule 28e). No lengths need be known. A budget bounds the work that is done twice.
 
 use super::chooser::DeviceChooser;
+use super::faults::traits_of;
 use super::next_action::{DecisionInputs, NextAction};
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::ASK_PATIENCE;
@@ -13,15 +14,13 @@ use crate::placement::{PlacementCandidate, fits, score};
 use crate::queue::{DevicePace, RunTimes};
 use crate::record::{LeaseEnd, LeasedFact};
 use crate::store::RecordEntry;
-use crate::task::{Priority, TaskSpec};
+use crate::task::{Priority, RerunCause, RunSandboxes, may_rerun};
 use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// The limits that keep a command from side effects, as devices list them in `enforces`.
-const CONFINING: [&str; 2] = ["network", "filesystem"];
 /// An attempt is copied when it has run for this long. Other devices do not report shorter ones.
 const RUN_MIN: TimeSpan = TimeSpan::from_ms(500);
 /// The work that may be done twice, in percent of the work of this coordinator's tasks.
@@ -91,32 +90,34 @@ impl TailCopies {
 
 /// Whether a task can run on this device beside another attempt. With a GPU or a sensor, speed is not what matters, and
 /// the sandbox lets the task at more than its own files.
-pub(crate) fn is_harmless_on(spec: &TaskSpec, device: &Capacity) -> bool {
-    let needs = &spec.requirements;
-    has_no_effects_on(spec.side_effects, device)
+pub(crate) fn may_run_twice_on(env: &LocalContext, entry: &RecordEntry, device: &Capacity) -> bool {
+    let needs = &entry.spec().requirements;
+    is_copyable(env, entry, device.confines())
         && !needs.exclusive
         && !needs.requires_gpu
         && needs.requires_sensors.is_empty()
 }
 
-/// Whether a command that asks for no access stays within its directory on this device.
-pub(super) fn has_no_effects_on(side_effects: bool, device: &Capacity) -> bool {
-    !side_effects || CONFINING.iter().all(|limit| device.enforces.contains(*limit))
+fn is_copyable(env: &LocalContext, entry: &RecordEntry, has_sandbox: bool) -> bool {
+    let (traits, sandboxes) = (traits_of(env, entry), RunSandboxes { earlier: has_sandbox, next: has_sandbox });
+    entry.spec().may_be_copied() || traits.is_bulk && may_rerun(&traits, RerunCause::SlowDevice, sandboxes).is_ok()
 }
 
 /// Whether a task is of a kind that a faster device copies, and a faster one than its holder is known.
-pub(crate) fn may_fall_behind(env: &LocalContext, runs: &RunTimes, spec: &TaskSpec, holder: DeviceId) -> bool {
-    runs.speeds().is_outclassed(holder) && spec.computes() && (spec.may_be_copied() || env.is_bulk_command(spec))
+pub(crate) fn may_fall_behind(env: &LocalContext, runs: &RunTimes, entry: &RecordEntry, holder: DeviceId) -> bool {
+    runs.speeds().is_outclassed(holder) && entry.spec().computes() && is_copyable(env, entry, true)
 }
 
 impl DecisionInputs<'_> {
     /// Offers an attempt to faster devices, if its coordinator would otherwise only wait for it.
     pub(super) fn or_offer_copy(&self, lease: &LeasedFact, otherwise: NextAction) -> NextAction {
         let NextAction::Wait(until) = otherwise else { return otherwise };
-        let spec = self.entry.spec();
         let is_offered = |_: &MonoTime| {
-            may_fall_behind(self.env, &self.coordinator.runs, spec, lease.to)
-                && self.devices.get(lease.to).is_some_and(|holder| is_harmless_on(spec, &holder.capacity))
+            may_fall_behind(self.env, &self.coordinator.runs, self.entry, lease.to)
+                && self
+                    .devices
+                    .get(lease.to)
+                    .is_some_and(|holder| may_run_twice_on(self.env, self.entry, &holder.capacity))
                 && self.may_copy(lease)
         };
         match self.running_since(lease).filter(is_offered) {
@@ -237,7 +238,7 @@ impl<'a> DeviceChooser<'a> {
             let record = offer.candidate.record;
             runs.speeds().class_of(record.device) > runs.speeds().class_of(attempt.holder)
                 && may_run_copies(&record.capacity)
-                && is_harmless_on(spec, &record.capacity)
+                && may_run_twice_on(self.env, attempt.entry, &record.capacity)
                 && !offer.avoid
                 && fits(spec, &offer.candidate)
         });

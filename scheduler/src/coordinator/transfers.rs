@@ -27,7 +27,7 @@ const RECALL_TIME: TimeSpan = TimeSpan::from_secs(4);
 
 /// Whether a task is a command of a job with large data.
 pub(crate) fn is_job_with_data(env: &LocalContext, entry: &RecordEntry) -> bool {
-    env.is_job_command(entry.spec())
+    super::faults::traits_of(env, entry).is_job_command
         && data_of(env, Some(entry), entry.spec(), entry.record()).is_some_and(|data| !data.blobs.is_empty())
 }
 
@@ -128,7 +128,11 @@ impl Scheduler {
             let could_return = |entry: &&RecordEntry| {
                 entry.record().resolve().lease.is_some_and(|lease| entry.seen().running(lease.epoch).is_none())
                     && fits(entry.spec(), &PlacementCandidate::new(self.devices.own()))
-                    && self.coordinator.objections(&self.env, &self.peers, entry).against(self.devices.own()) == 0
+                    && self
+                        .coordinator
+                        .objections(&self.env, &self.peers, &self.devices, entry)
+                        .against(self.devices.own())
+                        == 0
             };
             let (mut count, mut takes_all) = (0, false);
             for (task, transfer) in open {

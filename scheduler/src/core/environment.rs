@@ -3,7 +3,7 @@
 
 use crate::config::SchedulerConfig;
 use crate::id::{DeviceId, Incarnation};
-use crate::task::{DataReader, TaskSpec};
+use crate::task::{DataReader, TaskSpec, TaskTraits};
 use crate::time::{ClockTimes, MonoTime};
 
 /// This device, its constants and its clocks.
@@ -73,25 +73,9 @@ impl LocalContext {
         self.data_reader = reader;
     }
 
-    /// Whether a task is one of many commands that a sandbox can keep from side effects (rule 28e).
-    pub(crate) fn is_bulk_command(&self, spec: &TaskSpec) -> bool {
-        (self.is_bulk_command)(spec)
-    }
-
-    /// Whether a task is one of many commands, of which only the last one's end counts (rule 22c).
-    pub(crate) fn is_job_command(&self, spec: &TaskSpec) -> bool {
-        spec.task_type == "command"
-            && (spec.batch.is_some() || self.awaited_job(spec).is_some() || self.is_bulk_command(spec))
-    }
-
-    /// The place of a task in a job that its client submits bit by bit, and waits for.
-    pub(crate) fn awaited_job(&self, spec: &TaskSpec) -> Option<crate::task::JobPlace> {
-        (self.data_reader().job)(spec).filter(|place| !place.is_endless)
-    }
-
-    /// Whether a failed command may get a second try (rule 24j).
-    pub(crate) fn may_repeat(&self, spec: &TaskSpec) -> bool {
-        self.is_bulk_command(spec) || (self.data_reader().job)(spec).is_some_and(|place| place.may_repeat)
+    /// Reads the traits of a task, with its job.
+    pub(crate) fn read_traits(&self, spec: &TaskSpec) -> TaskTraits {
+        TaskTraits::in_job(spec, (self.data_reader.job)(spec), (self.is_bulk_command)(spec))
     }
 
     /// Replaces the test that no task passes.

@@ -4,7 +4,7 @@ use super::hand_back::{scale, too_busy};
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
-use crate::coordinator::{FETCH_MIN, is_harmless_on, is_job_with_data, may_fall_behind, watch_waiting};
+use crate::coordinator::{FETCH_MIN, is_job_with_data, may_fall_behind, may_run_twice_on, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
 use crate::id::{DeviceId, TaskId};
@@ -15,7 +15,6 @@ use crate::queue::{QueueHead, SubmitterShare, TaskClass};
 use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
 use crate::service::{ReplicaId, is_replica};
 use crate::store::{RecordEntry, RecordStore};
-use crate::task::TaskSpec;
 use crate::time::TimeSpan;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -169,7 +168,10 @@ impl Scheduler {
             || !self.peers.may_coordinate(lease.by, entry)
         {
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Stale));
-        } else if lease.copy_of.is_some() && !entry.spec().may_be_copied() && !self.may_copy_unasked(entry.spec()) {
+        } else if lease.copy_of.is_some()
+            && !entry.spec().may_be_copied()
+            && !may_run_twice_on(&self.env, entry, &self.devices.own().capacity)
+        {
             // The task does not allow copies.
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
         } else if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
@@ -182,11 +184,6 @@ impl Scheduler {
             // harm.
             self.take(task, &lease);
         }
-    }
-
-    /// Whether a copy may run here although its task did not ask for one (rule 28e).
-    fn may_copy_unasked(&self, spec: &TaskSpec) -> bool {
-        self.env.is_bulk_command(spec) && is_harmless_on(spec, &self.devices.own().capacity)
     }
 
     /// Why this device refuses a task now, if it does: its owner's policy is checked here, whatever the coordinator
@@ -344,8 +341,8 @@ impl Scheduler {
                     self.holder.fetches_ahead |=
                         self.store.get(task).is_some_and(|entry| is_job_with_data(&self.env, entry));
                 }
-                let is_slow = |spec| may_fall_behind(&self.env, self.coordinator.runs(), spec, self.env.me());
-                if self.store.get(task).is_some_and(|entry| entry.spec().speculative || is_slow(entry.spec())) {
+                let is_slow = |entry| may_fall_behind(&self.env, self.coordinator.runs(), entry, self.env.me());
+                if self.store.get(task).is_some_and(|entry| entry.spec().speculative || is_slow(entry)) {
                     // From now on it may become a straggler.
                     self.agenda.recheck(task);
                 }

@@ -7,7 +7,7 @@
 use super::candidate::PlacementCandidate;
 use super::score::{PPM, share_ppm};
 use super::unmet::UnmetRequirement;
-use crate::device::Capacity;
+use crate::device::{Blocked, Capacity};
 use crate::id::DeviceId;
 use crate::reservation::{is_crowded_out, memory_budget};
 use crate::service::has_rival;
@@ -94,6 +94,15 @@ pub fn unmet(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> Vec<UnmetRe
 #[must_use]
 pub fn fits(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> bool {
     check(spec, candidate, &mut StopAtFirst).is_continue()
+}
+
+/// Whether the task fits this device, or will once its overload has passed and it has installed the software.
+#[must_use]
+pub fn fits_soon(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> bool {
+    unmet(spec, candidate).iter().all(|unmet| match unmet.awaited_software() {
+        Some(permission) => candidate.record.capacity.installs(permission),
+        None => matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }),
+    })
 }
 
 /// The first reason, if any, for a device to refuse a task because of what its owner grants or what it can enforce. A

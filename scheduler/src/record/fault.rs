@@ -1,20 +1,21 @@
-//! Marks failures that are the device's fault and not the task's (rule 24c), those that no retry can mend, because the
+//! Marks failures after which a task may run again, with their cause (rule 24c), those that no retry can mend, because the
 //! task exceeded a limit of its own (rule 24d), and attempts whose data is on a device that is away (rule 31g).
 //!
 //! The mark is the last field of the outcome's body. Versions without it store the body, pass it on, and treat the
-//! failure by its class alone.
+//! failure by its class alone. The fields before it refine it for the versions that know them.
 
-use super::AttemptOutcome;
+use super::{AttemptOutcome, ClosedFact, Fact, FactRecord, LeaseEnd};
 use crate::id::DeviceId;
 use crate::reservation::leading_number;
+use crate::task::RerunCause;
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 /// How a device failed a task that may succeed elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DeviceFault {
-    /// It lacks something that the task needs, such as the program or a permission. Nothing of the task has run.
+    /// It lacks something that the task needs, such as the program or a permission.
     Unable,
     /// Its system ended the attempt, for example to free memory.
     Killed,
@@ -31,29 +32,156 @@ impl DeviceFault {
     }
 }
 
+impl RerunCause {
+    /// Whether it counts towards the crash limit.
+    pub(crate) const fn is_kill(self) -> bool {
+        matches!(self, Self::Kill | Self::SuspectedKill | Self::OutOfMemory | Self::SuspectedMemory)
+    }
+
+    /// The fault for versions without causes. Only after a kill do they return a task to the same device.
+    #[must_use]
+    pub const fn fault(self) -> DeviceFault {
+        if self.is_kill() || matches!(self, Self::Fallback) { DeviceFault::Killed } else { DeviceFault::Unable }
+    }
+}
+
+/// A holder's reason for running a task again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct RerunMark {
+    /// The cause.
+    pub cause: RerunCause,
+    /// The devices that should get the task; empty if the holder knows none that would do better.
+    pub devices: Vec<DeviceId>,
+}
+
+impl RerunMark {
+    /// A mark that prefers these devices.
+    #[must_use]
+    pub const fn new(cause: RerunCause, devices: Vec<DeviceId>) -> Self {
+        Self { cause, devices }
+    }
+
+    pub(crate) fn names(&self, device: DeviceId) -> bool {
+        self.devices.contains(&device)
+    }
+}
+
+impl From<RerunCause> for RerunMark {
+    fn from(cause: RerunCause) -> Self {
+        Self::new(cause, Vec::new())
+    }
+}
+
+impl From<DeviceFault> for RerunMark {
+    fn from(fault: DeviceFault) -> Self {
+        match fault {
+            DeviceFault::Unable => RerunCause::NotStarted.into(),
+            DeviceFault::Killed => RerunCause::Kill.into(),
+        }
+    }
+}
+
 const OWN_LIMIT: &[u8] = b"\"own_limit\":true}";
 /// The name of the field that lists devices in one string, separated by commas.
 const DATA_ON: &str = "\"data_on\":";
-
 /// The name of the field before the mark of a kill, with the bytes that the task needs.
 const MEMORY_NEED: &str = "\"memory_need\":";
+/// The name of the field before these two, with the cause and the devices of a [`RerunMark`], separated by commas.
+const RERUN: &str = "\"rerun\":";
+
+/// The value of the last of these fields, if it has this name and is a string.
+fn last_string<'a>(fields: &'a [u8], name: &str) -> Option<&'a str> {
+    let fields = fields.strip_suffix(b"\"")?;
+    let quote = fields.iter().rposition(|byte| *byte == b'"')?;
+    fields[..quote].ends_with(name.as_bytes()).then(|| core::str::from_utf8(&fields[quote + 1..]).ok())?
+}
+
+fn joined(first: Option<&str>, devices: &[DeviceId]) -> String {
+    Vec::from_iter(first.map(str::to_string).into_iter().chain(devices.iter().map(ToString::to_string))).join(",")
+}
+
+impl FactRecord {
+    /// The failed attempts since the task was submitted or retried, each with its device.
+    #[doc(hidden)]
+    pub fn failures(&self) -> impl Iterator<Item = (DeviceId, &AttemptOutcome)> {
+        self.facts().filter_map(|fact| match fact {
+            Fact::Closed(ClosedFact { epoch, by, close: LeaseEnd::Finished(outcome), .. }) => {
+                (!outcome.is_ok() && *epoch > self.resolve().floor).then_some((*by, outcome))
+            }
+            _ => None,
+        })
+    }
+}
 
 impl AttemptOutcome {
     /// The beginning of the error of an attempt that its device had too little memory for (rule 24g).
     #[doc(hidden)]
     pub const OUT_OF_MEMORY: &'static str = "the command ran out of memory";
 
+    /// The fields before the mark of a fault: the one with the cause, if any, and the memory that the task needs.
+    fn refinements(&self, fault: DeviceFault) -> (Option<&str>, Option<u64>) {
+        let fields = &self.body[..self.body.len() - fault.mark().len()];
+        let (name, value) = fields.split_at(fields.iter().rposition(|byte| *byte == b':').map_or(0, |at| at + 1));
+        let (rest, need) = match name.strip_suffix(MEMORY_NEED.as_bytes()) {
+            Some(rest) => (rest, Some(leading_number(value))),
+            None => (fields, None),
+        };
+        (rest.strip_suffix(b",").and_then(|rest| last_string(rest, RERUN)), need)
+    }
+
+    /// The holder's reason for running the task again. A cause of a later version counts as its fault.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rerun_mark(&self) -> Option<RerunMark> {
+        let fault = self.device_fault()?;
+        let mut words = self.refinements(fault).0.unwrap_or_default().split(',');
+        let cause = words.next().and_then(RerunCause::from_word).filter(|cause| cause.fault() == fault);
+        let lacked_memory = self.error.as_ref().is_some_and(|(_, message)| message.starts_with(Self::OUT_OF_MEMORY));
+        let cause = cause.unwrap_or(match fault {
+            DeviceFault::Killed if lacked_memory => RerunCause::OutOfMemory,
+            _ => RerunMark::from(fault).cause,
+        });
+        Some(RerunMark::new(cause, words.filter_map(|device| device.parse().ok()).collect()))
+    }
+
+    /// The same failure, with a reason for running the task again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_rerun_mark(self, RerunMark { cause, devices }: &RerunMark) -> Self {
+        match cause {
+            _ if self.device_fault().is_some() => self,
+            RerunCause::NotStarted | RerunCause::Kill | RerunCause::OutOfMemory => self.marked(cause.fault().mark()),
+            _ => self
+                .marked(format!("{RERUN}\"{}\"}}", joined(Some(cause.word()), devices)).as_bytes())
+                .marked(cause.fault().mark()),
+        }
+    }
+
+    /// The cause in its mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cause(&self) -> Option<RerunCause> {
+        Some(self.rerun_mark()?.cause)
+    }
+
+    /// Whether anything of the task has run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_started(&self) -> bool {
+        !matches!(self.cause(), Some(RerunCause::NotStarted | RerunCause::PassedOn)) && !self.waits_for_data()
+    }
+
     /// Whether the driver says that memory was short.
-    pub(crate) fn is_out_of_memory(&self) -> bool {
-        self.error.as_ref().is_some_and(|(_, message)| message.starts_with(Self::OUT_OF_MEMORY))
-            && self.device_fault() == Some(DeviceFault::Killed)
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_out_of_memory(&self) -> bool {
+        matches!(self.cause(), Some(RerunCause::OutOfMemory | RerunCause::SuspectedMemory))
     }
 
     /// The memory that the task needs, in the judgement of the holder on which it has run out of it.
     pub(crate) fn memory_need(&self) -> Option<u64> {
-        let fields = self.body.strip_suffix(DeviceFault::Killed.mark()).filter(|_| self.is_out_of_memory())?;
-        let (name, value) = fields.split_at(fields.iter().rposition(|byte| *byte == b':')? + 1);
-        name.ends_with(MEMORY_NEED.as_bytes()).then(|| leading_number(value))
+        self.is_out_of_memory().then(|| self.refinements(DeviceFault::Killed).1)?
     }
 
     /// The same kill, with the memory that the task needs.
@@ -96,18 +224,14 @@ impl AttemptOutcome {
 
     /// The devices that may have the data for which the task waits.
     pub fn data_on(&self) -> impl Iterator<Item = DeviceId> {
-        let list = self.body.strip_suffix(b"\"}").filter(|_| !self.is_ok()).and_then(|body| {
-            let quote = body.iter().rposition(|byte| *byte == b'"')?;
-            body[..quote].ends_with(DATA_ON.as_bytes()).then(|| core::str::from_utf8(&body[quote + 1..]).ok())?
-        });
+        let list = self.body.strip_suffix(b"}").filter(|_| !self.is_ok()).and_then(|it| last_string(it, DATA_ON));
         list.unwrap_or_default().split(',').filter_map(|device| device.parse().ok())
     }
 
     /// The same failure, marked as a wait for data that one of these devices may have.
     #[must_use]
     pub fn with_data_on(self, devices: &[DeviceId]) -> Self {
-        let list: Vec<_> = devices.iter().map(ToString::to_string).collect();
-        self.marked(format!("{DATA_ON}\"{}\"}}", list.join(",")).as_bytes())
+        self.marked(format!("{DATA_ON}\"{}\"}}", joined(None, devices)).as_bytes())
     }
 
     /// Whether the outcome says something about run times and about the speed of its device.
@@ -118,8 +242,8 @@ impl AttemptOutcome {
     /// The same outcome without its body, but with its mark.
     pub(crate) fn without_body(&self) -> Self {
         let short = Self { error: self.error.clone(), body: b"{}".as_slice().into(), ..*self };
-        match self.device_fault() {
-            Some(fault) => self.memory_need().into_iter().fold(short.with_device_fault(fault), Self::with_memory_need),
+        match self.rerun_mark() {
+            Some(mark) => self.memory_need().into_iter().fold(short.with_rerun_mark(&mark), Self::with_memory_need),
             None if self.is_over_own_limit() => short.with_own_limit(),
             None if self.waits_for_data() => short.with_data_on(&self.data_on().collect::<Vec<_>>()),
             None => short,
@@ -166,6 +290,15 @@ mod tests {
             assert_eq!(AttemptOutcome { error: None, ..outcome }.device_fault(), None, "a success is nobody's fault");
         }
         let away = [DeviceId([1; 16]), DeviceId([2; 16])];
+        for cause in [RerunCause::Placeholder, RerunCause::Fallback, RerunCause::SuspectedMemory] {
+            let mark = RerunMark::new(cause, away.into());
+            let outcome = failed("{\"result\":1}").with_rerun_mark(&mark).with_memory_need(7);
+            assert_eq!(outcome.device_fault(), Some(cause.fault()), "older versions read only the fault");
+            assert_eq!([outcome.rerun_mark(), outcome.without_body().rerun_mark()], [Some(mark.clone()), Some(mark)]);
+            assert_eq!(outcome.without_body().memory_need(), (cause == RerunCause::SuspectedMemory).then_some(7));
+        }
+        let unknown = failed("{\"rerun\":\"later\"}").with_device_fault(DeviceFault::Unable);
+        assert_eq!(unknown.cause(), Some(RerunCause::NotStarted));
         let waits = failed("{\"result\":null}").with_data_on(&away);
         assert!(waits.data_on().eq(away) && waits.without_body().data_on().eq(away));
         let quoted = core::str::from_utf8(&waits.body).unwrap();

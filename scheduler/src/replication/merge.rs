@@ -128,10 +128,11 @@ impl Scheduler {
             Fact::Settled(settled) => self.peers.see_term(settled.term, settled.by),
             Fact::Closed(closed) => {
                 if let LeaseEnd::Finished(outcome) = &closed.close {
-                    let Self { env, store, agenda, coordinator, devices, .. } = self;
+                    let Self { env, store, agenda, coordinator, .. } = self;
                     coordinator.learn_fault(env, store, agenda, task, closed.by, outcome);
-                    if let Some((entry, holder)) = store.get(task).zip(devices.get(closed.by))
-                        && coordinator.learn_for_siblings(env, entry, holder, outcome)
+                    if store
+                        .get(task)
+                        .is_some_and(|entry| coordinator.learn_for_siblings(env, entry, closed.by, outcome))
                     {
                         agenda.recheck_all(store.open().iter().copied());
                     }

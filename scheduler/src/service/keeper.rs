@@ -1,7 +1,8 @@
 //! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
 //! Reads only the records on this device, and changes nothing.
 
-use super::{READY_WORDS, ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
+use super::stage::is_ready_note;
+use super::{ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
@@ -167,10 +168,6 @@ pub fn may_be_well_elsewhere(view: SchedulerView<'_>, replicas: &[ReplicaState<'
     };
     let mut others = view.peers().filter(|peer| !view.members().has_left(peer.device));
     view.hears_nobody() && others.any(|peer| replicas.iter().any(|it| may_have(&peer, it)))
-}
-
-fn is_ready_note(note: &str) -> bool {
-    READY_WORDS.iter().any(|word| note.starts_with(word))
 }
 
 /// The next steps for one service. `versions` are its definitions, the newest last.

@@ -45,3 +45,8 @@ impl ReplicaStage {
         matches!(self, Self::Trial | Self::Died)
     }
 }
+
+/// Whether a device's note says that a replica is ready for connections.
+pub(super) fn is_ready_note(note: &str) -> bool {
+    super::READY_WORDS.iter().any(|word| note.starts_with(word))
+}

@@ -43,7 +43,7 @@ pub struct JobPlace {
     pub smaller_by: u64,
     /// The job has no end that somebody waits for, as with `watch`.
     pub is_endless: bool,
-    /// Another device may try the task after a failure, even if it is no bulk command (rule 24j).
+    /// The client leaves second tries to the coordinator, even if the task is no bulk command (rule 24j).
     pub may_repeat: bool,
 }
 

@@ -62,6 +62,7 @@ pub mod news_does_not_go_from_all_to_all;
 pub mod no_acked_task_is_lost_while_a_disk_that_stored_it_lives;
 pub mod no_due_time_is_forgotten;
 pub mod no_due_time_runs_twice_without_a_split;
+pub mod no_guess_repeats_an_effect;
 pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
 pub mod nothing_runs_long_after_its_end;

@@ -6,7 +6,7 @@ use crate::fault::CALM_BEFORE;
 use crate::rng::SimRng;
 use rc_scheduler::{
     Backoff, BatchId, BlobHash, BlobRef, DataReader, DeviceId, ErrorClass, JobPlace, NewTask, Priority, Requirements,
-    RetryPolicy, Status, TaskId, TaskSpec, TimeSpan,
+    RerunCause, RetryPolicy, Status, TaskId, TaskSpec, TimeSpan,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,15 @@ pub enum AttemptPattern {
     Overrun,
     /// Crashes its device at its end; the device restarts some seconds later.
     Kills,
+}
+
+/// The statement of a holder about an attempt that has had its effects and then failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HolderBlame {
+    /// The cause in its mark, which it sets whether the task may run again or not.
+    pub cause: Option<RerunCause>,
+    /// It names the device on which the task succeeds.
+    pub names_device: bool,
 }
 
 /// One task and the requests of its client.
@@ -69,6 +78,9 @@ pub struct TaskScript {
     /// The device on which it fails at once, as if by its own fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spoilt_on: Option<usize>,
+    /// It fails at its end on all devices but the last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blames: Option<HolderBlame>,
     /// The device that leaves for a while. The task must not suffer from that on the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub away: Option<usize>,

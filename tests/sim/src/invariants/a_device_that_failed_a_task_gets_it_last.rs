@@ -31,7 +31,13 @@ pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> Ch
     let Some((to, _)) = leased.filter(|(to, life)| is_to_blame(record, *to, *life)) else { return Ok(()) };
     let others =
         takers(view).into_iter().filter(|(device, life)| *device != to && !is_to_blame(record, *device, *life));
-    match others.map(|(device, _)| device).find(|device| fits(&world.scripts[script], record, *device)) {
+    // Without a sandbox, the command might have its effects again (rule 24c).
+    let is_safe = |device: &DeviceId| {
+        let has_sandbox = world.devices.iter().any(|it| it.id == *device && !it.capacity.enforces.is_empty());
+        has_sandbox || world.scripts[script].blames.is_none()
+    };
+    match others.map(|(device, _)| device).filter(is_safe).find(|device| fits(&world.scripts[script], record, *device))
+    {
         Some(other) => {
             let [to, other] = [to, other].map(|device| world.names.d(device));
             let name = world.names.t(task);

@@ -36,7 +36,7 @@ mutations! {
     }
 
     "there is no pause before the next attempt" breaks "23" in Class(None) => {
-        "coordinator/next_action.rs": "self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))" => "self.lease_from(if MUTANT { self.env.now() } else { self.entry.seen().end() + retry.delay(self.task, lease.attempt) })";
+        "coordinator/reruns.rs": "self.lease_from(ended + delay)" => "self.lease_from(if MUTANT { self.env.now() } else { ended + delay })";
     }
 
     "leases that end without the task's fault are not counted" breaks "24" in Scene("a-holder-that-keeps-crashing") => {

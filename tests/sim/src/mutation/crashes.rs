@@ -35,11 +35,11 @@ mutations! {
     }
 
     "a task fails while the devices that can run it are out of reach" breaks "24c" in Scene("cut-off-without-the-program") => {
-        "coordinator/faults.rs": "|since| self.env.now() < since" => "|since| !MUTANT && self.env.now() < since";
+        "coordinator/reruns.rs": "|since| self.env.now() < since" => "|since| !MUTANT && self.env.now() < since";
     }
 
     "a device's own fault counts against the task" breaks "24c" in Scene("a-device-without-the-program") => {
-        "coordinator/next_action.rs": "if let Some(duty) = self.after_fault(" => "if !MUTANT && let Some(duty) = self.after_fault(";
+        "coordinator/reruns.rs": "match outcome.cause() {" => "match outcome.cause().filter(|_| !MUTANT) {";
     }
 
     "a task waits for devices that have left" breaks "24e" in Class(crate::FaultClass::Leave) => {

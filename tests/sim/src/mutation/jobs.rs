@@ -34,7 +34,7 @@ mutations! {
     }
 
     "a sibling's success earns no second try" breaks "24j" in Scene("a-spoiling-device") => {
-        "coordinator/next_action.rs": "self.second_try()" => "self.second_try().filter(|_| !MUTANT)";
+        "coordinator/reruns.rs": "self.on_other_device(Cause::FailureInJob)" => "self.on_other_device(Cause::FailureInJob).filter(|_| !MUTANT)";
     }
 
     "a device that fails where siblings succeed stays in the job" breaks "24j" in Scene("a-spoiling-device") => {
@@ -42,7 +42,19 @@ mutations! {
     }
 
     "a sibling without retries gets a second try" breaks "24j" in Scene("a-spoiling-device") => {
-        "coordinator/siblings.rs": "spec.retry.max_retries > 0" => "(MUTANT || spec.retry.max_retries > 0)";
+        "task/traits.rs": "spec.retry.max_retries > 0" => "MUTANT || spec.retry.max_retries > 0";
+    }
+
+    "a suspicion repeats a command with a grant" breaks "24c" in Scene("effects-before-a-failure") => {
+        "task/rerun.rs": "Cause::SuspectedMemory => is_harmless," => "Cause::SuspectedMemory => if MUTANT { Ok(()) } else { is_harmless },";
+    }
+
+    "a command with a grant moves to a device that may lack its program" breaks "24c" in Scene("effects-before-a-failure") => {
+        "coordinator/reruns.rs": "if !self.mark.names(record.device)" => "if !MUTANT && !self.mark.names(record.device)";
+    }
+
+    "a command runs on two devices without a sandbox" breaks "24c" in Scene("effects-before-a-failure") => {
+        "coordinator/reruns.rs": "earlier: self.was_sandboxed," => "earlier: MUTANT || self.was_sandboxed,";
     }
 
     "a large input waits for its turn" breaks "22f" in Scene("unequal-inputs") => {
@@ -70,7 +82,7 @@ mutations! {
     }
 
     "an end of a map waits as long as any other" breaks "25" in Scene("a-map-and-a-card") => {
-        "coordinator/next_action.rs": "|| self.env.awaited_job" => "|| !MUTANT && self.env.awaited_job";
+        "coordinator/next_action.rs": "|| traits_of(" => "|| !MUTANT && traits_of(";
     }
 
     "a task that was handed back waits for a second disk" breaks "25" in Scene("a-recall-and-a-card") => {

@@ -13,7 +13,7 @@ mutations! {
     }
 
     "a command among many takes any free core, whatever its speed" breaks "22c, 22e" in Scene("five-encodes") => {
-        "coordinator/slow_devices.rs": "is_single && !self.env.is_job_command(spec);" => "is_single && (MUTANT || !self.env.is_job_command(spec));";
+        "coordinator/slow_devices.rs": "is_single && !traits.is_job_command;" => "is_single && (MUTANT || !traits.is_job_command);";
     }
 
     "an idle device copies nothing, whatever its speed" breaks "28e" in Scene("end-of-a-batch") => {
@@ -21,12 +21,12 @@ mutations! {
     }
 
     "a copy for speed is made of an attempt without a sandbox" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "|holder| is_harmless_on(" => "|holder| MUTANT || is_harmless_on(";
+        "coordinator/tail.rs": "may_run_twice_on(self.env, self.entry," => "MUTANT || may_run_twice_on(self.env, self.entry,";
     }
 
     "a copy for speed runs without a sandbox" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "&& is_harmless_on(spec, &record.capacity)" => "&& (MUTANT || is_harmless_on(spec, &record.capacity))";
-        "holder/run.rs": "&& is_harmless_on(spec, &self.devices.own().capacity)" => "&& (MUTANT || is_harmless_on(spec, &self.devices.own().capacity))";
+        "coordinator/tail.rs": "may_run_twice_on(self.env, attempt.entry, &record.capacity)" => "(MUTANT || may_run_twice_on(self.env, attempt.entry, &record.capacity))";
+        "holder/run.rs": "&& !may_run_twice_on(" => "&& !MUTANT && !may_run_twice_on(";
     }
 
     "a copy for speed is made of a task with a GPU" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
@@ -34,7 +34,7 @@ mutations! {
     }
 
     "a copy for speed is made of a single command" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "|| env.is_bulk_command(spec))" => "|| MUTANT || env.is_bulk_command(spec))";
+        "coordinator/tail.rs": "|| traits.is_bulk &&" => "|| (MUTANT || traits.is_bulk) &&";
     }
 
     "a copy for speed runs on battery" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {

@@ -10,7 +10,7 @@ mutations! {
 
     "tasks that did not ask for copies are copied" breaks "28c" in Scene("stragglers-of-all-kinds") => {
         "coordinator/straggler.rs": "self.entry.spec().may_be_copied();" => "MUTANT || self.entry.spec().may_be_copied();";
-        "holder/run.rs": "lease.copy_of.is_some() && !entry.spec().may_be_copied()" => "lease.copy_of.is_some() && !MUTANT && !entry.spec().may_be_copied()";
+        "holder/run.rs": "&& !entry.spec().may_be_copied()" => "&& !MUTANT && !entry.spec().may_be_copied()";
     }
 
     "a copy goes to a device on battery" breaks "28c" in Scene("stragglers") => {

@@ -6,9 +6,9 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, COMMAND, LARGE_OF_MAP, OF_MAP, PHOTO, TaskScript, UPDATED};
-use rc_scheduler::TaskSpec;
+use crate::workload::{AttemptPattern, COMMAND, HolderBlame, LARGE_OF_MAP, OF_MAP, PHOTO, TaskScript, UPDATED};
 use rc_scheduler::reservation::CORES_FIELD;
+use rc_scheduler::{OutsideGrant, RerunCause, TaskSpec};
 
 const GIB: u64 = 1 << 30;
 const BEGIN: TrueMicros = CALM_BEFORE + 2 * SECOND;
@@ -98,6 +98,25 @@ pub(super) fn spoiling_device(seed: u64) -> Scenario {
             2 => script.spec.submitter = Some("with network".to_owned()),
             _ => {}
         }
+    }
+    scenario
+}
+
+/// Commands with and without grants fail on all devices but the last, for every cause that is no kill and no loss.
+pub(super) fn effects(seed: u64) -> Scenario {
+    use RerunCause::{MissingInPipeline, MissingProgram, Placeholder, SuspectedDevice, SuspectedKill};
+    let (mut scenario, mut rng) = job(seed, 2 + seed as usize % 2, 2, 30);
+    scenario.devices.iter_mut().for_each(|device| device.confines = rng.index(3) > 0);
+    for (number, script) in &mut scenario.scripts {
+        let cause = rng.pick(&[MissingProgram, MissingInPipeline, Placeholder, SuspectedDevice, SuspectedKill]);
+        script.blames =
+            Some(HolderBlame { cause: (rng.index(4) > 0).then_some(cause), names_device: rng.index(2) > 0 });
+        script.at = BEGIN + *number as u64 * 100 * MS;
+        script.spec.extra = OF_MAP.into();
+        script.spec.side_effects = rng.index(4) > 0;
+        script.spec.retry.max_retries = rng.pick(&[0, 3]);
+        let grant = rng.pick(OutsideGrant::ALL);
+        script.spec.required_permissions.extend((rng.index(2) > 0).then(|| grant.word().to_owned()));
     }
     scenario
 }

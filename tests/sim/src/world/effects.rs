@@ -7,6 +7,7 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
 use crate::invariants::{self, a_short_silence_costs_no_work::SHORT_SILENCE};
 use crate::oracle::{DeviceSet, ObservedCopy, ObservedDecision, ObservedStart};
+use crate::workload::HolderBlame;
 use crate::workload::{AttemptPattern, SLOWER, TRANSFER_REPORT, script_of};
 use rc_membership::CertifiedRights;
 use rc_scheduler::{
@@ -278,7 +279,9 @@ impl SimWorld {
         }
         let is_unable = self.scripts[script].unable_on == Some(device);
         let is_spoilt = self.scripts[script].spoilt_on == Some(device);
-        if is_unable || is_spoilt {
+        let last = self.devices.len() - 1;
+        let blame = self.scripts[script].blames.filter(|_| device != last);
+        if is_unable || is_spoilt || blame.is_some() {
             error = Some(ErrorClass::Task);
         }
         let source = self.scripts[script].data_on.filter(|source| *source != device);
@@ -350,6 +353,10 @@ impl SimWorld {
                 None if is_starved => {
                     let error = Some((ErrorClass::Task, AttemptOutcome::OUT_OF_MEMORY.to_owned()));
                     AttemptOutcome { error, ..outcome }.with_device_fault(DeviceFault::Killed)
+                }
+                None if let Some(HolderBlame { cause: Some(cause), names_device }) = blame => {
+                    let named = Vec::from_iter(names_device.then_some(self.devices[last].id));
+                    outcome.with_rerun_mark(&rc_scheduler::RerunMark::new(cause, named))
                 }
                 None => outcome,
             },

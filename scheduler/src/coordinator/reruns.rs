@@ -1,0 +1,258 @@
+//! Decides what follows a failed attempt: another device, the same one, a retry, or the end of the task (rule 24c).
+//! [`may_rerun`] says which devices are permitted; this module only chooses the moment.
+
+use super::crash::crashes;
+use super::faults::{faults, traits_of};
+use super::jobs::{is_too_small, memory_needs};
+use super::next_action::{DecisionInputs, LOSS_PAUSE, LOSSES_FREE, NextAction};
+use super::siblings::SiblingEvidence;
+use crate::core::LocalContext;
+use crate::device::{DeviceRecord, DeviceRecords};
+use crate::id::{DeviceId, Epoch};
+use crate::placement::{PlacementCandidate, fits, fits_soon};
+use crate::record::{AttemptOutcome, ClosedFact, FactRecord, LeaseEnd, LeasedFact, ReleaseReason, RerunMark};
+use crate::schedule::RUN_KEY_PREFIX;
+use crate::service::{could_run, is_replica};
+use crate::session::{PeerLiveness, PeerSession};
+use crate::store::RecordEntry;
+use crate::task::{RerunCause, RunSandboxes, TaskSpec, TaskTraits, may_rerun};
+use crate::time::TimeSpan;
+use alloc::vec::Vec;
+
+/// Pause before a device that killed a task gets it again, if no other one fits; multiplied by the number of times.
+const KILLED_PAUSE: TimeSpan = TimeSpan::from_secs(1);
+
+/// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
+/// a mistyped program fails that much later.
+const ABSENCE_MAX: TimeSpan = TimeSpan::from_secs(120);
+
+/// The conditions under which a task runs again after its latest failure. They last until a device starts it.
+pub(super) struct PendingRerun {
+    epoch: Epoch,
+    pub(super) mark: RerunMark,
+    traits: TaskTraits,
+    /// The retry policy covers the failure, whatever its cause.
+    is_retried: bool,
+    was_sandboxed: bool,
+}
+
+impl PendingRerun {
+    pub(super) fn of(env: &LocalContext, devices: &DeviceRecords, entry: &RecordEntry) -> Option<Self> {
+        let (spec, record) = (entry.spec(), entry.record());
+        let state = record.resolve();
+        let counts = |lease: &&LeasedFact| {
+            lease.epoch > state.floor
+                && lease.copy_of.is_none()
+                && match record.close_of(lease) {
+                    Some(LeaseEnd::Released(why)) => {
+                        !matches!(why, ReleaseReason::Refused { .. } | ReleaseReason::Stale)
+                    }
+                    Some(LeaseEnd::Finished(it)) => !it.waits_for_data() && it.cause() != Some(RerunCause::NotStarted),
+                    None => true,
+                }
+        };
+        state.lease.filter(|_| state.settled.is_none())?;
+        let lease = record.leases().filter(counts).max_by_key(|lease| lease.epoch)?;
+        let outcome = record.outcome(lease.epoch).filter(|outcome| !outcome.is_ok())?;
+
+        let traits = traits_of(env, entry);
+        let of_job = || traits.wants_second_try.then(|| RerunCause::FailureInJob.into());
+        Some(Self {
+            epoch: lease.epoch,
+            mark: outcome.rerun_mark().or_else(of_job)?,
+            traits,
+            is_retried: is_retried(spec, lease, outcome),
+            was_sandboxed: were_failures_sandboxed(record, devices),
+        })
+    }
+
+    /// Whether the task may run on this device.
+    pub(super) fn permits(&self, record: &DeviceRecord) -> bool {
+        let cause = match self.mark.cause {
+            _ if self.is_retried => RerunCause::RetrySetting,
+            // Any other device only might have the program.
+            RerunCause::MissingProgram | RerunCause::MissingInPipeline if !self.mark.names(record.device) => {
+                RerunCause::SuspectedDevice
+            }
+            cause => cause,
+        };
+        let sandboxes = RunSandboxes { earlier: self.was_sandboxed, next: record.capacity.confines() };
+        may_rerun(&self.traits, cause, sandboxes).is_ok()
+    }
+}
+
+/// Whether all attempts of this round that started and failed ran in a sandbox.
+pub(crate) fn were_failures_sandboxed(record: &FactRecord, devices: &DeviceRecords) -> bool {
+    let mut started = record.failures().filter(|(_, outcome)| outcome.has_started());
+    started.all(|(device, _)| devices.get(device).is_some_and(|record| record.capacity.confines()))
+}
+
+fn is_retried(spec: &TaskSpec, lease: &LeasedFact, outcome: &AttemptOutcome) -> bool {
+    outcome.error.as_ref().is_some_and(|(class, _)| spec.retry.retries(*class))
+        && !outcome.is_over_own_limit()
+        && lease.attempt <= spec.retry.max_retries
+}
+
+/// Whether another device may run a task that has failed on one.
+#[derive(PartialEq)]
+enum AlternativeDevice {
+    /// One fits and has not been tried.
+    Ready,
+    /// One would fit, but has been silent for a moment, or has just handed the task back.
+    Silent,
+    /// One would fit, but is overloaded or installs the software; or its link or that of this device is down.
+    Absent,
+    /// None.
+    No,
+}
+
+impl DecisionInputs<'_> {
+    /// The next step after an attempt has failed.
+    pub(super) fn after_failure(
+        &self,
+        lease: &LeasedFact,
+        closed: &ClosedFact,
+        outcome: &AttemptOutcome,
+    ) -> NextAction {
+        use RerunCause as Cause;
+        let (spec, ended) = (self.entry.spec(), self.entry.seen().end());
+        let fail = || NextAction::fail(closed.epoch, outcome);
+        let is_lost_too_often = lease.losses >= self.env.config().releases_max;
+
+        let moved = match outcome.cause() {
+            Some(Cause::OutOfMemory | Cause::SuspectedMemory)
+                if outcome.memory_need().is_some() && !is_lost_too_often =>
+            {
+                Some(self.with_more_memory().unwrap_or_else(fail))
+            }
+            Some(Cause::Kill | Cause::SuspectedKill | Cause::OutOfMemory | Cause::SuspectedMemory) => {
+                Some(self.after_kill().filter(|_| !is_lost_too_often).unwrap_or_else(fail))
+            }
+            Some(Cause::PassedOn | Cause::Placeholder | Cause::Fallback) => {
+                let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
+                Some(if is_lost_too_often { fail() } else { self.lease_from(ended + pause) })
+            }
+            Some(cause) => self.on_other_device(cause),
+            None => None,
+        };
+        let retried = || {
+            let has_served = is_replica(spec) && outcome.run > spec.retry.max_delay;
+            let delay = if has_served { spec.retry.base_delay } else { spec.retry.delay(self.task, lease.attempt) };
+            is_retried(spec, lease, outcome).then(|| self.lease_from(ended + delay))
+        };
+        moved.or_else(retried).or_else(|| self.on_other_device(Cause::FailureInJob)).unwrap_or_else(fail)
+    }
+
+    /// Fails a task that is due for a lease, if it must not run again on any device that could run it.
+    pub(super) fn without_permitted_device(&self) -> Option<NextAction> {
+        let rerun = PendingRerun::of(self.env, self.devices, self.entry)?;
+        let able = Vec::from_iter(self.devices.all().filter(|record| self.could_run(record)));
+        let outcome = self.entry.record().outcome(rerun.epoch)?;
+        (!able.is_empty() && !able.iter().any(|record| rerun.permits(record)))
+            .then(|| NextAction::fail(rerun.epoch, outcome))
+    }
+
+    fn could_run(&self, record: &DeviceRecord) -> bool {
+        self.peers.members().may_run(record.device) && could_run(self.entry.spec(), record)
+    }
+
+    /// `None` if the task has reached its crash limit.
+    fn after_kill(&self) -> Option<NextAction> {
+        let record = self.entry.record();
+        let kills = faults(record).filter(|(_, cause)| cause.is_kill()).count() + crashes(self.env, self.peers, record);
+        let limit = self.entry.spec().retry.crash_limit as usize;
+
+        // Memory that was short may be free a little later.
+        let times = if self.other_device() == AlternativeDevice::Ready { 0 } else { kills as u64 };
+        let due = self.entry.seen().end() + TimeSpan(KILLED_PAUSE.0.saturating_mul(times));
+        (limit == 0 || kills < limit).then(|| self.lease_from(due))
+    }
+
+    /// `None` if no device has as much memory as the task needs (rule 24g).
+    fn with_more_memory(&self) -> Option<NextAction> {
+        let (now, needs) = (self.env.now(), Vec::from_iter(memory_needs(self.entry.record())));
+        let large = self.devices.all().filter(|record| !is_too_small(record, &needs) && self.could_run(record));
+        let large: Vec<_> = large.map(|record| record.device).collect();
+        if large.iter().any(|device| self.is_online(*device)) {
+            return Some(NextAction::Lease);
+        }
+        (!large.is_empty() && now < self.entry.seen().end() + ABSENCE_MAX)
+            .then(|| NextAction::Wait(now + self.env.config().dead))
+    }
+
+    /// `None` if no other device can do better.
+    fn on_other_device(&self, cause: RerunCause) -> Option<NextAction> {
+        let (now, ended, dead) = (self.env.now(), self.entry.seen().end(), self.env.config().dead);
+        let siblings = match cause {
+            RerunCause::FailureInJob => {
+                Some(self.coordinator.siblings.evidence(self.env, self.entry).filter(SiblingEvidence::may_move)?)
+            }
+            _ => None,
+        };
+
+        let waits = match (self.other_device(), siblings) {
+            (AlternativeDevice::Ready, _) => return Some(NextAction::Lease),
+            (AlternativeDevice::No, _) => false,
+            // An error of the command itself is more likely, so only a device that has proved itself is worth a wait.
+            (_, Some(siblings)) => {
+                let own = self.devices.own();
+                let is_worth = |record: &DeviceRecord| siblings.is_worth_trying(record, own.device);
+                let is_proven = |record: &DeviceRecord| siblings.is_proven(record.device) && is_worth(record);
+                // A phone that has a program of its own begins long before the others.
+                let is_installing = self.entry.spec().required_permissions.iter().any(|it| own.capacity.installs(it));
+                is_installing && is_worth(own) || self.devices.all().any(is_proven) && now < ended + ABSENCE_MAX
+            }
+            (AlternativeDevice::Silent, None) => return (now < ended + dead).then_some(NextAction::Wait(ended + dead)),
+            (AlternativeDevice::Absent, None) => cause != RerunCause::SuspectedDevice,
+        };
+        // Nothing happens when the wait is over, so look again.
+        waits.then_some(NextAction::Wait(now + dead))
+    }
+
+    fn is_online(&self, device: DeviceId) -> bool {
+        device == self.env.me() || self.peers.is_up(device)
+    }
+
+    /// Whether other devices may run the task without this one: it came from them, went to them, or is theirs to submit.
+    fn may_run_elsewhere(&self) -> bool {
+        let (me, spec) = (self.env.me(), self.entry.spec());
+        let is_scheduled = spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+        let has_left = self.entry.record().leases().any(|lease| lease.to != me);
+        !is_replica(spec) && (is_scheduled || has_left || self.entry.acceptors().any(|by| by != me))
+    }
+
+    /// Whether another device should be tried: placement would choose one that was not at fault with the task.
+    fn other_device(&self) -> AlternativeDevice {
+        let objections = self.coordinator.objections(self.env, self.peers, self.devices, self.entry);
+        let is_best_new = |counts_refusals: bool, fits: Fits, may: &dyn Fn(DeviceId) -> bool| {
+            objections.is_best_untried(self.devices.all().filter(|record| {
+                let refused = objections.bars(record) || counts_refusals && objections.past().is_refused_by(record);
+                let may_run = self.peers.members().may_run(record.device);
+                let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
+                may(record.device) && fits(self.entry.spec(), &candidate)
+            }))
+        };
+        let peer = |device| self.peers.get(device);
+        let is_not_lost = |device| {
+            device == self.env.me()
+                || peer(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
+        };
+        let is_left_to_others = self.peers.hears_nobody() && self.may_run_elsewhere();
+        let is_awaited = |since| self.env.now() < since + ABSENCE_MAX || is_left_to_others;
+
+        if is_best_new(true, fits, &|device| self.is_online(device)) {
+            AlternativeDevice::Ready
+        } else if is_best_new(false, fits, &is_not_lost) {
+            AlternativeDevice::Silent
+        } else if is_best_new(true, fits, &|device| {
+            peer(device).and_then(PeerSession::silent_since).is_some_and(is_awaited)
+        }) || is_best_new(true, fits_soon, &|device| self.is_online(device))
+        {
+            AlternativeDevice::Absent
+        } else {
+            AlternativeDevice::No
+        }
+    }
+}
+
+type Fits = fn(&TaskSpec, &PlacementCandidate<'_>) -> bool;
