@@ -38,19 +38,24 @@ fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
     let flags = "--in job --exclude-device barn";
     let map = |more: &str| place.run(&format!("rc-node map -k {flags} {more} 'sh job {{}}' ::: $(seq 30)"));
 
-    for forbidding in ["--max-retries 0", "--allow-network"] {
-        let said = map(forbidding);
-        assert!(said.code != 0 && said.err.contains("/tmp/scratch"), "{said:?}");
-    }
-    let (mapped, batch) = (map(""), place.run(&format!("rc-node batch submit --wait --array 1-30 {flags} -- sh job")));
-    assert_eq!(mapped.out, place.ok("seq 30"), "{mapped:?}");
-    for said in [mapped, batch] {
+    // A command with a grant runs once, wherever it has started.
+    let said = map("--allow-network");
+    assert!(said.code == 0 && said.err.contains("only cellar printed errors"), "{said:?}");
+    for verb in ["map -k FLAGS 'sh -e job {}' ::: $(seq 30)", "batch submit --wait --array 1-30 FLAGS -- sh -e job"] {
+        let said = place.run(&format!("rc-node {}", verb.replace("FLAGS", flags)));
         assert!(said.code == 0 && said.err.contains("cellar got no more work"), "{said:?}");
     }
-    let silent = place.ok(&format!("rc-node map -k {flags} 'sh job {{}} 2>/dev/null' ::: $(seq 12)"));
+    let mapped = map("");
+    assert!(mapped.out == place.ok("seq 30") && mapped.err.contains("on cellar: "), "{mapped:?}");
+    let silent = place.ok(&format!("rc-node map -k -j1 {flags} 'sh job {{}} 2>/dev/null' ::: $(seq 12)"));
     assert_eq!(silent, place.ok("seq 12"));
-    for line in ["echo {} >$TMPDIR/a; ln $TMPDIR/a $TMPDIR/b; cat $TMPDIR/b; true", "/usr/bin/seq {} {} 2>&- | cat"] {
-        assert_eq!(place.ok(&format!("rc-node map -k {flags} 'sleep 0.1; {line}' ::: $(seq 12)")), silent, "{line}");
+    let linking = "echo {} >$TMPDIR/a; ln $TMPDIR/a $TMPDIR/b; cat $TMPDIR/b; true";
+    for (jobs, line) in [("", linking), ("-j1", "/usr/bin/seq {} {} 2>&- | cat")] {
+        assert_eq!(
+            place.ok(&format!("rc-node map -k {jobs} {flags} 'sleep 0.1; {line}' ::: $(seq 12)")),
+            silent,
+            "{line}"
+        );
     }
     place.fails("rc-node map 'echo damaged {} >&2; test {} != 3' ::: $(seq 6)", "1 failed");
 
@@ -62,7 +67,7 @@ fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
 
 #[test]
 #[ignore = "needs Python, user namespaces and mksh"]
-fn a_phone_passes_the_self_test_and_returns_no_half_result() {
+fn a_phone_passes_the_self_test_and_runs_scripts_as_its_shell_does() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut phone = device(&dir, "pixel", &["--allow", "command"]);
     make_phone(&mut phone);
@@ -74,12 +79,10 @@ fn a_phone_passes_the_self_test_and_returns_no_half_result() {
 
     phone.start();
     let place = Workplace::new(&phone);
-    place.fails(
-        r#"touch a; rc-node map --crash-limit 1 'sh -c "echo half; kill -9 \$\$" | cat > {}.out' a"#,
-        "Android has killed",
-    );
-    place.ok("test ! -e a.out");
-    place.fails(r#"rc-node exec --crash-limit 1 -- bash -c 'sh -c "kill -9 \$\$" | cat'"#, "Android has killed");
+    // No other device could check whether Android or the script has killed it.
+    let killing = r#"touch a; rc-node map 'sh -c "echo half; kill -9 \$\$" | cat > {}.out' a; cat a.out"#;
+    assert_eq!(place.ok(killing), "half\n");
+    place.fails("rc-node exec --crash-limit 2 -- sh -c 'kill -9 $$'", "repeated an attempt on pixel");
 
     place.fails("rc-node exec -- sh -c 'echo > /tmp/scratch'", "use $TMPDIR");
     for verb in ["exec -- sh -c", "map"] {

@@ -173,7 +173,7 @@ fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
         "sh loud {} >{}.new 2>/dev/null",
         "./quiet {} >{}.new",
         "echo {} | xargs tac | cat >{}.new",
-        "python3 -c \"import quopri; print(2); print(1)\" | cat >{}.new",
+        "python3 -c \"import quopri; print(2); print(1)\" >{}.new || exit",
         "awk -v f={} -f calls >{}.new",
     ] {
         reverses_all("", line);
@@ -184,7 +184,7 @@ fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
     let single = format!("rc-node exec --exclude-device {} --in quiet --in 1.txt -- ./quiet 1.txt", NAMES[0]);
     assert_eq!(laptop.run(&format!("for n in 1 2 3 4; do {single} | xargs & done; wait")), ["1 2"; 4].join("\n"));
 
-    // A program that no device has keeps no device out.
-    let line = "sleep 1; nowhere 2>/dev/null; command -v tac >/dev/null && tac </dev/null; echo $RC_DEVICE; : {}";
+    // A program that no device has, or that is only named, keeps no device out.
+    let line = "sleep 1; nowhere 2>/dev/null; true || tac </dev/null; echo $RC_DEVICE; : {}";
     assert!(laptop.run(&format!("rc-node map '{line}' ::: $(seq 9)")).contains(NAMES[2]));
 }

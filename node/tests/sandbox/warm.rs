@@ -1,7 +1,7 @@
 //! Warm processes at every tier: which tasks share one, and what belongs to one task. Each task is a line for a shell.
 
 mod life;
-mod rig;
+pub(crate) mod rig;
 
 use rc_node::handlers::{ErrorClass, TaskHandler};
 use rc_node::sandbox::SandboxTier;
@@ -19,7 +19,7 @@ async fn only_tasks_that_are_equal_but_for_their_input_share_a_process() {
         ("variables", |task| task.payload["env"]["A"] = "b".into()),
         ("directory", |task| task.payload["cwd"] = "/".into()),
         ("outputs", |task| task.payload["out"] = json!(["a"])),
-        ("submitter", |task| task.set("RC_WARM_SCOPE", "1:bob")),
+        ("submitter", |task| task.owner.1 = "bob"),
         ("sensors", |task| task.set("RC_SENSORS", "none")),
         ("network", |task| task.limits.sandbox.allow_network = Some(true)),
         ("write access", |task| task.limits.sandbox.writes = true),
@@ -74,7 +74,7 @@ async fn a_process_serves_one_task_at_a_time_and_keeps_its_memory() {
 async fn the_variables_of_an_attempt_are_in_a_file() {
     for rig in WarmRig::all().await {
         for id in ["a-long-id", "b"] {
-            let mut task = rig.task(r#"echo "$RC_TASK_ID$RC_TASK_EPOCH$RC_WARM_SCOPE$(cat "$RC_TASK_FILE")""#);
+            let mut task = rig.task(r#"echo "$RC_TASK_ID$RC_TASK_EPOCH$(cat "$RC_TASK_FILE")""#);
             task.set("RC_TASK_ID", id);
             let seen: serde_json::Value = serde_json::from_str(&rig.output(task).await).unwrap();
             assert_eq!(seen, json!({"RC_TASK_ID": id, "RC_TASK_EPOCH": "1"}));

@@ -9,6 +9,7 @@
 mod alarm;
 pub(crate) mod answer;
 pub(crate) mod attempt_phases;
+mod attempt_settings;
 mod attempt_variables;
 pub(crate) mod attempts;
 pub(crate) mod blob_replicas;

@@ -98,6 +98,12 @@ impl<N: NodeApi> ClusterOperations<N> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
     }
 
+    /// Takes the programs of the user's shell; `false` if their names are needed.
+    #[doc(hidden)]
+    pub fn set_shell_programs(&self, programs: rc_node_model::routes::ShellPrograms) -> Result<bool, ApiProblem> {
+        Ok(self.real_node()?.commands().programs.set_shell_programs(programs.version, programs.names))
+    }
+
     /// Lets kept work directories give way to new data of so many bytes.
     #[doc(hidden)]
     pub async fn make_disk_room(&self, bytes: u64) {

@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use crate::handlers::HandlerRegistry;
-use rc_node_handler::{BlobAccess, TaskInfo, TaskSink};
+use rc_node_handler::{AttemptSettings, BlobAccess, TaskInfo, TaskSink};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::{SandboxOptions, TaskLimits};
 use run::RunningAttempt;
@@ -211,9 +211,15 @@ impl TaskExecutor {
     /// Starts an attempt and returns at once. Exactly one `Finished` follows, even if the task type is unknown or there
     /// is no room. Returns `false` and does nothing if this task already runs here in this epoch.
     pub fn start(&self, assignment: AttemptAssignment) -> bool {
+        self.start_with(assignment, Arc::default())
+    }
+
+    /// As [`start`](Self::start), with the node's facts about the attempt.
+    #[doc(hidden)]
+    pub fn start_with(&self, assignment: AttemptAssignment, settings: Arc<AttemptSettings>) -> bool {
         let inner = Arc::clone(&self.inner);
         let handler = self.registry.get(&assignment.task_type).cloned();
-        let run = Arc::new(RunningAttempt::new(&inner, &assignment));
+        let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings));
         let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
             return false;

@@ -1,14 +1,16 @@
 //! Knows which programs the commands of this device can start, and asks other devices for theirs.
 //!
-//! A request is a list of names, and the answer lists those that the device has. Older versions close the stream.
+//! There are two questions: which of some names a device has, and its whole list together with that of its user's shell.
+//! Older versions close the stream.
 
 use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::shell::needs::{SHARED_TMP, is_program_name};
-use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_base::shell::programs::{PROGRAMS_MAX, is_listed_name, programs_in, version_of};
+use rc_node_base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use rc_scheduler::DeviceId;
-use std::collections::BTreeMap;
-use std::ffi::OsString;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -16,40 +18,123 @@ use std::time::{Duration, Instant};
 
 /// The files of a job may fill the link meanwhile.
 const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Programs, Duration::from_secs(30));
+const LIST_PROTOCOL: JsonProtocol = JsonProtocol {
+    answer: FrameFormat::Long { bytes_max: 2 * 70 * PROGRAMS_MAX },
+    ..JsonProtocol::short(StreamKind::ProgramList, Duration::from_secs(10))
+};
 /// The names that fit into one request.
 const NAMES_MAX: usize = 700;
 /// An older answer is used only if the device does not answer again.
 const FRESH: Duration = Duration::from_secs(10);
+/// Time for a device to say whether its list has changed.
+const RECHECK_TIME_MAX: Duration = Duration::from_secs(2);
 const ANSWERS_MAX: usize = 4_096;
 
 /// The places where the commands of this device find programs.
 pub(crate) struct ProgramPlaces {
-    pub(crate) path: OsString,
-    /// The directories that a sandbox shows; `None` without one.
-    pub(crate) readable: Option<Vec<PathBuf>>,
+    /// The directories of their `PATH` that the sandbox shows.
+    pub(crate) dirs: Vec<PathBuf>,
     pub(crate) has_tmp: bool,
 }
+
+impl ProgramPlaces {
+    /// The path of `sh`. Termux has it in a directory of its own.
+    pub(crate) fn shell(&self) -> Option<PathBuf> {
+        self.dirs.iter().map(|dir| dir.join("sh")).find(|path| path.is_file())
+    }
+}
+
+/// The programs of one device.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ProgramList {
+    /// Changes with the names.
+    pub(crate) version: u64,
+    /// The programs that its commands can start.
+    pub(crate) of_commands: BTreeSet<String>,
+    /// The further ones in its user's shell. Guests do not get them.
+    pub(crate) of_shell: BTreeSet<String>,
+}
+
+/// The list of this device, with the versions of the directories from which it was read.
+#[derive(Default)]
+struct OwnList {
+    shell: (String, BTreeSet<String>),
+    read: Option<(String, Arc<ProgramList>)>,
+}
+
+/// The last list of another device, with the job for which it was asked, and when.
+type PeerList = Option<(Arc<ProgramList>, u64, Instant)>;
 
 /// The programs of this device and of the others.
 #[derive(Default)]
 pub struct ProgramSurvey {
-    /// Set when the network runs.
-    pub network: OnceLock<Arc<dyn PeerNetwork>>,
+    /// Set when the network runs, with the id of this device.
+    pub network: OnceLock<(Arc<dyn PeerNetwork>, DeviceId)>,
     /// Set when the device runs commands.
     pub(crate) places: OnceLock<ProgramPlaces>,
+    own: Mutex<OwnList>,
+    lists: Mutex<BTreeMap<DeviceId, Arc<tokio::sync::Mutex<PeerList>>>>,
     answers: Mutex<BTreeMap<(DeviceId, String), (bool, Instant)>>,
 }
 
 impl ProgramSurvey {
+    /// Replaces the programs of the user's shell. Without `names`, only returns whether this version is known.
+    pub fn set_shell_programs(&self, version: String, names: Option<BTreeSet<String>>) -> bool {
+        let mut own = locked(&self.own);
+        let Some(names) = names else { return own.shell.0 == version };
+        let names = names.into_iter().filter(|name| is_listed_name(name)).take(PROGRAMS_MAX).collect();
+        *own = OwnList { shell: (version, names), read: None };
+        true
+    }
+
     /// Whether a command can start a program here, or write to [`SHARED_TMP`].
     pub(crate) fn has(&self, name: &str) -> bool {
-        let Some(ProgramPlaces { path, readable, has_tmp }) = self.places.get() else { return false };
+        let Some(ProgramPlaces { dirs, has_tmp }) = self.places.get() else { return false };
         if !is_program_name(name) {
             return name == SHARED_TMP && *has_tmp;
         }
-        let dirs = std::env::split_paths(path);
-        dirs.filter(|dir| readable.as_ref().is_none_or(|shown| shown.iter().any(|top| dir.starts_with(top))))
-            .any(|dir| dir.join([name, std::env::consts::EXE_SUFFIX].concat()).is_file())
+        dirs.iter().any(|dir| dir.join([name, std::env::consts::EXE_SUFFIX].concat()).is_file())
+    }
+
+    /// The list of this device. Reads the directories only after a change.
+    pub(crate) fn own_list(&self) -> Arc<ProgramList> {
+        let dirs = self.places.get().map_or(&[][..], |places| &places.dirs);
+        let dates = version_of(dirs);
+        let mut own = locked(&self.own);
+        if let Some((_, list)) = own.read.as_ref().filter(|(read, _)| *read == dates) {
+            return Arc::clone(list);
+        }
+
+        let of_commands = programs_in(dirs);
+        let of_shell = &own.shell.1 - &of_commands;
+        let version = rc_node_model::task_types::volume::short_hash(format!("{of_commands:?}{of_shell:?}").as_bytes());
+        Arc::clone(&own.read.insert((dates, Arc::new(ProgramList { version, of_commands, of_shell }))).1)
+    }
+
+    /// The id of this device.
+    pub(crate) fn device(&self) -> Option<DeviceId> {
+        Some(self.network.get()?.1)
+    }
+
+    fn network_to(&self, device: DeviceId) -> Option<&dyn PeerNetwork> {
+        self.network.get().map(|(network, _)| &**network).filter(|network| network.linked().contains(&device))
+    }
+
+    /// The list of any device; empty if it has never answered. Each job asks anew, because its user may have another `PATH`.
+    pub(crate) async fn list_of(&self, device: DeviceId, job: u64) -> Arc<ProgramList> {
+        if self.device() == Some(device) {
+            return self.own_list();
+        }
+        let slot = Arc::clone(locked(&self.lists).entry(device).or_default());
+        let mut slot = slot.lock().await;
+        let known = slot.as_ref().map(|(list, ..)| Arc::clone(list)).unwrap_or_default();
+        let is_fresh = slot.as_ref().is_some_and(|(_, asker, asked)| *asker == job && asked.elapsed() < FRESH);
+        let Some(network) = self.network_to(device).filter(|_| !is_fresh) else { return known };
+
+        let patience = if known.version == 0 { LIST_PROTOCOL.time_max } else { RECHECK_TIME_MAX };
+        let answer = tokio::time::timeout(patience, LIST_PROTOCOL.ask(network, device, &known.version)).await;
+        let list = if let Ok(Ok(Some(changed))) = answer { Arc::new(changed) } else { known };
+        Arc::clone(&slot.insert((list, job, Instant::now())).0)
     }
 
     /// The names that another device is known to have.
@@ -57,8 +142,8 @@ impl ProgramSurvey {
         let known = |name: &str| locked(&self.answers).get(&(device, name.to_owned())).copied();
         let names = &names[..names.len().min(NAMES_MAX)];
         if names.iter().any(|name| known(name).is_none_or(|(_, asked)| asked.elapsed() > FRESH))
-            && let Some(network) = self.network.get().filter(|network| network.linked().contains(&device))
-            && let Ok(found) = PROTOCOL.ask::<_, Vec<String>>(&**network, device, &names).await
+            && let Some(network) = self.network_to(device)
+            && let Ok(found) = PROTOCOL.ask::<_, Vec<String>>(network, device, &names).await
         {
             let mut answers = locked(&self.answers);
             if answers.len() > ANSWERS_MAX {
@@ -71,12 +156,22 @@ impl ProgramSurvey {
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
     }
 
-    /// Answers one request of another member, whose kind was already read.
+    /// Answers which of some names this device has. The kind of the request was already read.
     pub async fn serve(self: Arc<Self>, peer: DeviceId, stream: Box<dyn PeerStream>) {
         let answer = |names: Vec<String>| async move {
             let look = move || Vec::from_iter(names.into_iter().take(NAMES_MAX).filter(|name| self.has(name)));
             tokio::task::spawn_blocking(look).await.map_err(io::Error::other)
         };
         PROTOCOL.serve(peer, stream, answer).await;
+    }
+
+    /// Answers with the list of this device, unless the other one has that version.
+    pub async fn serve_list(&self, peer: DeviceId, stream: Box<dyn PeerStream>, is_guest: bool) {
+        let answer = |known: u64| async move {
+            let mut changed = Some(self.own_list()).filter(|list| list.version != known).map(Arc::unwrap_or_clone);
+            changed.iter_mut().filter(|_| is_guest).for_each(|list| list.of_shell.clear());
+            Ok(changed)
+        };
+        LIST_PROTOCOL.serve(peer, stream, answer).await;
     }
 }

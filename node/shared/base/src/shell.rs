@@ -3,6 +3,7 @@
 
 pub mod needs;
 pub mod paths;
+pub mod programs;
 mod reader;
 pub mod values;
 

@@ -60,10 +60,12 @@ pub enum StreamKind {
     Volumes = 26,
     /// Asks which of some programs the commands of a device can start.
     Programs = 27,
+    /// Asks for all programs of a device and of its user's shell.
+    ProgramList = 28,
 }
 
 impl StreamKind {
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 22] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -85,6 +87,7 @@ impl StreamKind {
         Self::Roster,
         Self::Volumes,
         Self::Programs,
+        Self::ProgramList,
     ];
 
     /// The byte on the wire.
@@ -270,7 +273,8 @@ mod tests {
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
-             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs"
+             19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs, \
+             28 ProgramList"
         );
     }
 

@@ -8,10 +8,6 @@ use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;
 use tokio::io::AsyncRead;
 
-/// The variable of an attempt that a guest may have asked for.
-#[doc(hidden)]
-pub const GUEST_VARIABLE: &str = "RC_FOR_GUEST";
-
 /// Access to a node's blobs.
 #[async_trait]
 pub trait BlobAccess: Send + Sync {
@@ -74,8 +70,9 @@ impl TaskContext {
     /// Refuses the snapshot of a volume to a guest.
     #[doc(hidden)]
     pub fn check_readable(&self, hash: BlobHash) -> Result<(), TaskError> {
-        let is_for_guest = self.env().iter().any(|(name, _)| name == GUEST_VARIABLE);
-        if is_for_guest && self.access()?.repository().is_some_and(|blobs| blobs.is_withheld(&hash)) {
+        if self.settings().scope.is_for_guest
+            && self.access()?.repository().is_some_and(|blobs| blobs.is_withheld(&hash))
+        {
             let why =
                 format!("{hash} is the snapshot of a volume, and a guest may have asked for this task; use --volume");
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));

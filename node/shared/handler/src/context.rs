@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use rc_scheduler::{BlobRef, DeviceFault};
+use rc_scheduler::{BlobRef, DeviceFault, RerunMark};
 use tokio_util::sync::CancellationToken;
 
 use super::blobs::BlobAccess;
+use super::settings::AttemptSettings;
 use super::suspension::SuspensionState;
 use rc_node_model::task_limits::TaskLimits;
 
@@ -109,6 +110,7 @@ struct TaskContextInner {
     stop_grace_ms: AtomicU64,
     saves_on_stop: AtomicBool,
     suspension: Arc<SuspensionState>,
+    settings: Arc<AttemptSettings>,
 }
 
 /// The running attempt, as its handler sees it. Clones refer to the same attempt.
@@ -141,6 +143,7 @@ impl TaskContext {
             stop_grace_ms,
             saves_on_stop: AtomicBool::new(false),
             suspension: Arc::default(),
+            settings: Arc::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -154,14 +157,37 @@ impl TaskContext {
         self
     }
 
-    /// Shares the suspension of another context of the same attempt. Has an effect only before the context is cloned.
+    /// Shares the suspension and the settings of another context of the same attempt. Has an effect only before the context is cloned.
     #[must_use]
     #[doc(hidden)]
     pub fn with_suspension_of(mut self, other: &Self) -> Self {
         if let Some(shared) = Arc::get_mut(&mut self.shared) {
             shared.suspension = Arc::clone(&other.shared.suspension);
         }
+        self.with_settings(Arc::clone(&other.shared.settings))
+    }
+
+    /// Adds the node's facts about the attempt. Has an effect only before the context is cloned.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_settings(mut self, settings: Arc<AttemptSettings>) -> Self {
+        if let Some(shared) = Arc::get_mut(&mut self.shared) {
+            shared.settings = settings;
+        }
         self
+    }
+
+    /// The node's facts about the attempt.
+    #[doc(hidden)]
+    pub fn settings(&self) -> &AttemptSettings {
+        &self.shared.settings
+    }
+
+    /// As [`set_device_fault`](Self::set_device_fault), with the cause.
+    #[doc(hidden)]
+    pub fn set_rerun(&self, mark: RerunMark) {
+        self.set_device_fault(Some(mark.cause.fault()));
+        *locked(&self.settings().reruns.mark) = Some(mark);
     }
 
     /// Keeps the payload as it was written: its numbers may have more digits than a [`Value`](serde_json::Value) holds.

@@ -5,11 +5,13 @@
 
 mod blobs;
 mod context;
+mod settings;
 mod suspension;
 
-pub use blobs::{BlobAccess, GUEST_VARIABLE};
+pub use blobs::BlobAccess;
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
 pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
+pub use settings::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
 
 use async_trait::async_trait;
 use rc_node_model::payload_fields::PassedOn;

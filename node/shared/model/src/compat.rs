@@ -9,6 +9,7 @@
 //! | [a mark](NodeRelease::schedule_mark) after the zone of a schedule | each release that cannot read its work |
 //! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
 
+use crate::api::{ErrorView, ExplainRowView};
 use crate::command_payload::CommandPayload;
 use crate::command_result::MissingSoftware;
 use crate::interpolate::has_result_in_script;
@@ -17,13 +18,22 @@ use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
 use crate::task_types::data::{LINK_AWARE, names_any};
 use rc_scheduler::reservation::Reservation;
-use rc_scheduler::{Capacity, TaskSpec};
+use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, RerunCause, TaskSpec};
 
-/// Tells the runner that `checkpoint` is a directory, whatever its name. Commands do not see it.
-pub const CHECKPOINT_DIRECTORY_VARIABLE: &str = "RC_CHECKPOINT_DIRECTORY";
-/// Tells the runner that the work directory is `HOME` and `TMPDIR`, too, and that `data` can be moved, as in 0.2.0.
-/// Commands do not see it.
-pub const OLD_LAYOUT_VARIABLE: &str = "RC_LAYOUT_0_2";
+/// Whether a task has failed because no device had enough memory for it. Nodes before 0.5.0 say so only in words.
+#[must_use]
+pub fn lacked_memory(error: &ErrorView) -> bool {
+    match error.cause.as_deref().map(RerunCause::from_word) {
+        Some(cause) => matches!(cause, Some(RerunCause::OutOfMemory | RerunCause::SuspectedMemory)),
+        None => error.message.starts_with(AttemptOutcome::OUT_OF_MEMORY),
+    }
+}
+
+/// Whether a device gets no more commands of a job. Nodes before 0.5.0 say so only in words.
+#[must_use]
+pub fn is_dropped_from_job(row: &ExplainRowView) -> bool {
+    row.dropped_from_job.unwrap_or_else(|| row.avoided_because.as_deref() == Some(DROPPED_FROM_JOB))
+}
 
 /// A release that has added capabilities, oldest first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -173,20 +173,6 @@ pub const WATCH_KEY_PREFIX: &str = "watch-";
 #[doc(hidden)]
 pub const MEMORY_VARIABLE: &str = "RC_MEMORY";
 
-/// Tells the runner that a `map` on this device waits for the results, and syncs them itself. Commands do not see it.
-#[doc(hidden)]
-pub const LOCAL_MAP_VARIABLE: &str = "RC_LOCAL_MAP";
-
-/// Tells the runner on a phone that another kind of device could run the command. Commands do not see it.
-#[doc(hidden)]
-pub const MAY_MOVE_VARIABLE: &str = "RC_MAY_MOVE";
-/// Tells the runner that another device may run the command again, even after a success. Commands do not see it.
-#[doc(hidden)]
-pub const MAY_REPEAT_VARIABLE: &str = "RC_MAY_REPEAT";
-/// Tells the runner the ids of some other devices that could run the command, with commas. Commands do not see it.
-#[doc(hidden)]
-pub const OTHER_DEVICES_VARIABLE: &str = "RC_OTHER_DEVICES";
-
 /// The label with the start of a task's job, in milliseconds since 1970. Its tasks share one check of each URL.
 #[doc(hidden)]
 pub const BEGAN_LABEL: &str = "job_began";
@@ -220,22 +206,14 @@ pub fn is_followed(spec: &TaskSpec) -> bool {
     TaskMetadata::mentioning(spec, b"\"followed\"").followed.read().unwrap_or(false)
 }
 
-/// Whether a task is a command of a batch or of `map` that a sandbox can keep from side effects, so that a faster device
-/// may copy it unasked. Like `map` counts any client that keeps no files and follows no output, which it would see twice.
+/// Whether a task is a command of a batch or of `map`. Like `map` counts any client that keeps no files and follows
+/// no output, which it would see twice.
 #[must_use]
 #[doc(hidden)]
 pub fn is_bulk_command(spec: &TaskSpec) -> bool {
     // A task with a key does not say whether it is followed.
     let is_of_map = || spec.idempotency_key.is_none() && !keeps_files(spec);
-    spec.task_type == "command" && !reaches_out(spec) && (spec.batch.is_some() || is_of_map()) && !is_followed(spec)
-}
-
-/// Whether a command asks for a way to change something outside its directory.
-#[doc(hidden)]
-pub fn reaches_out(spec: &TaskSpec) -> bool {
-    use crate::capabilities::{BESIDE_CAPABILITY, CONNECT_CAPABILITY, VOLUME_CAPABILITY};
-    let ways_out = ["network_access", "write_files", CONNECT_CAPABILITY, VOLUME_CAPABILITY, BESIDE_CAPABILITY];
-    ways_out.iter().any(|name| spec.required_permissions.contains(*name))
+    spec.task_type == "command" && (spec.batch.is_some() || is_of_map()) && !is_followed(spec)
 }
 
 /// The time after which the task must not start any more, in milliseconds since 1970.
@@ -256,7 +234,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_confined_commands_among_many_may_be_copied_unasked() {
+    fn only_commands_among_many_that_nobody_follows_are_bulk() {
         let of_map = TaskSpec {
             task_type: "command".to_owned(),
             extra: br#"{"keep_files":false}"#.to_vec().into(),
@@ -276,10 +254,6 @@ mod tests {
         assert!(!with(|spec| spec.extra = br#"{"keep_files":false,"followed":true}"#.to_vec().into()), "exec");
         assert!(!with(|spec| spec.idempotency_key = Some("key".to_owned())));
         assert!(!with(|spec| spec.task_type = "render".to_owned()));
-        assert!(!with(|spec| spec.required_permissions = ["network_access".to_owned()].into()));
-        assert!(!with(|spec| spec.required_permissions = ["write_files".to_owned()].into()));
-        assert!(!with(|spec| spec.required_permissions = ["connect".to_owned()].into()));
-        assert!(!with(|spec| spec.required_permissions = ["volume".to_owned()].into()));
         assert!(TaskSpec::WAITING_TYPES.iter().all(|name| BUILT_IN_TYPES.contains(name)));
     }
 

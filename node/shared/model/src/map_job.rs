@@ -117,6 +117,10 @@ pub struct MapProgress {
     pub eta_seconds: Option<f64>,
     /// The completed files by the name of the device that did them.
     pub devices: BTreeMap<String, u32>,
+    /// The attempts of its commands that do not count.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<BTreeMap<String, Value>>"))]
+    pub repeated: Vec<crate::reasons::Repetition>,
     /// The first commands that have failed, and those that run on without the process.
     pub commands: Vec<ListedCommand>,
     /// The commands that were left to the cluster as a batch.

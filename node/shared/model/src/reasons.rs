@@ -4,11 +4,13 @@
 mod attempt_end;
 mod kind;
 mod placement;
+mod repetition;
 #[cfg(test)]
 mod tests;
 
 pub use attempt_end::AttemptEnd;
 pub use kind::{ReasonKind, failed_attempt};
+pub use repetition::Repetition;
 
 use serde::{Deserialize, Serialize};
 

@@ -57,7 +57,7 @@ impl SoftwareNote {
     #[must_use]
     pub fn encode(&self) -> String {
         let text = match self {
-            Self::Preparing(step) => format!("preparing {step}"),
+            Self::Preparing(step) => format!("{} {step}", Capacity::INSTALLING_NOTE),
             Self::Failed(why) => format!("failed {why}"),
             Self::Lacks(why) => format!("lacks {why}"),
         };
@@ -76,7 +76,7 @@ impl SoftwareNote {
         let (kind, rest) = text.split_once(' ')?;
         let rest = rest.replace(char::is_control, " ");
         match kind {
-            "preparing" => Some(Self::Preparing(rest)),
+            Capacity::INSTALLING_NOTE => Some(Self::Preparing(rest)),
             "failed" => Some(Self::Failed(rest)),
             "lacks" => Some(Self::Lacks(rest)),
             _ => None,

@@ -15,9 +15,6 @@ use std::time::Duration;
 /// because older versions refuse unknown fields, and shall run the command in a process of its own.
 pub const WARM_VARIABLE: &str = "RCNODE_WARM";
 
-/// The variable of an attempt that may use a warm process: its [`affinity_key`], a colon, and its submitter.
-pub const SCOPE_VARIABLE: &str = "RC_WARM_SCOPE";
-
 /// The fields of a command's payload in which the tasks of one process may differ. The files in `inline` are also named
 /// by their hashes.
 pub const CALL_FIELDS: [&str; 4] = ["inline", "stdin", "stdin_blob", "timeout"];

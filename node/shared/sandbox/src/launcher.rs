@@ -244,10 +244,6 @@ impl Sandbox {
         channels: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
         if self.tier == SandboxTier::Limits {
-            if rc_node_base::android::is_android() {
-                // On a full disk, the command runs without it.
-                drop(start_files::adapt_bash(&mut program, self.work_root()));
-            }
             let program = ProgramSpec { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));

@@ -196,10 +196,11 @@ impl TestDevice {
     }
 
     pub(super) async fn execute(&self, lock: Option<&str>, payload: Value) -> (TaskContext, Result<Value, TaskError>) {
-        let mut env = vec![("RC_TASK_ID".to_owned(), token()), ("RC_WARM_SCOPE".to_owned(), "1:".to_owned())];
+        let mut env = vec![("RC_TASK_ID".to_owned(), token())];
         env.extend(lock.map(|lock| ("RC_SOFTWARE".to_owned(), lock.to_owned())));
         let info = TaskInfo { task: "t".into(), attempt: 1, epoch: 1, traceparent: None, env };
         let ctx = TaskContext::new(info, quick(), CancellationToken::new(), None);
+        let ctx = ctx.with_settings(crate::warm::rig::warm_settings((1, "")));
         (ctx.clone(), self.handler.execute(ctx, payload).await)
     }
 

@@ -136,7 +136,7 @@ async fn few_idle_processes_stay_and_none_on_a_gpu_that_another_task_needs() {
     for rig in WarmRig::all().await {
         let of_kind = |kind: usize| {
             let mut task = rig.task(NAME);
-            task.set("RC_WARM_SCOPE", &format!("{kind}:alice"));
+            task.owner.0 = kind as u32;
             task
         };
         let has = async |keys: &[u32]| {

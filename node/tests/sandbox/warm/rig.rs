@@ -35,6 +35,15 @@ pub(super) struct WarmTask {
     pub(super) payload: Value,
     pub(super) limits: TaskLimits,
     env: Vec<(String, String)>,
+    /// The affinity key and the submitter.
+    pub(super) owner: (u32, &'static str),
+}
+
+/// Lets an attempt use the warm processes of this affinity key and submitter.
+pub(crate) fn warm_settings((key, submitter): (u32, &str)) -> Arc<rc_node_handler::AttemptSettings> {
+    let mut settings = rc_node_handler::AttemptSettings::default();
+    settings.scope.warm = Some((key, submitter.to_owned()));
+    Arc::new(settings)
 }
 
 impl WarmTask {
@@ -70,15 +79,15 @@ impl WarmRig {
 
     pub(super) fn task(&self, line: &str) -> WarmTask {
         let payload = json!({"argv": ["sh", "-c", LOOP, self.word], "env": {"RCNODE_WARM": "1h"}, "stdin": line});
-        let env = [("RC_TASK_ID", token().as_str()), ("RC_TASK_EPOCH", "1"), ("RC_WARM_SCOPE", "1:alice")]
+        let env = [("RC_TASK_ID", token().as_str()), ("RC_TASK_EPOCH", "1")]
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
-        WarmTask { payload, limits: quick(), env: env.to_vec() }
+        WarmTask { payload, limits: quick(), env: env.to_vec(), owner: (1, "alice") }
     }
 
     pub(super) fn start(&self, task: WarmTask) -> (TaskContext, impl Future<Output = Result<Value, TaskError>>) {
         let info = TaskInfo { task: "t".into(), attempt: 1, epoch: 1, traceparent: None, env: task.env };
         let ctx = TaskContext::new(info, task.limits, CancellationToken::new(), None);
-        let ctx = ctx.with_blobs(Some(Arc::new(self.blobs.clone())));
+        let ctx = ctx.with_blobs(Some(Arc::new(self.blobs.clone()))).with_settings(warm_settings(task.owner));
         (ctx.clone(), self.handler.execute(ctx, task.payload))
     }
 

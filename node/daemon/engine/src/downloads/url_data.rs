@@ -138,5 +138,5 @@ pub(crate) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError, unab
         return waiting_for(view, &away, "which no online device may download");
     }
     let fault = error.is_of_device().then_some(DeviceFault::Unable);
-    attempts::marked(failed(attempts::class(error.class), error.message), fault, false)
+    attempts::marked(failed(attempts::class(error.class), error.message), fault.map(Into::into), false)
 }

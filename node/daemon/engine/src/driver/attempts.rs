@@ -8,7 +8,7 @@ use rc_node_model::task_limits::SandboxOptions;
 use rc_node_model::trace::TaskTrace;
 use rc_node_runner::executor::{self, AttemptAssignment, AttemptListener};
 use rc_node_store::blobs::BodyBlobs;
-use rc_scheduler::{AttemptOutcome, Bytes, DeviceFault, ErrorClass, StartAttempt, StopReason, TimeSpan};
+use rc_scheduler::{AttemptOutcome, Bytes, ErrorClass, RerunMark, StartAttempt, StopReason, TimeSpan};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use std::time::Duration;
@@ -137,7 +137,7 @@ pub(super) fn assignment(start: &StartAttempt, payload: Vec<u8>) -> AttemptAssig
 
 /// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes.
 pub(super) fn outcome(
-    ended: executor::ExecutionOutcome,
+    (ended, mark): (executor::ExecutionOutcome, Option<RerunMark>),
     started_wall_ms: u64,
     finished_wall_ms: u64,
     body_bytes_max: u64,
@@ -171,13 +171,16 @@ pub(super) fn outcome(
         finished_wall_ms,
         run: TimeSpan(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
     };
-    marked(outcome, ended.device_fault, ended.over_own_limit)
+    // The executor has the last word on the fault, for example after a timeout.
+    let mark =
+        ended.device_fault.map(|fault| mark.filter(|it| it.cause.fault() == fault).unwrap_or_else(|| fault.into()));
+    marked(outcome, mark, ended.over_own_limit)
 }
 
-/// Marks a failure as this device's fault, or as one that no retry can mend.
-pub(crate) fn marked(outcome: AttemptOutcome, fault: Option<DeviceFault>, over_own_limit: bool) -> AttemptOutcome {
-    match fault {
-        Some(fault) => outcome.with_device_fault(fault),
+/// Marks a failure as one after which the task may run again, or as one that no retry can mend.
+pub(crate) fn marked(outcome: AttemptOutcome, mark: Option<RerunMark>, over_own_limit: bool) -> AttemptOutcome {
+    match mark {
+        Some(mark) => outcome.with_rerun_mark(&mark),
         None if over_own_limit => outcome.with_own_limit(),
         None => outcome,
     }
@@ -220,10 +223,10 @@ mod tests {
     fn a_stopped_attempt_is_never_successful() {
         for why in [executor::AttemptStopReason::Cancelled, executor::AttemptStopReason::LeaseLost] {
             let ended = executor::ExecutionOutcome { stopped: Some(why), ..executor::ExecutionOutcome::default() };
-            assert!(!outcome(ended, 0, 0, MAX).is_ok());
+            assert!(!outcome((ended, None), 0, 0, MAX).is_ok());
         }
         let ended = executor::ExecutionOutcome { result: Some(json!(null)), ..executor::ExecutionOutcome::default() };
-        assert!(outcome(ended, 0, 0, MAX).is_ok());
+        assert!(outcome((ended, None), 0, 0, MAX).is_ok());
     }
 
     #[test]
@@ -231,7 +234,7 @@ mod tests {
         let blob = rc_scheduler::BlobRef { hash: rc_scheduler::BlobHash([3; 32]), bytes: 9 };
         let blobs = BodyBlobs { made: vec![blob], disks: Some(2), ..BodyBlobs::default() };
         let ended = executor::ExecutionOutcome { result: Some(json!([1])), ..executor::ExecutionOutcome::default() };
-        let plain = outcome(ended, 0, 0, MAX).body;
+        let plain = outcome((ended, None), 0, 0, MAX).body;
         assert_eq!(with_blobs(&BodyBlobs::default(), &plain), plain);
         let named = with_blobs(&blobs, &plain);
         assert_eq!(BodyBlobs::of(&named), blobs);
@@ -247,7 +250,7 @@ mod tests {
             stdout: "out".to_owned(),
             ..executor::ExecutionOutcome::default()
         };
-        let body = |bytes| -> Value { serde_json::from_slice(&outcome(ended(bytes), 0, 0, MAX).body).unwrap() };
+        let body = |bytes| -> Value { serde_json::from_slice(&outcome((ended(bytes), None), 0, 0, MAX).body).unwrap() };
         assert_eq!(body(1 << 20)["truncated"], false);
         let long = body(2 << 20);
         assert_eq!((&long["truncated"], &long["result"], &long["stdout"]), (&json!(true), &json!(null), &json!("out")));

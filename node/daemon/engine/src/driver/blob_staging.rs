@@ -19,7 +19,7 @@ use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{
-    AttemptOutcome, BatchId, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView,
+    AttemptOutcome, BatchId, BlobHash, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, RerunCause, SchedulerView,
     StartAttempt, StopReason, TaskId, TimeSpan,
 };
 use std::collections::HashMap;
@@ -347,7 +347,7 @@ async fn stored(
     batch: Option<BatchId>,
     stop: &CancellationToken,
 ) -> AttemptOutcome {
-    let mut fault = outcome.device_fault();
+    let mut mark = outcome.rerun_mark();
     let over_own_limit = outcome.is_over_own_limit();
 
     if outcome.body.len() > PAYLOAD_BYTES_MAX {
@@ -357,7 +357,7 @@ async fn stored(
                 let what = format!("cannot store the result of {} bytes: {error}", outcome.body.len());
                 if outcome.error.is_none() {
                     // Another device may have room for it.
-                    fault = Some(DeviceFault::Killed);
+                    mark = Some(RerunCause::SuspectedKill.into());
                 }
                 outcome.error.get_or_insert((ErrorClass::ResourceExhausted, what));
                 outcome.body = attempts::no_body(true);
@@ -381,7 +381,7 @@ async fn stored(
     } else {
         attempts::with_blobs(&refs, &outcome.body)
     };
-    attempts::marked(outcome, fault, over_own_limit)
+    attempts::marked(outcome, mark, over_own_limit)
 }
 
 /// The outcome of an attempt that never started.
@@ -405,7 +405,7 @@ pub(super) fn without_data(
     let BlobError::Missing { hash, .. } = error else {
         let class = if error.is_full() { ErrorClass::ResourceExhausted } else { ErrorClass::Network };
         let outcome = failed(class, format!("cannot fetch the task's data: {error}"));
-        return attempts::marked(outcome, error.is_full().then_some(DeviceFault::Unable), false);
+        return attempts::marked(outcome, error.is_full().then(|| RerunCause::NotStarted.into()), false);
     };
 
     let away: Vec<_> = view.members().present().filter(|id| *id != view.me() && !lacking.contains(id)).collect();

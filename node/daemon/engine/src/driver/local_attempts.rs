@@ -6,14 +6,14 @@ use super::fetch_ahead::FetchesAhead;
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
-use super::{attempts, overdue};
+use super::{attempt_settings, attempts, overdue};
 use crate::downloads::url_data;
 use crate::secrets::ApprovalError;
 use crate::software::SoftwareSignals;
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_checkpoint::CheckpointRepository;
-use rc_node_model::compat::OLD_LAYOUT_VARIABLE;
+use rc_node_handler::AttemptSettings;
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::affinity_key;
@@ -48,6 +48,8 @@ pub(crate) struct LocalAttempts {
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
     /// How long these attempts have waited for their files, in milliseconds.
     fetch_ms: HashMap<(TaskId, Epoch), u64>,
+    /// The settings of the attempts in the executor.
+    settings: HashMap<(TaskId, Epoch), Arc<AttemptSettings>>,
     software: Arc<SoftwareSignals>,
     long_runs: LongRuns,
     ahead: FetchesAhead,
@@ -71,6 +73,7 @@ impl LocalAttempts {
             warm,
             started_at: HashMap::default(),
             fetch_ms: HashMap::default(),
+            settings: HashMap::default(),
             software,
             long_runs: LongRuns::default(),
             ahead: FetchesAhead::default(),
@@ -174,7 +177,7 @@ impl LocalAttempts {
 
     /// Checks the owner's permissions once more right before the task runs, because they may have changed since it was
     /// placed or while its data was being fetched.
-    fn execute(&self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
+    fn execute(&mut self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
         let StagedAttempt { start, payload, later, is_before_0_3 } = attempt;
         let StartAttempt { task, epoch, .. } = start;
 
@@ -191,13 +194,8 @@ impl LocalAttempts {
         }
 
         let mut assignment = attempts::assignment(&start, payload);
-        assignment.env = super::attempt_variables::variables(
-            (&start, &assignment.payload),
-            assignment.sandbox.cpu_percent,
-            capacity,
-            view,
-        );
-        assignment.env.extend(is_before_0_3.then(|| (OLD_LAYOUT_VARIABLE.to_owned(), String::new())));
+        assignment.env = super::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
+        let settings = Arc::new(attempt_settings::of((&start, &assignment.payload), is_before_0_3, capacity, view));
         // A follower that never comes must not use up the attempt's time.
         let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
         assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
@@ -205,7 +203,9 @@ impl LocalAttempts {
             self.live.continue_as(task, epoch, later);
         }
 
-        if !self.executor.start(assignment) {
+        if self.executor.start_with(assignment, Arc::clone(&settings)) {
+            self.settings.insert((task, epoch), settings);
+        } else {
             tracing::error!(%task, %epoch, trace_id = %trace_id(view, task), "the same attempt was started twice");
         }
     }
@@ -308,7 +308,7 @@ impl LocalAttempts {
 
     /// Ends the live output of an attempt, and returns its outcome for the scheduler.
     fn finish(
-        &self,
+        &mut self,
         task: TaskId,
         epoch: Epoch,
         ended: executor::ExecutionOutcome,
@@ -324,7 +324,8 @@ impl LocalAttempts {
         let ran_ms = now.mono.since(began).as_ms().max(ended.duration.as_millis() as u64);
         // The wall clock may have been corrected since the start.
         let began = now.wall_ms.saturating_sub(ran_ms);
-        let mut outcome = attempts::outcome(ended, began, now.wall_ms, self.blobs().payload_bytes_max());
+        let mark = self.settings.remove(&(task, epoch)).and_then(|settings| settings.reruns.take_mark());
+        let mut outcome = attempts::outcome((ended, mark), began, now.wall_ms, self.blobs().payload_bytes_max());
 
         if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
             outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);

@@ -58,7 +58,8 @@ fn build(
     let live = live.filter(|live| status_now::is_current(&state, live));
     let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now)
         .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms))
-        .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved));
+        .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved))
+        .or_note(|| attempts::repetitions(view, record));
 
     let reportable = state.is_reportable();
     let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());

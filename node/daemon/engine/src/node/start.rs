@@ -203,7 +203,7 @@ async fn start_subsystems(
     software.regrant(&device.handlers.config, &blobs, device.handlers.environments.clone()).await?;
     let checkpoints = CheckpointRepository::new(id, notes, blobs.clone(), Arc::clone(&shared));
     let volumes = VolumeRegistry::new(id, shelf, blobs.clone(), Arc::clone(&shared));
-    device.hubs.programs.network.get_or_init(|| Arc::clone(&shared));
+    device.hubs.programs.network.get_or_init(|| (Arc::clone(&shared), id));
     let is_invited = !config.peers.is_empty() || stored.storage.cell(identity::SEEDS_CELL).is_some();
     let given = is_invited.then(|| config.peers.iter().chain(&stored.seeds).cloned().collect());
     Ok(NodeSubsystems {

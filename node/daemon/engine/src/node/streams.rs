@@ -38,6 +38,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
     let device = device_id(&peer);
     let kind = StreamKind::from_byte(first);
     let stream = holding(stream, client.hold(&peer).filter(|_| kind != Some(StreamKind::Blobs)));
+    let is_guest = || !crate::software::peers::trust(&node)(device);
     match kind {
         Some(StreamKind::LiveOutput) => subsystems.live.serve_stream(device, Box::new(stream)),
         Some(StreamKind::PolicyOrder) => serve_order(subsystems.policy, device, Box::new(stream)).await,
@@ -49,9 +50,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             subsystems.downloads.serve(device, Box::new(stream), !only_runs).await;
         }
         Some(StreamKind::Notifications) => node.notifier().serve(&node, device, Box::new(stream)).await,
-        Some(StreamKind::Stores) => {
-            subsystems.stores.serve(device, Box::new(stream), !crate::software::peers::trust(&node)(device)).await
-        }
+        Some(StreamKind::Stores) => subsystems.stores.serve(device, Box::new(stream), is_guest()).await,
         Some(StreamKind::Membership) => membership::serve(subsystems.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => subsystems.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => subsystems.blobs.serve_arrival(device, Box::new(stream)).await,
@@ -59,6 +58,9 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(subsystems.commands.kept, Box::new(stream)).await,
         Some(StreamKind::Terminal) => subsystems.commands.terminals.serve(Box::new(stream)).await,
         Some(StreamKind::Programs) => subsystems.commands.programs.serve(device, Box::new(stream)).await,
+        Some(StreamKind::ProgramList) => {
+            subsystems.commands.programs.serve_list(device, Box::new(stream), is_guest()).await
+        }
         Some(StreamKind::Checkpoints) => subsystems.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Volumes) => crate::volumes::serve(node, device, Box::new(stream)).await,

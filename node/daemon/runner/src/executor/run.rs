@@ -17,7 +17,7 @@ use super::outcome::{AttemptStopReason, ExecutionOutcome};
 use super::{AttemptAssignment, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::handlers::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskSink};
+use rc_node_handler::{AttemptSettings, OutputStream, TaskContext, TaskHandler, TaskSink};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::TaskLimits;
 
@@ -62,7 +62,11 @@ pub(super) struct RunningAttempt {
 }
 
 impl RunningAttempt {
-    pub(super) fn new(inner: &Arc<ExecutorInner>, assignment: &AttemptAssignment) -> Self {
+    pub(super) fn new(
+        inner: &Arc<ExecutorInner>,
+        assignment: &AttemptAssignment,
+        settings: Arc<AttemptSettings>,
+    ) -> Self {
         let rule = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
         let mut limits = assignment.sandbox.clone().tighten(rule);
         let mut time_limit = "its time limit (--timeout)";
@@ -89,7 +93,7 @@ impl RunningAttempt {
         Self {
             task: assignment.task.clone(),
             epoch: assignment.epoch,
-            ctx: ctx.with_blobs(inner.blobs.clone()),
+            ctx: ctx.with_blobs(inner.blobs.clone()).with_settings(settings),
             cancel,
             started,
             deadline,

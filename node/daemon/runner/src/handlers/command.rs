@@ -26,6 +26,7 @@ mod checkpoint;
 mod conclusion;
 mod connect;
 mod data;
+mod diagnosis;
 #[cfg(unix)]
 mod environment;
 mod files;
@@ -42,6 +43,7 @@ mod missing;
 mod output;
 mod output_spill;
 mod outputs;
+mod placeholders;
 mod replica;
 mod search;
 mod secrets;
@@ -86,17 +88,12 @@ use home::TaskDirs;
 use launch::{LaunchSite, LaunchedCommand, ProgramAccess};
 use launch_error::group_failed;
 use output::StdinFeed;
-use rc_node_handler::{GUEST_VARIABLE, OutputStream, TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::compat::{CHECKPOINT_DIRECTORY_VARIABLE, OLD_LAYOUT_VARIABLE};
-use rc_node_model::conventions::{
-    LOCAL_MAP_VARIABLE, MAY_MOVE_VARIABLE, MAY_REPEAT_VARIABLE, NOTICE_VARIABLE, OTHER_DEVICES_VARIABLE,
-};
+use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
+use rc_node_model::conventions::NOTICE_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
-use rc_node_model::task_types::cache::CACHE_SCOPE_VARIABLE;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
-use rc_node_model::task_types::volume::{MEMBER_VARIABLE, VOLUME_VARIABLE, short_hash};
-use rc_node_model::warm::SCOPE_VARIABLE;
+use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::{
     AccessPolicy, GroupLimits, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
@@ -115,24 +112,6 @@ use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
-/// The variables of an attempt that are for this handler, and not for its program.
-const UNSEEN_VARIABLES: [&str; 11] = [
-    OTHER_DEVICES_VARIABLE,
-    MAY_MOVE_VARIABLE,
-    MAY_REPEAT_VARIABLE,
-    GUEST_VARIABLE,
-    SCOPE_VARIABLE,
-    LOCAL_MAP_VARIABLE,
-    CACHE_SCOPE_VARIABLE,
-    VOLUME_VARIABLE,
-    MEMBER_VARIABLE,
-    CHECKPOINT_DIRECTORY_VARIABLE,
-    OLD_LAYOUT_VARIABLE,
-];
-
-fn has_variable(ctx: &TaskContext, variable: &str) -> bool {
-    ctx.env().iter().any(|(name, _)| name == variable)
-}
 
 async fn stdin_feed(ctx: &TaskContext, stdin: Option<CommandStdin>) -> Result<Option<StdinFeed>, TaskError> {
     Ok(match stdin {
@@ -179,6 +158,7 @@ pub struct CommandHandler {
     beside: Arc<beside::BesideHosts>,
     path: OsString,
     programs: Arc<crate::programs::ProgramSurvey>,
+    placeholders: Arc<placeholders::PlaceholderStore>,
     #[cfg(unix)]
     warm: Option<warm::WarmSettings>,
     #[cfg(unix)]
@@ -221,6 +201,7 @@ impl CommandHandler {
             volumes: Arc::default(),
             path,
             programs: Arc::default(),
+            placeholders: Arc::default(),
             #[cfg(unix)]
             warm: None,
         }
@@ -279,12 +260,7 @@ impl CommandHandler {
     fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, seen: &TaskDirs, grouped: bool) -> ProgramSpec {
         let limits = ctx.limits();
         let mut argv = payload.argv.iter().map(OsString::from);
-        let mut env: Vec<(OsString, OsString)> = ctx
-            .env()
-            .iter()
-            .filter(|(k, _)| !UNSEEN_VARIABLES.contains(&k.as_str()))
-            .map(|(k, v)| (k.into(), v.into()))
-            .collect();
+        let mut env: Vec<(OsString, OsString)> = ctx.env().iter().map(|(k, v)| (k.into(), v.into())).collect();
         env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
         env.push((system::ENCODING.0.into(), system::ENCODING.1.into()));
@@ -379,7 +355,7 @@ impl TaskHandler for CommandHandler {
         // Data that is unpacked already is not read again.
         payload.data.iter().filter_map(|data| data.blob).try_for_each(|blob| ctx.check_readable(blob))?;
         if let Some(checkpoint) = &mut payload.checkpoint {
-            checkpoint.is_file &= !has_variable(&ctx, CHECKPOINT_DIRECTORY_VARIABLE);
+            checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
         }
         self.add_secrets(&ctx, &mut payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
@@ -448,15 +424,18 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         mut payload: CheckedCommand,
-        inputs: WorkDirSnapshot,
+        mut inputs: WorkDirSnapshot,
         data: &TaskData,
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
+        let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs.dirs));
+        inputs.placeholders =
+            ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
         self.check_named_programs(ctx, &payload, &inputs, environment).await?;
         #[cfg(unix)]
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
-        let (runs_once, mut checkpoints) = (session.is_some(), self.restore(ctx, &payload, &inputs).await?);
+        let mut checkpoints = self.restore(ctx, &payload, &inputs).await?;
         let kills = memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
@@ -480,15 +459,10 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
-        let mut done =
-            conclusion::conclude(ctx, self.shelter.tier(), payload, Arc::new(inputs), ended, killed, kills).await;
-        if done.is_ok() {
-            done = self.check_reported_programs(ctx, environment).await.and(done);
-        }
+        let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;
         }
-        ctx.set_device_fault(ctx.device_fault().filter(|_| !runs_once));
         done
     }
 }

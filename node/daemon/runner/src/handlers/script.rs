@@ -21,6 +21,7 @@ use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::TaskLimits;
+use rc_scheduler::RerunCause;
 
 /// Longest result, bytes.
 const RESULT_BYTES_MAX: usize = 1 << 20;
@@ -116,9 +117,11 @@ impl TaskHandler for ScriptHandler {
                 error.message = format!("{}: {words}", error.message);
                 if MISSING.iter().any(|missing| words.contains(missing)) {
                     error.message.push_str(&format!(" ({UNSEEN})"));
-                    // Its interpreter did not find the program itself, so nothing of the task has run.
-                    if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word)) {
-                        ctx.set_device_fault(Some(DeviceFault::Unable));
+                    // Most likely, its interpreter did not find the program itself.
+                    if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word))
+                        && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true)
+                    {
+                        ctx.set_rerun(RerunCause::SuspectedDevice.into());
                     }
                 }
             }

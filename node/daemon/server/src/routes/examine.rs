@@ -5,11 +5,11 @@ use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, TryStreamExt};
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::WorkDirView;
+use rc_node_model::api::{WorkDirView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, TerminalQuery, WorkDirQuery};
 use rc_node_workdirs::{WorkDirContent, WorkDirPart};
@@ -18,12 +18,22 @@ use tokio_util::io::{ReaderStream, StreamReader};
 
 /// The buffer of a terminal in each direction, in bytes.
 const BUFFER_BYTES: usize = 8 * 1024;
+const REQUEST_BYTES_MAX: u64 = 2 << 20;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::WORK_DIR, list::<N>);
     table.add(routes::WORK_DIR_FILE, file::<N>);
     table.add(routes::WORK_DIR_ARCHIVE, archive::<N>);
     table.add(routes::TERMINAL, terminal::<N>);
+    table.add(routes::SHELL_PROGRAMS, shell_programs::<N>);
+}
+
+async fn shell_programs<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<bool>, ApiProblem> {
+    Ok(Json(app.set_shell_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?)?))
 }
 
 async fn list<N: NodeApi>(

@@ -222,6 +222,12 @@ impl PeerView {
         self.membership_role() == Some(MembershipRole::SubmitOnly)
     }
 
+    /// Whether a sandbox keeps its commands in their directories.
+    #[must_use]
+    pub fn confines(&self) -> bool {
+        self.sandbox_level > Some(0)
+    }
+
     /// Why the device accepts no new work, as text.
     #[must_use]
     pub fn why_blocked(&self) -> String {

@@ -1,7 +1,7 @@
 //! The table of reasons: for each one its code, its parts and its plain words. Codes and parts are promised to
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
-use super::{AttemptEnd, CodedReason};
+use super::{AttemptEnd, CodedReason, Repetition};
 use crate::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
@@ -68,6 +68,7 @@ reasons! {
 
     // A task has ended.
     FilesRemoved "files_removed" => "its files were removed with `rc-node rm`",
+    RanAgain "ran_again" { attempts: Vec<Repetition> } => Vec::from_iter(attempts.iter().map(Repetition::words)).join("; "),
 
     // A device accepts no work.
     Paused "paused" { detail: String } => detailed("paused", " ", detail),

@@ -1,4 +1,5 @@
-//! The routes for examining a command: the work directory of a failed one, and the terminal of a running one.
+//! The routes for examining a command: the work directory of a failed one, the terminal of a running one, and the
+//! programs that one may miss.
 
 use crate::api::WorkDirView;
 use crate::endpoint::routes;
@@ -13,6 +14,19 @@ routes! {
     WORK_DIR_ARCHIVE: Waiting = GET "/v1/tasks/{id}/workdir/archive" (WorkDirQuery) -> Vec<u8>;
     /// Carries the frames of `rc-node exec -t` in both directions. Their format is internal.
     TERMINAL: Owner = POST "/v1/tasks/{id}/terminal" (TerminalQuery; Vec<u8>) -> Vec<u8>;
+    /// Names the programs of the user's shell, so that devices notice a missing one. The answer is `false` if the node needs `names`.
+    SHELL_PROGRAMS: Owner = PUT "/v1/shell-programs" (; ShellPrograms) -> bool;
+}
+
+/// The programs on the `PATH` of the user's shell.
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ShellPrograms {
+    /// Any text that changes with the names.
+    pub version: String,
+    /// The names, at most 20,000. Without them, the request asks whether the node has this version.
+    pub names: Option<std::collections::BTreeSet<String>>,
 }
 
 /// The query of the routes for a work directory.

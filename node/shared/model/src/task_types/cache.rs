@@ -5,10 +5,6 @@ use crate::task_error::TaskError;
 use rc_scheduler::BlobHash;
 use std::path::PathBuf;
 
-/// The variable of an attempt that names the commands with which it may share caches. Commands do not see it.
-pub const CACHE_SCOPE_VARIABLE: &str = "RC_CACHE_SCOPE";
-/// The value of that variable for a command that gets empty directories, which are not kept.
-pub const NO_CACHE_SCOPE: &str = "none";
 const CACHES_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 

@@ -176,6 +176,12 @@ pub struct InputTree {
 }
 
 impl CheckedCommand {
+    /// Whether another device could take its place: no terminal, client or replica is tied to it.
+    #[must_use]
+    pub const fn may_move(&self) -> bool {
+        self.terminal.is_none() && self.agent.is_none() && self.beside.is_none()
+    }
+
     /// Reads and checks a payload.
     ///
     /// # Errors

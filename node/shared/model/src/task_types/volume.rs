@@ -12,10 +12,6 @@ use rc_scheduler::TaskSpec;
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, without_volume};
 use std::path::{Path, PathBuf};
 
-/// The variable of an attempt that names the volume which it may have. Commands do not see it.
-pub const VOLUME_VARIABLE: &str = "RC_VOLUME_GRANTED";
-/// The variable of an attempt whose task is known not to be a guest's, if it reads a volume that it does not have.
-pub const MEMBER_VARIABLE: &str = "RC_OF_MEMBER";
 const EVERY_SECONDS_DEFAULT: f64 = 60.0;
 /// A shorter silence is a hiccup of the network, or a restart of the node.
 const FAILOVER_SECONDS_MIN: f64 = 1.0;

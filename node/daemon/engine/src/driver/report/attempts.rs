@@ -1,16 +1,49 @@
 //! Lists every lease of a task and its result.
 
-use rc_node_model::reasons::AttemptEnd;
+use rc_node_model::reasons::{AttemptEnd, ReasonKind, Repetition};
 use rc_node_model::reports::AttemptReport;
 use rc_node_model::states::OpenAttempt;
 use rc_scheduler::{
-    AttemptOutcome, ClosedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, LeasedFact, LiveState, ResolvedState,
-    Status, TaskVerdict,
+    AttemptOutcome, ClosedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, LeasedFact, LiveState, ReleaseReason,
+    RerunCause, ResolvedState, SchedulerView, Status, TaskVerdict,
 };
 
-/// All attempts, the oldest first: one for each lease, but a lease under which the attempt of the one before goes on is
-/// no attempt of its own.
+/// All attempts, the oldest first.
 pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Option<&LiveState>) -> Vec<AttemptReport> {
+    attempt_leases(record).iter().map(|lease| attempt(lease, record, state, live)).collect()
+}
+
+/// The attempts of an ended task that may have run and do not count; `None` if there are none.
+pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Option<ReasonKind> {
+    let settled = record.resolve().settled.filter(|_| leases(record).nth(1).is_some())?;
+    let all = attempt_leases(record);
+    let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
+
+    let mut attempts = Vec::new();
+    for (at, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {
+        let is_copied = lease.copy_of.is_some() || all.iter().any(|other| other.copy_of == Some(lease.epoch));
+        let is_retried =
+            all.get(at + 1).is_some_and(|next| next.attempt != lease.attempt || record.resolve().floor >= lease.epoch);
+        let (cause, message) = match close_of(lease, record).map(|closed| &closed.close) {
+            Some(LeaseEnd::Released(ReleaseReason::Refused { .. } | ReleaseReason::Stale)) => continue,
+            Some(LeaseEnd::Finished(outcome)) if !outcome.has_started() => continue,
+            Some(LeaseEnd::Finished(outcome @ AttemptOutcome { error: Some((_, message)), .. })) => {
+                let unmarked = if is_retried { RerunCause::RetrySetting } else { RerunCause::FailureInJob };
+                (outcome.cause().unwrap_or(unmarked), message.as_str())
+            }
+            _ if is_copied => (RerunCause::SlowDevice, "one device was slow, so two ran it, and the other was first"),
+            Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
+            _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
+        };
+        let device = crate::software::driver::record_of(view, lease.to)
+            .map_or_else(|| lease.to.to_string(), |record| record.capacity.name.clone());
+        Repetition::new(cause, &device, message).add_to(&mut attempts);
+    }
+    (!attempts.is_empty()).then_some(ReasonKind::RanAgain { attempts })
+}
+
+/// One for each lease, but a lease under which the attempt of the one before goes on is no attempt of its own.
+fn attempt_leases(record: &FactRecord) -> Vec<LeasedFact> {
     let decided = record.decided_lease();
     let mut leases: Vec<_> = leases(record).chain(&decided).collect();
     leases.sort_by_key(|lease| lease.epoch);
@@ -19,8 +52,7 @@ pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Opt
     let goes_on = |lease: &LeasedFact, next: Option<&LeasedFact>| {
         next.is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none()
     };
-    let last = leases.iter().zip(next).filter(|(lease, next)| !goes_on(lease, *next)).map(|(lease, _)| *lease);
-    last.map(|lease| attempt(lease, record, state, live)).collect()
+    leases.iter().zip(next).filter(|(lease, next)| !goes_on(lease, *next)).map(|(lease, _)| **lease).collect()
 }
 
 /// The device that received a lease.

@@ -11,7 +11,6 @@ use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::connect::ConnectedService;
-use rc_node_model::task_types::volume::MEMBER_VARIABLE;
 use rc_scheduler::service::ReplicaId;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
@@ -21,7 +20,7 @@ use super::launch::{LaunchSite, LaunchedCommand, ProgramAccess};
 use super::memory::SystemKills;
 use super::replica::{self, ReplicaRun};
 use super::supervise::supervise;
-use super::{CommandHandler, TerminalSession, conclusion, has_variable, stdin_feed, terminal};
+use super::{CommandHandler, TerminalSession, stdin_feed, terminal};
 
 /// A command that waits for a replica to run it.
 struct BesideRequest {
@@ -47,7 +46,7 @@ impl CommandHandler {
         task: &str,
         payload: CheckedCommand,
     ) -> Result<Value, TaskError> {
-        if !has_variable(&ctx, MEMBER_VARIABLE) {
+        if !ctx.settings().scope.may_read_volumes {
             return Err(refused("a guest's command cannot run beside a service"));
         }
 
@@ -84,8 +83,6 @@ impl CommandHandler {
         let BesideRequest { ctx, payload, session, done } = request;
         let result = self.run_in(run, &ctx, payload, session, ended).await;
         run.inputs.volume.iter().for_each(|volume| volume.forget_processes(&ctx));
-        // It has changed the files of the service, so it must not start again elsewhere.
-        ctx.set_device_fault(None);
         drop(done.send(result));
     }
 
@@ -112,7 +109,7 @@ impl CommandHandler {
         if ended.is_cancelled() {
             return Err(TaskError::task("the command was stopped, because the replica of its service has ended"));
         }
-        conclusion::conclude(ctx, self.shelter.tier(), payload, Arc::clone(&run.inputs), end, false, kills).await
+        self.conclude(ctx, payload, Arc::clone(&run.inputs), end, false, kills).await
     }
 
     /// Adds the settings of the replica to the payload, and starts the command.

@@ -7,15 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rc_node_base::file_details::{from_nanoseconds, to_nanoseconds};
-use rc_node_handler::TaskContext;
+use rc_node_handler::{CacheScope, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_types::cache::{CACHE_SCOPE_VARIABLE, NO_CACHE_SCOPE};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 use rc_node_workdirs::{CacheTurn, KeptDirs};
 
 use super::files::WorkDirSnapshot;
-use super::hardware::variable;
 use super::home::TaskDirs;
 use super::search::open_parent;
 
@@ -38,9 +36,14 @@ impl CommandCaches {
     /// Waits until no other command has any of them.
     pub(super) async fn take(ctx: &TaskContext, kept: &KeptDirs, payload: &CheckedCommand) -> Result<Self, TaskError> {
         let mut turns = Vec::new();
+        let scope = ctx.settings().scope.caches;
         for cache in &payload.caches {
             let unknown = || TaskError::invalid("`cache` must be known when the task is submitted");
-            let scope = variable(ctx, CACHE_SCOPE_VARIABLE).ok_or_else(unknown)?;
+            let scope = match scope.ok_or_else(unknown)? {
+                CacheScope::Members => String::new(),
+                CacheScope::Guest(device) => device.to_string(),
+                CacheScope::Nobody => "none".to_owned(),
+            };
             // A cache may steer a command, or hold its token.
             let secrets = BTreeSet::from_iter(payload.secrets.iter().map(|secret| &secret.name));
             let key = blake3::hash(serde_json::json!([scope, secrets, cache.name]).to_string().as_bytes()).to_hex();
@@ -56,7 +59,7 @@ impl CommandCaches {
                 () = waiting => {}
             }
         }
-        Ok(Self { turns, is_kept: variable(ctx, CACHE_SCOPE_VARIABLE).is_some_and(|scope| scope != NO_CACHE_SCOPE) })
+        Ok(Self { turns, is_kept: scope.is_some_and(|scope| scope != CacheScope::Nobody) })
     }
 
     /// Moves them into a work directory that has its inputs. After any failure, the next command may have them.

@@ -1,127 +1,192 @@
-//! Turns the end of a command into its result or its error, and says whether the device is at fault.
+//! Turns the end of a command into its result or its error, and decides whether it should run again.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::diagnosis::{ExitDiagnosis, ExitFacts, diagnose};
 use super::files::WorkDirSnapshot;
-use super::memory::{self, SystemKills};
+use super::memory::SystemKills;
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
-use super::{layout_hints, missing, outputs, surroundings};
+use super::{CommandHandler, layout_hints, missing, outputs, surroundings};
 use rc_node_base::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
-use rc_node_model::command_result::{CommandResult, HINT_FIELD};
-use rc_node_model::conventions::MAY_MOVE_VARIABLE;
+use rc_node_model::command_result::{CommandResult, HINT_FIELD, MissingSoftware};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::{SandboxTier, Signal};
-use rc_scheduler::DeviceFault;
+use rc_node_sandbox::Signal;
+use rc_scheduler::{RerunCause, RerunMark};
 
 /// With less room than this for its work directory, the failure of a command is blamed on the device.
 const FULL_DISK_BYTES: u64 = 1 << 20;
 
-/// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on memory.
-pub(super) async fn conclude(
-    ctx: &TaskContext,
-    tier: SandboxTier,
-    payload: CheckedCommand,
-    inputs: Arc<WorkDirSnapshot>,
-    ended: Result<CommandEnd, TaskError>,
-    killed: bool,
-    kills_before: SystemKills,
-) -> Result<Value, TaskError> {
-    let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
-    let code = ended.exit.code();
-    if matches!(ended.why, CommandEndCause::Exited)
-        && let Some(limit) = limit_behind(ctx, code, killed, &inputs.dirs.work)
-    {
-        ended.why = CommandEndCause::OverLimit(limit);
-    }
-    let has_exited = matches!(ended.why, CommandEndCause::Exited);
-
-    let (stdout, stderr) = ctx.captured();
-    let mut result = CommandResult::new(code, stdout.text(), stderr.text());
-    if !matches!(ended.why, CommandEndCause::Stopped) {
-        // A stopped attempt must end soon: another device may wait for the task.
-        ended.whole.store(&mut result.output).await;
-    }
-    ended.whole.add_lengths(ctx, &mut result.output);
-
-    // The output of an agent is that of other commands, so it says nothing about this device.
-    if has_exited && payload.agent.is_some() && (1..128).contains(&code) {
-        let last_line = result.output.stderr.lines().next_back().unwrap_or_default();
-        return Err(TaskError::task(last_line.trim_start_matches("rc-node: ")).with_result(result.to_value()));
-    }
-
-    if has_exited
-        && payload.beside.is_none()
-        && (!payload.output_globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
-        && let Err(error) = outputs::store_outputs(
-            ctx,
-            Arc::clone(&inputs),
-            payload.output_globs,
-            payload.has_inline_outputs,
-            &mut result,
-        )
-        .await
-    {
-        if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
-            // This device has no room for the files.
-            ctx.set_device_fault(Some(DeviceFault::Killed));
+impl CommandHandler {
+    /// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on
+    /// memory.
+    pub(super) async fn conclude(
+        &self,
+        ctx: &TaskContext,
+        payload: CheckedCommand,
+        inputs: Arc<WorkDirSnapshot>,
+        ended: Result<CommandEnd, TaskError>,
+        killed: bool,
+        kills_before: SystemKills,
+    ) -> Result<Value, TaskError> {
+        let rerun = async |cause| self.ask_for_rerun(ctx, &payload, cause, None).await;
+        let mut ended = match ended {
+            Ok(ended) => ended,
+            Err(error) => {
+                rerun(RerunCause::Kill).await;
+                return Err(error);
+            }
+        };
+        if let Some(program) = inputs.placeholders.as_ref().and_then(|it| it.started()) {
+            return Err(self.after_placeholder(ctx, &payload, program).await);
         }
-        return Err(error.with_result(result.to_value()));
+
+        let code = ended.exit.code();
+        let (stdout, stderr) = ctx.captured();
+        let mut result = CommandResult::new(code, stdout.text(), stderr.text());
+        if matches!(ended.why, CommandEndCause::Exited)
+            && let Some(limit) = limit_behind(ctx, code, killed, &inputs.dirs.work)
+        {
+            ended.why = CommandEndCause::OverLimit(limit);
+        }
+        if !matches!(ended.why, CommandEndCause::Stopped) {
+            // A stopped attempt must end soon: another device may wait for the task.
+            ended.whole.store(&mut result.output).await;
+        }
+        ended.whole.add_lengths(ctx, &mut result.output);
+
+        let interruption = match ended.why {
+            CommandEndCause::Exited => None,
+            CommandEndCause::Stopped => Some(TaskError::stopped()),
+            CommandEndCause::OverLimit(what) => {
+                match cause_of_limit(ctx, &what) {
+                    Some(cause) => _ = rerun(cause).await,
+                    None => ctx.set_over_own_limit(),
+                }
+                Some(TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}")))
+            }
+            CommandEndCause::TimedOut(limit) => {
+                let limit = show_duration(limit);
+                let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
+                Some(TaskError::new(ErrorClass::TimeoutError, message))
+            }
+        };
+        // The output of an agent is that of other commands, so it says nothing about this device.
+        let of_agent = (payload.agent.is_some() && (1..128).contains(&code)).then(|| {
+            TaskError::task(
+                result.output.stderr.lines().next_back().unwrap_or_default().trim_start_matches("rc-node: "),
+            )
+        });
+        if let Some(error) = interruption.or(of_agent) {
+            return Err(error.with_result(result.to_value()));
+        }
+
+        let (globs, is_inline) = (payload.output_globs.clone(), payload.has_inline_outputs);
+        if payload.beside.is_none()
+            && (!globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
+            && let Err(error) = outputs::store_outputs(ctx, Arc::clone(&inputs), globs, is_inline, &mut result).await
+        {
+            if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
+                // This device has no room for the files.
+                rerun(RerunCause::SuspectedKill).await;
+            }
+            return Err(error.with_result(result.to_value()));
+        }
+
+        let (stdout, stderr) = (&result.output.stdout, &result.output.stderr);
+        let diagnosis = diagnose(ExitFacts {
+            argv: &payload.argv,
+            software: &payload.software,
+            code,
+            signal: ended.exit.signal(),
+            stdout,
+            stderr,
+            scripts: &missing::reporting_scripts(&inputs, stderr),
+            has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
+            was_hit: ended.was_hit,
+            peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
+            has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
+            is_android: rc_node_base::android::is_android(),
+        });
+        let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
+            return Ok(result.to_value());
+        };
+        let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };
+        let runs_again = match cause {
+            Some(cause) => self.ask_for_rerun(ctx, &payload, cause, program).await,
+            None => false,
+        };
+        if is_doubt && !runs_again {
+            return Ok(result.to_value());
+        }
+
+        let has_network = ctx.limits().sandbox.allow_network == Some(true);
+        // Test runners report errors on their standard output.
+        let of_sandbox = |text| surroundings::sandbox_hint(self.shelter.tier(), has_network, text);
+        let likely = || {
+            let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
+            of_layout.or_else(|| of_sandbox(stderr).or_else(|| of_sandbox(stdout)).map(str::to_owned))
+        };
+        let hint = hint.map(str::to_owned).or_else(|| cause.is_none().then(likely)?);
+        result.output.missing = missing;
+
+        // Some clients show only the output of a failed command, so the result has the hint, too.
+        let mut result = result.to_value();
+        let Some(hint) = hint else { return Err(TaskError::task(message).with_result(result)) };
+        let error = TaskError::task(format!("{message} ({hint})"));
+        result[HINT_FIELD] = hint.into();
+        Err(error.with_result(result))
     }
 
-    if has_exited && let Some(error) = memory::shortage(ctx, code, &result.output.stderr, kills_before, ended.was_hit) {
-        ctx.set_device_fault(Some(DeviceFault::Killed));
-        return Err(error.with_result(result.to_value()));
-    }
-    if has_exited && memory::has_android_killed(&result.output.stderr) {
-        ctx.set_device_fault(Some(DeviceFault::Killed));
-        let hint = "Android has killed one of the command's programs";
-        return Err(with_hint(TaskError::task("the command has failed"), &result, hint));
-    }
-    if has_exited && surroundings::lacks_instruction(code, &result.output.stderr) {
-        ctx.set_device_fault(Some(DeviceFault::Unable));
-        return Err(with_hint(TaskError::task("the command has failed"), &result, surroundings::OLD_CPU));
-    }
-    // The script may have a fallback, or a wrong result. A second try on a device with `/tmp` suits both.
-    let may_move = has_exited && code == 0 && super::has_variable(ctx, MAY_MOVE_VARIABLE);
-    if may_move && payload.agent.is_none() && surroundings::has_missed_tmp(tier, &result.output.stderr) {
-        return Err(with_hint(TaskError::task("the command could not write a file"), &result, surroundings::NO_TMP));
+    /// Asks the coordinator to run a command again that has started, if that is permitted and may help. `program` is the one
+    /// that it has missed. Returns whether it has asked.
+    async fn ask_for_rerun(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        cause: RerunCause,
+        program: Option<&str>,
+    ) -> bool {
+        let reruns = &ctx.settings().reruns;
+        program.inspect(|name| self.placeholders.note_missed(reruns.job, name));
+        let others = reruns.permitted(cause);
+        let devices = match (cause, program) {
+            _ if payload.terminal.is_some() || payload.beside.is_some() => None,
+            (RerunCause::SuspectedDevice, _) => (!others.is_empty() && payload.may_move()).then(Vec::new),
+            (RerunCause::MissingProgram | RerunCause::MissingInPipeline, program) => {
+                // Any device may try if that is harmless. Otherwise, it has to have the program.
+                let guess = RerunCause::SuspectedDevice;
+                let known = match program.filter(|_| !reruns.permits(guess, false)) {
+                    Some(program) => self.devices_with(program, &others).await,
+                    None => Vec::new(),
+                };
+                let may_guess = reruns.permits(guess, false) || !reruns.permitted(guess).is_empty();
+                (may_guess || !known.is_empty()).then_some(known)
+            }
+            _ => (reruns.permits_here(cause) || !others.is_empty()).then(Vec::new),
+        };
+        devices.map(|devices| ctx.set_rerun(RerunMark::new(cause, devices))).is_some()
     }
 
-    let error = match ended.why {
-        CommandEndCause::Exited if let Some(signal) = ended.exit.signal() => signal_error(ctx, signal),
-        CommandEndCause::Exited => {
-            let failure = missing::exit_error(ctx, &payload.argv, &inputs, &payload.software, code);
-            let Some((error, missing)) = failure else { return Ok(result.to_value()) };
-            result.output.missing = missing;
-            error
+    /// Sends a command that has started a placeholder to the devices with that program, or else back to this one.
+    async fn after_placeholder(&self, ctx: &TaskContext, payload: &CheckedCommand, program: &str) -> TaskError {
+        let reruns = &ctx.settings().reruns;
+        self.placeholders.note_missed(reruns.job, program);
+        let devices = self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await;
+        if devices.is_empty() && reruns.permits_here(RerunCause::Fallback) {
+            ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
+            let hint = missing::hint(program, &payload.software);
+            return TaskError::task(format!("no available device has `{program}`, so it runs without it ({hint})"));
         }
-        CommandEndCause::Stopped => TaskError::stopped(),
-        CommandEndCause::OverLimit(what) => limit_error(ctx, what),
-        CommandEndCause::TimedOut(limit) => {
-            let limit = show_duration(limit);
-            let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
-            TaskError::new(ErrorClass::TimeoutError, message)
-        }
-    };
-
-    let has_network = ctx.limits().sandbox.allow_network == Some(true);
-    // Test runners report errors on their standard output.
-    let streams = [&result.output.stderr, &result.output.stdout];
-    let of_sandbox = streams.into_iter().find_map(|text| surroundings::sandbox_hint(tier, has_network, text));
-    let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), &result.output.stderr);
-    Err(match of_layout.as_deref().or(of_sandbox) {
-        Some(hint) if error.class == ErrorClass::TaskError && ctx.device_fault().is_none() => {
-            with_hint(error, &result, hint)
-        }
-        _ => error.with_result(result.to_value()),
-    })
+        ctx.set_rerun(RerunMark::new(RerunCause::Placeholder, devices));
+        TaskError::task(format!("the shell cannot find `{program}`, which another device has"))
+    }
 }
 
 /// The limit that has made a command exit with this code, if any.
@@ -139,37 +204,13 @@ fn limit_behind(ctx: &TaskContext, code: i32, killed: bool, work_dir: &Path) -> 
     }
 }
 
-/// The error for a command that a signal has ended. Notes whether the device is at fault.
-fn signal_error(ctx: &TaskContext, signal: i32) -> TaskError {
-    // A program that fails ends itself by other signals; these come from its system or its owner.
-    if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
-        ctx.set_device_fault(Some(DeviceFault::Killed));
-    }
-    TaskError::task(format!("the command was killed by signal {signal}"))
-}
-
-/// The error for a command that has exceeded a limit. Notes whose limit it was.
-fn limit_error(ctx: &TaskContext, what: ExceededLimit) -> TaskError {
-    // An owner's limit may be higher elsewhere, but not the task's own.
+/// `None` if the limit is the task's own. An owner's limit may be higher elsewhere.
+fn cause_of_limit(ctx: &TaskContext, what: &ExceededLimit) -> Option<RerunCause> {
     let own = &ctx.limits().sandbox;
-    let is_own = match what {
-        ExceededLimit::Memory(limit) => limit == own.memory_bytes,
-        ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
-        _ => false,
-    };
-
-    if is_own {
-        ctx.set_over_own_limit();
-    } else {
-        ctx.set_device_fault(Some(DeviceFault::Killed));
+    match what {
+        ExceededLimit::Memory(limit) if *limit == own.memory_bytes => None,
+        ExceededLimit::FileSize(limit) if Some(*limit) == own.file_bytes => None,
+        ExceededLimit::FullDisk(_) => Some(RerunCause::SuspectedKill),
+        _ => Some(RerunCause::Kill),
     }
-    TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
-}
-
-/// Adds a hint to the message, and to the result for clients that show only the output of a failed command.
-fn with_hint(mut error: TaskError, result: &CommandResult, hint: &str) -> TaskError {
-    let mut result = result.to_value();
-    result[HINT_FIELD] = hint.into();
-    error.message = format!("{} ({hint})", error.message);
-    error.with_result(result)
 }

@@ -7,7 +7,7 @@ use rc_node_model::conventions::SOFTWARE_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};
-use rc_scheduler::DeviceFault;
+use rc_scheduler::{DeviceFault, RerunCause};
 use serde_json::Value;
 
 use super::CommandHandler;
@@ -35,7 +35,11 @@ impl CommandHandler {
             (Some(_), None) => {
                 Err(unsupported("the device's owner does not let tasks install software (--allow software)"))
             }
-            (Some((_, lock)), Some(environments)) => environments.acquire(lock).ok_or_else(|| software_lost(ctx)),
+            (Some((_, lock)), Some(environments)) => environments.acquire(lock).ok_or_else(|| {
+                // `Unable` would fail the task if no other device is ready. This way, it waits for the next installation.
+                ctx.set_device_fault(Some(DeviceFault::Killed));
+                software_lost()
+            }),
         }
     }
 
@@ -48,15 +52,17 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         match (done, &self.environments) {
             (Err(error), Some(environments)) if !ctx.is_cancelled() && environments.is_damaged(environment).await => {
-                Err(TaskError { result: error.result, ..software_lost(ctx) })
+                match ctx.settings().reruns.permits_here(RerunCause::SuspectedKill) {
+                    true => ctx.set_rerun(RerunCause::SuspectedKill.into()),
+                    false => ctx.set_device_fault(None),
+                }
+                Err(TaskError { result: error.result, ..software_lost() })
             }
             (done, _) => done,
         }
     }
 }
 
-fn software_lost(ctx: &TaskContext) -> TaskError {
-    // `Unable` would fail the task if no other device is ready. This way, it waits for the next installation.
-    ctx.set_device_fault(Some(DeviceFault::Killed));
+fn software_lost() -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, "the task's software was removed or changed on the device")
 }

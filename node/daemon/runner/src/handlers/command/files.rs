@@ -99,6 +99,7 @@ pub(super) struct WorkDirSnapshot {
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
     pub(super) alias: Option<FolderAlias>,
+    pub(super) placeholders: Option<super::placeholders::CommandPlaceholders>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
@@ -268,6 +269,7 @@ impl WorkDirSnapshot {
             folder: None,
             lent_folder: None,
             alias: None,
+            placeholders: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),
             bytes: 0,

@@ -14,11 +14,11 @@ use super::files::{WorkDirSnapshot, not_copied};
 use super::home::TaskDirs;
 use super::search::open_parent;
 use super::trees::{TaskBlobs, not_unpacked};
-use super::{CommandHandler, has_variable, system};
+use super::{CommandHandler, system};
 use copy::{FolderChanges, FolderCopy};
 use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
 use rc_node_base::locks::locked;
-use rc_node_handler::{GUEST_VARIABLE, TaskContext};
+use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::folder::CommandFolder;
@@ -147,7 +147,7 @@ impl IdleFolders {
         ctx.check_readable(tree.root)?;
         inputs.make_directories(&tree.path, None).map_err(not_copied)?;
         let top = inputs.dirs.work.join(&tree.path);
-        let scope = (folder.origin.path.clone(), has_variable(ctx, GUEST_VARIABLE));
+        let scope = (folder.origin.path.clone(), ctx.settings().scope.is_for_guest);
         let mut copy = match self.take(ctx, (&scope, tree.root), inputs.dirs.clone(), top.clone()).await {
             Some(copy) => copy,
             None => empty_copy(ctx, tree.root).await?,

@@ -107,6 +107,7 @@ impl CommandHandler {
             let own = std::mem::replace(&mut program.program, first.clone());
             program.args.splice(..0, rest.iter().cloned().chain([own]));
         }
+        inputs.placeholders.iter().for_each(|it| it.add_to(&mut program, &mut hold, &self.shelter, &seen));
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
@@ -153,6 +154,7 @@ impl CommandHandler {
         ctx.set_device_fault(None);
         drop(hold);
         let bounds = UsageLimits {
+            placeholders: inputs.placeholders.clone(),
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,

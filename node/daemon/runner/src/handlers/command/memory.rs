@@ -1,20 +1,14 @@
 //! Recognises a command for which the device had too little memory. Linux tells an ordinary user how many processes it
 //! has killed for that reason in a control group, but not which.
 
-use rc_node_base::android::is_android;
 use rc_node_base::locks::locked;
-use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
-use rc_scheduler::AttemptOutcome;
 use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// The exit code of a process that got `SIGKILL`.
-const KILLED_CODE: i32 = 128 + 9;
 /// The system kills large processes, so a smaller command was ended by something else.
-const VICTIM_BYTES_MIN: u64 = 12 << 20;
+pub(super) const VICTIM_BYTES_MIN: u64 = 12 << 20;
 /// Words with which shells, `make`, `xargs` and process pools report a killed child.
 const CHILD_KILLED: [&str; 4] = ["Killed", "SIGKILL", "signal 9", "terminated abruptly"];
 /// Words with which programs end when they get no more memory, in lower case. Python has `MemoryError`.
@@ -41,6 +35,11 @@ impl SystemKills {
         let mut last = locked(&LAST);
         last.take_if(|(read, _)| read.elapsed() > Duration::from_millis(100));
         last.get_or_insert_with(|| (Instant::now(), Self::read())).1
+    }
+
+    /// Whether the system has killed a process since; `None` if it does not say. Reads the number only if that `matters`.
+    pub(super) fn has_grown(self, matters: bool) -> Option<bool> {
+        self.0.map(|_| matters && Self::read() != self)
     }
 
     fn read() -> Self {
@@ -109,41 +108,12 @@ impl KillWatch {
     }
 }
 
-/// The error of a command that has ended with this code for lack of memory.
-/// `before` is from its start, and `was_hit` from its [`KillWatch`].
-pub(super) fn shortage(
-    ctx: &TaskContext,
-    code: i32,
-    stderr: &str,
-    before: SystemKills,
-    was_hit: bool,
-) -> Option<TaskError> {
-    let peak = ctx.usage().memory_bytes_max.unwrap_or(0);
-    let has_killed = || before.0.map(|_| SystemKills::read() != before);
-    let how = if was_hit || peak >= VICTIM_BYTES_MIN && was_killed(code, stderr, has_killed) {
-        format!("the system killed it at {} MB", peak / 1_000_000)
-    } else if ctx.limits().memory_bytes_max.is_none() && code != 0 && ends_with_failed_allocation(stderr) {
-        format!("it exited with code {code}")
-    } else {
-        return None;
-    };
-    Some(TaskError::task(format!("{}: {how}", AttemptOutcome::OUT_OF_MEMORY)))
-}
-
-/// Android also kills programs that need little memory, when an app has too many.
-pub(super) fn has_android_killed(stderr: &str) -> bool {
-    is_android() && has_shell_reported_kill(stderr)
-}
-
-/// A shell goes on without a killed child, and may even succeed.
-fn was_killed(code: i32, stderr: &str, has_system_killed: impl Fn() -> Option<bool>) -> bool {
-    let is_killed = code == KILLED_CODE;
-    (is_killed || CHILD_KILLED.iter().any(|word| stderr.contains(word)))
-        && has_system_killed().unwrap_or_else(|| is_killed || has_shell_reported_kill(stderr))
+pub(super) fn mentions_kill(stderr: &str) -> bool {
+    CHILD_KILLED.iter().any(|word| stderr.contains(word))
 }
 
 /// Dash writes only `Killed`. Bash writes `bash: line 1: 4711 Killed   sort`, with `Killed: 9` on a Mac.
-fn has_shell_reported_kill(stderr: &str) -> bool {
+pub(super) fn has_shell_reported_kill(stderr: &str) -> bool {
     stderr.lines().filter_map(|line| line.split_once("Killed")).any(|(before, after)| {
         let after = after.trim_start_matches(": 9");
         let follows_pid = before.trim_end().ends_with(|last: char| last.is_ascii_digit());
@@ -151,7 +121,7 @@ fn has_shell_reported_kill(stderr: &str) -> bool {
     })
 }
 
-fn ends_with_failed_allocation(stderr: &str) -> bool {
+pub(super) fn ends_with_failed_allocation(stderr: &str) -> bool {
     let mut last = stderr.lines().rev().take(LAST_LINES).map(str::to_lowercase);
     let is_of_python = |line: &str| line.split([':', ' ']).next().is_some_and(|word| word.ends_with("memoryerror"));
     last.any(|line| is_of_python(&line) || ALLOCATION_FAILED.iter().any(|word| line.contains(word)))
@@ -181,23 +151,6 @@ mod tests {
     }
 
     #[test]
-    fn a_kill_counts_if_the_system_has_killed_or_does_not_say() {
-        for (code, stderr, expected) in [
-            (137, "", [true, false, true]),
-            (0, "Killed\n", [true, false, true]),
-            (0, "sh: line 1: 47 Killed: 9      sort", [true, false, true]),
-            (0, "Killed 3 mutants\n12:00 Killed it", [true, false, false]),
-            (1, "no such file", [false; 3]),
-        ] {
-            assert_eq!(
-                [Some(true), Some(false), None].map(|system| was_killed(code, stderr, || system)),
-                expected,
-                "{code}"
-            );
-        }
-    }
-
-    #[test]
     fn a_silent_kill_shows_as_memory_that_falls_at_that_moment() {
         let was_hit = |samples: &[(u64, u64)]| {
             let mut watch =
@@ -207,12 +160,5 @@ mod tests {
         };
         assert!(was_hit(&[(90, 0), (3, 1)]) && was_hit(&[(90, 0), (80, 1), (3, 1)]));
         assert!(!was_hit(&[(90, 0), (3, 0)]) && !was_hit(&[(90, 1), (90, 1), (90, 1), (0, 1)]));
-    }
-
-    #[test]
-    fn a_failed_allocation_counts_only_as_the_last_word() {
-        assert!(ends_with_failed_allocation("Traceback\nMemoryError\n"));
-        assert!(!ends_with_failed_allocation("test of MemoryError\nok\nok\n1 failed\n"));
-        assert!(!ends_with_failed_allocation("cannot allocate port 80\nFAILED test_MemoryError\n"));
     }
 }

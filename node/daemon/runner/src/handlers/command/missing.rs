@@ -1,18 +1,12 @@
-//! Recognises that a command failed because this device lacks a program, a library or a Python module, and says how to
-//! get it. Another device may have it.
+//! Reads a shell's report of a missing program, and says how to get the program. Released command lines rely on these
+//! rules, so they stay as they are; placeholders notice all other cases.
 
 use super::files::WorkDirSnapshot;
 use super::search::open_parent;
-use rc_node_base::shell::needs::{ShellNeeds, is_program_name};
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
-use rc_node_handler::TaskContext;
-use rc_node_model::command_result::MissingSoftware;
-use rc_node_model::conventions::MAY_REPEAT_VARIABLE;
-use rc_node_model::software_request::{MissingModule, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
-use rc_node_model::task_error::TaskError;
-use rc_node_sandbox::Signal;
+use rc_node_model::software_request::{SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_sandbox::directory::OpenDirectory;
-use rc_scheduler::DeviceFault;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::Path;
@@ -20,8 +14,7 @@ use std::path::Path;
 /// The exit code of shells, `env`, `xargs` and the dynamic linker for a program that is not there.
 const NOT_FOUND: i32 = 127;
 /// Words of their messages.
-const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", NO_LIBRARY];
-const NO_LIBRARY: &str = "error while loading shared libraries";
+const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", "error while loading shared libraries"];
 
 /// Longest script that is read, in bytes.
 const SCRIPT_BYTES_MAX: u64 = 256 * 1024;
@@ -52,54 +45,6 @@ pub(super) fn hint(program: &str, software: &SoftwareRequest) -> String {
         Some(entry) => format!("try --with {entry}, and call it without its directory"),
         None => format!("name its package with --with, or send it with --in; {UNSEEN}"),
     }
-}
-
-/// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
-pub(super) fn exit_error(
-    ctx: &TaskContext,
-    argv: &[String],
-    inputs: &WorkDirSnapshot,
-    software: &SoftwareRequest,
-    code: i32,
-) -> Option<(TaskError, Option<MissingSoftware>)> {
-    let (stdout, stderr) = ctx.captured();
-    let stderr = stderr.text();
-    let mut message = format!("the command exited with code {code}");
-    let mut missing = None;
-    match lacked(argv, &reporting_scripts(inputs, &stderr), code, &stderr) {
-        None if code == 0 => {
-            // A program in a pipeline could not start.
-            let may_repeat = software.is_empty() && super::has_variable(ctx, MAY_REPEAT_VARIABLE);
-            let is_fatal = |line: &&str| line.starts_with("ModuleNotFoundError: ") || line.contains(NO_LIBRARY);
-            message = stderr.lines().find(|line| may_repeat && is_fatal(line))?.chars().take(200).collect();
-            ctx.set_device_fault(Some(DeviceFault::Unable));
-        }
-        // A shell reports in this way that a program below it was killed, as systems do to free memory.
-        _ if code == 128 + Signal::KILL.as_raw() => ctx.set_device_fault(Some(DeviceFault::Killed)),
-        None => {
-            let stdout = stdout.text();
-            let fatal = stderr.trim_end().lines().next_back().and_then(MissingModule::reported);
-            // With software, all devices have the same modules.
-            if fatal.is_some() && software.is_empty() {
-                ctx.set_device_fault(Some(DeviceFault::Unable));
-            }
-            // Pytest prints the errors of tests after an `E`.
-            let mut of_tests = stdout.lines().chain(stderr.lines()).filter(|line| line.starts_with("E "));
-            if let Some(module) = fatal.or_else(|| of_tests.find_map(MissingModule::reported)) {
-                message = module.message(software);
-                missing = Some(MissingSoftware::Module(module.name().to_owned()));
-            }
-        }
-        Some(program) => {
-            ctx.set_device_fault(Some(DeviceFault::Unable));
-            if let Some(program) = program.or_else(|| stderr.lines().find_map(reported_by_env)) {
-                let program: String = program.chars().take(64).collect();
-                message = format!("the shell cannot find `{program}` ({})", hint(&program, software));
-                missing = Some(MissingSoftware::Program(program));
-            }
-        }
-    }
-    Some((TaskError::task(message), missing))
 }
 
 /// The program that `env` has not found, most often for the first line of a script.
@@ -153,14 +98,6 @@ fn relies_on(line: &str, program: &str) -> bool {
     line.programs().any(|named| named == program) && !line.operators.contains("||") && !line.words.iter().any(is_if)
 }
 
-/// All programs that shells, `env`, `xargs` or `make` may have reported as missing.
-pub(super) fn all_reported(stderr: &str) -> impl Iterator<Item = &str> {
-    let of_starters = stderr.lines().filter_map(|line| line.strip_suffix(": No such file or directory"));
-    let of_starters = of_starters.map(|start| last_path(start.trim_end_matches(['\'', '’'])));
-    let of_shells = stderr.lines().filter_map(reported).chain(torn_reports(stderr).map(|(_, program)| program));
-    of_shells.chain(of_starters).filter(|name| is_program_name(name))
-}
-
 /// The texts of the inputs with these names, in any directory.
 pub(super) fn input_texts(inputs: &WorkDirSnapshot, names: &BTreeSet<String>) -> Vec<String> {
     if names.is_empty() {
@@ -184,7 +121,7 @@ pub(super) fn input_texts(inputs: &WorkDirSnapshot, names: &BTreeSet<String>) ->
 }
 
 /// The text of the inputs whose names a shell has put before its report of a missing program.
-fn reporting_scripts(inputs: &WorkDirSnapshot, stderr: &str) -> String {
+pub(super) fn reporting_scripts(inputs: &WorkDirSnapshot, stderr: &str) -> String {
     let reports = stderr.lines().filter(|line| reported(line).is_some());
     let paths = reports.filter_map(|line| line.split(':').next()).chain(torn_reports(stderr).map(|(script, _)| script));
     input_texts(inputs, &paths.filter_map(|path| path.rsplit('/').next().map(str::to_owned)).collect()).join("\n")
@@ -192,7 +129,7 @@ fn reporting_scripts(inputs: &WorkDirSnapshot, stderr: &str) -> String {
 
 /// `Some` if the command lacked something here, with the name of the program if a shell has reported it. `scripts` are
 /// the [`reporting_scripts`].
-fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
+pub(super) fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
     // A missing DLL ends a program without a word.
     if cfg!(windows) && (code == NOT_FOUND_ON_WINDOWS || code == NOT_FOUND && stderr.is_empty()) {
         return Some(None);
@@ -208,9 +145,8 @@ fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Opt
 
     let is_told = || NOT_FOUND_WORDS.iter().any(|words| stderr.contains(words));
     let program = programs.next().or_else(|| torn.find(is_needed));
-    program
-        .map(Some)
-        .or_else(|| (code == NOT_FOUND && (is_told() || ShellNeeds::of(argv).hides_errors)).then_some(None))
+    let is_missing = || code == NOT_FOUND && (is_told() || ShellNeeds::of(argv).hides_errors);
+    program.map(Some).or_else(|| is_missing().then(|| stderr.lines().find_map(reported_by_env)))
 }
 
 #[cfg(test)]
@@ -260,7 +196,7 @@ mod tests {
                 );
             }
         }
-        assert_eq!(lacked(&argv, "", 127, "env: 'python': No such file or directory"), Some(None));
+        assert_eq!(lacked(&argv, "", 127, "env: 'python': No such file or directory"), Some(Some("python")));
         for (code, stderr) in [
             (1, "tool: key: not found"),
             (1, "cat: x: No such file or directory"),

@@ -36,6 +36,8 @@ pub(super) struct StreamSpill {
     draft: Option<SpillBlob>,
     /// Hides the values of the attempt's secrets.
     mask: Option<OutputMask>,
+    /// Output that follows the start of a placeholder is wrong, and nobody gets it.
+    pub(super) placeholders: Option<super::placeholders::CommandPlaceholders>,
 }
 
 impl StreamSpill {
@@ -45,7 +47,7 @@ impl StreamSpill {
         let mask = ctx.hidden_values().map(|values| self.mask.get_or_insert_with(|| OutputMask::new(values)));
         let masked = mask.map(|mask| if chunk.is_empty() { mask.finish() } else { mask.push(chunk) });
         let chunk = masked.as_deref().unwrap_or(chunk);
-        if !chunk.is_empty() {
+        if !chunk.is_empty() && self.placeholders.as_ref().is_none_or(|it| it.started().is_none()) {
             self.write(ctx, stream, chunk).await;
             ctx.output(stream, chunk);
         }

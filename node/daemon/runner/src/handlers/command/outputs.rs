@@ -9,7 +9,6 @@ use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use serde_json::json;
 
 use super::files::WorkDirSnapshot;
-use super::hardware::variable;
 use super::search::{OutputRoot, search};
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
@@ -17,7 +16,6 @@ use rc_node_base::windows_names::path_bytes;
 use rc_node_handler::TaskContext;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{CommandResult, ResultArchive};
-use rc_node_model::conventions::LOCAL_MAP_VARIABLE;
 use rc_node_model::inline_files::INLINE_BYTES_MAX;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::directory::FileStatus;
@@ -194,7 +192,7 @@ async fn link_output(ctx: &TaskContext, path: PathBuf, status: FileStatus) -> Op
     }
 
     let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == status.inode);
-    let is_transient = variable(ctx, LOCAL_MAP_VARIABLE).is_some();
+    let is_transient = ctx.settings().scope.is_local_map;
     ctx.blobs()?.repository()?.put_link(path, is_meant, is_transient).await.ok()?
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
+use super::placeholders::CommandPlaceholders;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
@@ -49,7 +50,7 @@ pub(super) async fn supervise(
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
 
     let (is_replica, stop_time) = (bounds.may_rest, bounds.stop_time);
-    let volume = bounds.volume.clone();
+    let (volume, placeholders) = (bounds.volume.clone(), bounds.placeholders.clone());
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
     let output = match &checkpoints {
@@ -60,6 +61,9 @@ pub(super) async fn supervise(
         }
         None => OutputSpill::default(),
     };
+    for stream in [&output.stdout, &output.stderr] {
+        stream.lock().await.placeholders.clone_from(&placeholders);
+    }
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
 
     let copies = async {
@@ -81,6 +85,7 @@ pub(super) async fn supervise(
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
         what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
         () = suspensions => Ok(CommandEndCause::Stopped),
+        () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
     if let Some(volume) = &volume {

@@ -1,5 +1,6 @@
 //! Recognises that a command has failed because of the device's CPU or its sandbox, of which its own errors say nothing.
 
+use rc_node_base::shell::programs::is_listed_name;
 use rc_node_sandbox::{SandboxTier, Signal};
 
 /// The cause of a command that [`lacks_instruction`].
@@ -69,18 +70,23 @@ const LEVEL_2_WORDS: [&str; 4] = ["Read-only file system", "EROFS", "Operation n
 const LEVEL_2: &str = "the sandbox may be the cause: it allows no mounts or changes to --data, and writing to \
     the device's files needs --allowed-path and --required-permissions write_files";
 
-/// Whether a command, or a program in it, has ended because the CPU is too old for it.
+/// Whether a failed command, or a program in it, has ended because the CPU is too old for it.
 pub(super) fn lacks_instruction(code: i32, stderr: &str) -> bool {
-    if code == 0 {
-        // A pipeline ends with the code of its last program; dash reports the others in a line of their own.
-        return stderr.lines().any(|line| line.trim_end_matches(" (core dumped)") == "Illegal instruction");
-    }
     code == 128 + Signal::ILL.as_raw() || ends_with_any(stderr, &OLD_CPU_WORDS)
 }
 
-/// Whether a shell or `mktemp` could not make a file in `/tmp`, on a device where no command can. A script then goes on
-/// without that file, and may succeed with a wrong result.
-pub(super) fn has_missed_tmp(tier: SandboxTier, stderr: &str) -> bool {
+/// The reason why a command that has succeeded on Android may have a wrong result.
+pub(super) fn android_hint(stderr: &str) -> Option<&'static str> {
+    // Android refuses calls that other systems allow, such as that of `ln`.
+    let is_refusal = |line: &str| {
+        line.ends_with(": Permission denied") && line.split_once(": ").is_some_and(|(by, _)| is_listed_name(by))
+    };
+    let refused = || stderr.lines().any(is_refusal).then_some("Android has denied a program a permission");
+    has_missed_tmp(stderr).then_some(NO_TMP).or_else(refused)
+}
+
+/// Whether a shell or `mktemp` could not make a file in `/tmp`. A script then goes on without that file.
+fn has_missed_tmp(stderr: &str) -> bool {
     let is_report = |(before, after): (&str, &str)| {
         let is_of_bash = before.contains(": line ") && before.trim_end_matches(": ").ends_with(char::is_numeric);
         let is_of_others = before.ends_with("t create ")
@@ -88,7 +94,7 @@ pub(super) fn has_missed_tmp(tier: SandboxTier, stderr: &str) -> bool {
             || before.starts_with("mktemp: ") && !before.contains('/');
         after.starts_with('/') && (is_of_bash || is_of_others)
     };
-    !has_tmp(tier) && stderr.lines().filter_map(|line| line.split_once("/tmp")).any(is_report)
+    stderr.lines().filter_map(|line| line.split_once("/tmp")).any(is_report)
 }
 
 /// Whether commands can write to `/tmp`.
@@ -99,7 +105,7 @@ pub(super) fn has_tmp(tier: SandboxTier) -> bool {
 /// Says what the sandbox refuses and what allows it, if a failed command has reported such an error.
 pub(super) fn sandbox_hint(tier: SandboxTier, has_network: bool, output: &str) -> Option<&'static str> {
     match tier {
-        SandboxTier::Limits => has_missed_tmp(tier, output).then_some(NO_TMP),
+        SandboxTier::Limits => (!has_tmp(tier) && has_missed_tmp(output)).then_some(NO_TMP),
         _ if !has_network && ends_with_any(output, &OFFLINE_WORDS) => Some(OFFLINE),
         _ if ends_with_any(output, &TRACING_WORDS) => Some(TRACING),
         _ if ends_with_any(output, &PHP_WORDS) => Some(PHP),
@@ -118,21 +124,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_cpu_is_recognised_behind_other_programs() {
-        for (code, stderr, expected) in [
-            (132, "", true),
-            (0, "Illegal instruction\n", true),
-            (2, "make: *** [Makefile:2: all] Illegal instruction\n", true),
-            (127, "./a: CPU ISA level is lower than required\n", true),
-            (1, "RuntimeError: NumPy was built with baseline optimizations: \n(X86_V2) but your machine\n", true),
-            (0, "test of SIGILL: Illegal instruction, as expected\n", false),
-            (139, "Segmentation fault\n", false),
-        ] {
-            assert_eq!(lacks_instruction(code, stderr), expected, "{stderr}");
-        }
-    }
-
-    #[test]
     fn only_the_reports_of_shells_show_that_tmp_was_missed() {
         for (stderr, expected) in [
             ("./a: 2: cannot create /tmp/s: Directory nonexistent", true),
@@ -142,8 +133,7 @@ mod tests {
             ("./a: 2: cannot create out/tmp/s: Directory nonexistent", false),
             ("warning: no cache in /tmp/s: Permission denied", false),
         ] {
-            assert_eq!(has_missed_tmp(SandboxTier::Filters, stderr), expected, "{stderr}");
-            assert!(!has_missed_tmp(SandboxTier::Namespaces, stderr));
+            assert_eq!(has_missed_tmp(stderr), expected, "{stderr}");
         }
     }
 

@@ -1,17 +1,17 @@
-//! Leaves a command to a device that has a program which this one lacks, where no exit code would show the difference.
-//! `tool a 2>/dev/null | wc -l` succeeds without `tool`, but with a wrong result.
+//! Passes a command on before it starts, if it names a program that this device lacks and another one has. The names are a
+//! guess, so this is only a preference: the command comes back unless a better device can start it at once. Commands with
+//! a placeholder for the program need no guess.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use rc_node_base::shell::needs::{SHARED_TMP, ShellNeeds};
-use rc_node_handler::TaskContext;
-use rc_node_model::conventions::{MAY_MOVE_VARIABLE, MAY_REPEAT_VARIABLE, OTHER_DEVICES_VARIABLE};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{SYSTEM_DIRS, SandboxTier};
-use rc_scheduler::{DeviceFault, DeviceId};
+use rc_scheduler::{DeviceId, RerunCause, RerunMark};
 
 use super::files::WorkDirSnapshot;
 use super::{CommandHandler, EnvironmentGuard, missing, surroundings};
@@ -20,28 +20,27 @@ use crate::programs::{ProgramPlaces, ProgramSurvey};
 /// Most scripts that start each other, one below the other.
 const DEPTH_MAX: usize = 4;
 
-/// The other devices that could run the command. The files that it asks for may be only here.
-fn other_devices(ctx: &TaskContext) -> impl Iterator<Item = DeviceId> {
-    let listed = ctx.env().iter().find(|(name, _)| name == OTHER_DEVICES_VARIABLE);
-    listed.filter(|_| !ctx.limits().sandbox.wants_files()).map_or("", |(_, ids)| ids).split(',').flat_map(str::parse)
-}
-
 impl CommandHandler {
     /// Lets commands go to devices with their programs. Call it after [`with_software`](Self::with_software).
     #[must_use]
     #[doc(hidden)]
     pub fn with_programs(self, programs: Arc<ProgramSurvey>) -> Self {
         let tier = self.shelter.tier();
-        let shown = SYSTEM_DIRS.into_iter().map(Into::into).chain(self.software.present());
-        programs.places.get_or_init(|| ProgramPlaces {
-            path: self.path.clone(),
-            readable: (tier > SandboxTier::Limits).then(|| shown.collect()),
-            has_tmp: surroundings::has_tmp(tier),
-        });
+        let shown = Vec::from_iter(SYSTEM_DIRS.into_iter().map(Into::into).chain(self.software.present()));
+        let dirs = std::env::split_paths(&self.path)
+            .filter(|dir| tier == SandboxTier::Limits || shown.iter().any(|top| dir.starts_with(top)));
+        programs.places.get_or_init(|| ProgramPlaces { dirs: dirs.collect(), has_tmp: surroundings::has_tmp(tier) });
         Self { programs, ..self }
     }
 
-    /// Checks the programs of a command before it starts, if it would hide the shell's report of a missing one.
+    /// The devices among these that have answered that they have a program.
+    pub(super) async fn devices_with(&self, name: &str, devices: &[DeviceId]) -> Vec<DeviceId> {
+        let names = [name];
+        let answers = join_all(devices.iter().map(|device| self.programs.found_on(*device, &names))).await;
+        devices.iter().zip(answers).filter(|(_, found)| !found.is_empty()).map(|(device, _)| *device).collect()
+    }
+
+    /// Fails if another device has all of the command's programs that this one has, and more. So one device always remains.
     pub(super) async fn check_named_programs(
         &self,
         ctx: &TaskContext,
@@ -49,60 +48,46 @@ impl CommandHandler {
         inputs: &WorkDirSnapshot,
         environment: &EnvironmentGuard,
     ) -> Result<(), TaskError> {
-        let stays = command.terminal.is_some() || command.agent.is_some() || command.volume.is_some();
-        if stays || other_devices(ctx).next().is_none() {
+        let reruns = &ctx.settings().reruns;
+        if !command.may_move() || command.volume.is_some() || reruns.others.is_empty() {
             return Ok(());
         }
+
         let (mut needs, mut read) = (ShellNeeds::of(&command.argv), BTreeSet::new());
         for _ in 0..DEPTH_MAX {
             let unread = &needs.scripts - &read;
             missing::input_texts(inputs, &unread).iter().for_each(|text| needs.add_script(text));
             read.extend(unread);
         }
-        self.leave_to_others(ctx, environment, needs.programs().filter(|_| needs.hides_errors).collect()).await
-    }
-
-    /// Checks the programs that a command has reported as missing or refused, although it has succeeded.
-    pub(super) async fn check_reported_programs(
-        &self,
-        ctx: &TaskContext,
-        environment: &EnvironmentGuard,
-    ) -> Result<(), TaskError> {
-        if !super::has_variable(ctx, MAY_REPEAT_VARIABLE) {
-            return Ok(());
-        }
-        let stderr = ctx.captured().1.text();
-        // Android refuses calls that other systems allow, such as that of `ln`.
-        let is_refusal = |line: &&str| {
-            line.ends_with(": Permission denied") && line.split_once(": ").is_some_and(|(by, _)| self.programs.has(by))
+        let has_placeholder = |name: &str| inputs.placeholders.as_ref().is_some_and(|dir| dir.has(name));
+        let has_all_placeholders = inputs.placeholders.is_some() && reruns.permits_here(RerunCause::Fallback);
+        let is_covered = |name: &str| {
+            name != SHARED_TMP && environment.has(name)
+                || has_placeholder(name)
+                || has_all_placeholders && !name.contains('/')
         };
-        if super::has_variable(ctx, MAY_MOVE_VARIABLE)
-            && let Some(line) = stderr.lines().find(is_refusal)
-        {
-            ctx.set_device_fault(Some(DeviceFault::Unable));
-            return Err(TaskError::task(line.chars().take(200).collect::<String>()));
-        }
-        self.leave_to_others(ctx, environment, missing::all_reported(&stderr).collect()).await
-    }
-
-    /// Fails if another device has all of these programs that this one has, and more. So one device always remains.
-    async fn leave_to_others(
-        &self,
-        ctx: &TaskContext,
-        environment: &EnvironmentGuard,
-        names: BTreeSet<&str>,
-    ) -> Result<(), TaskError> {
-        let names = Vec::from_iter(names.into_iter().filter(|name| *name == SHARED_TMP || !environment.has(name)));
+        let names = Vec::from_iter(needs.programs().filter(|name| !is_covered(name)));
         let own = Vec::from_iter(names.iter().copied().filter(|name| self.programs.has(name)));
-        if own.len() == names.len() {
+        if own.len() == names.len() || reruns.is_repeated && !needs.hides_errors {
             return Ok(());
         }
 
-        let asked = Vec::from_iter(other_devices(ctx).map(|device| self.programs.found_on(device, &names)));
-        let answers = ctx.cancel_token().run_until_cancelled(join_all(asked)).await.ok_or_else(TaskError::stopped)?;
-        let better = answers.iter().filter(|theirs| own.iter().all(|name| theirs.contains(name)));
-        let Some(lacked) = better.flatten().find(|name| !own.contains(name)) else { return Ok(()) };
-        ctx.set_device_fault(Some(DeviceFault::Unable));
+        let asked = join_all(reruns.others.iter().map(|device| self.programs.found_on(device.id, &names)));
+        let answers = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
+        let is_better = |theirs: &[&str]| theirs.len() > own.len() && own.iter().all(|name| theirs.contains(name));
+        let better = Vec::from_iter(reruns.others.iter().zip(&answers).filter(|(_, theirs)| is_better(theirs)));
+
+        // It is no guess that the command needs a program if another command of its job has failed here for lack of it.
+        let missed = self.placeholders.missed_by(reruns.job);
+        let lacked = better.iter().flat_map(|(_, theirs)| *theirs).filter(|name| !own.contains(name));
+        let Some(lacked) = lacked.max_by_key(|name| missed.contains(**name)) else { return Ok(()) };
+        if reruns.is_repeated {
+            let hint = format!("rc-node: this device lacks `{lacked}`, and the command hides its errors\n");
+            ctx.output(OutputStream::Stderr, hint.as_bytes());
+            return Ok(());
+        }
+        let cause = if missed.contains(*lacked) { RerunCause::NotStarted } else { RerunCause::PassedOn };
+        ctx.set_rerun(RerunMark::new(cause, better.iter().map(|(device, _)| device.id).collect()));
         Err(TaskError::task(match *lacked {
             SHARED_TMP => surroundings::NO_TMP.to_owned(),
             program => format!("the shell cannot find `{program}`, which another device has"),

@@ -9,7 +9,6 @@ use rc_node_base::units::show_estimate;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_model::task_types::volume::{MEMBER_VARIABLE, VOLUME_VARIABLE};
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_sandbox::removal::remove_path;
 use rc_node_sandbox::{ProgramSpec, SandboxTier, TaskProcesses};
@@ -17,9 +16,8 @@ use rc_node_volumes::{VolumeLease, VolumeRegistry};
 use rustix::fs::{CWD, RenameFlags, renameat, renameat_with, symlinkat};
 
 use super::files::WorkDirSnapshot;
-use super::hardware::variable;
 use super::kept_folder::KeptFolder;
-use super::{CommandHandler, has_variable, replica, sole_writer, system};
+use super::{CommandHandler, replica, sole_writer, system};
 
 /// The volumes of a node, which exist only after its handlers.
 pub type VolumeSlot = Arc<OnceLock<VolumeRegistry>>;
@@ -56,7 +54,7 @@ impl CommandHandler {
         mut inputs: WorkDirSnapshot,
     ) -> Result<WorkDirSnapshot, TaskError> {
         let Some(wanted) = &payload.snapshot else { return Ok(inputs) };
-        let Some(volumes) = self.volumes.get().filter(|_| has_variable(ctx, MEMBER_VARIABLE)) else {
+        let Some(volumes) = self.volumes.get().filter(|_| ctx.settings().scope.may_read_volumes) else {
             ctx.set_device_fault(None);
             return Err(TaskError::new(ErrorClass::PermissionDenied, "a guest's task gets no snapshot of a volume"));
         };
@@ -87,7 +85,8 @@ impl CommandHandler {
         mut inputs: WorkDirSnapshot,
     ) -> Result<WorkDirSnapshot, TaskError> {
         let Some(wanted) = &payload.volume else { return Ok(inputs) };
-        let Some(volumes) = self.volumes.get().filter(|_| variable(ctx, VOLUME_VARIABLE) == Some(&wanted.name)) else {
+        let Some(volumes) = self.volumes.get().filter(|_| ctx.settings().scope.volume.as_ref() == Some(&wanted.name))
+        else {
             ctx.set_device_fault(None);
             let why = "`volume` must be known when the task is submitted, and the task must not be a guest's";
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));

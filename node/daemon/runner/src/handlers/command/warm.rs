@@ -16,7 +16,6 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 use tokio::io::AsyncRead;
 
-use super::conclusion::conclude;
 use super::data::TaskData;
 use super::hardware::variable;
 use super::home::TaskDirs;
@@ -28,22 +27,19 @@ pub use pool::WarmPool;
 pub(super) use process::TASK_FILE;
 use process::WarmProcess;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::conventions::{
-    GPU_VARIABLE, MAY_MOVE_VARIABLE, MAY_REPEAT_VARIABLE, MEMORY_VARIABLE, OTHER_DEVICES_VARIABLE,
-};
+use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE};
 use rc_node_model::secrets::APPROVAL_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::TaskLimits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
-use rc_node_model::warm::{CALL_FIELDS, NOT_ONE_LINE, SCOPE_VARIABLE};
+use rc_node_model::warm::{CALL_FIELDS, NOT_ONE_LINE};
 use rc_node_sandbox::ProgramSpec;
 use rc_node_software::EnvironmentGuard;
 
 /// The variables that describe one attempt. A warm process finds them in [`TASK_FILE`], not in its environment.
 const ATTEMPT_VARIABLES: [&str; 4] = ["RC_TASK_ID", "RC_TASK_EPOCH", "RC_TASK_ATTEMPT", "RC_TRACEPARENT"];
 /// These change from task to task, but need no new process. The share of the cores is only advice.
-const CHANGING_VARIABLES: [&str; 5] =
-    ["RC_CORES", APPROVAL_VARIABLE, MAY_MOVE_VARIABLE, MAY_REPEAT_VARIABLE, OTHER_DEVICES_VARIABLE];
+const CHANGING_VARIABLES: [&str; 2] = ["RC_CORES", APPROVAL_VARIABLE];
 
 const STALLED: &str = "the warm process waits for input, but has not answered: for each line that it reads, it must \
                        print one line to stdout and flush it";
@@ -97,7 +93,8 @@ impl CommandHandler {
     ) -> Option<WarmTask<'_>> {
         let settings = self.warm.as_ref()?;
         let idle_time = settings.own_program.as_ref().map(|(time, _)| *time).or(payload.warm);
-        let affinity = variable(ctx, SCOPE_VARIABLE).and_then(|scope| scope.split_once(':')?.0.parse().ok());
+        let scope = &ctx.settings().scope;
+        let affinity = scope.warm.as_ref().map(|(affinity, _)| *affinity);
         let task = idle_time.zip(affinity).map(|(idle_time, affinity)| {
             let fields = json.as_object().into_iter().flatten();
             let fields: Vec<_> = fields.filter(|(name, _)| !CALL_FIELDS.contains(&name.as_str())).collect();
@@ -107,7 +104,8 @@ impl CommandHandler {
             (limits.stop_grace, limits.sandbox.seconds) = (Duration::ZERO, None);
             // Data or software that was damaged and made again has another path.
             let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
-            let shared = format!("{:?}", (fields, env, ctx.hidden_values(), limits, paths, &settings.own_program));
+            let shared =
+                format!("{:?}", (fields, env, scope, ctx.hidden_values(), limits, paths, &settings.own_program));
             WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
         });
         if variable(ctx, MEMORY_VARIABLE).is_some() {
@@ -158,7 +156,7 @@ impl CommandHandler {
             stays = false;
         }
         let (globs, killed) = (payload.output_globs.clone(), process.memory_kills.count() > 0);
-        let done = conclude(ctx, self.shelter.tier(), payload, Arc::clone(&process.inputs), ended, killed, kills).await;
+        let done = self.conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed, kills).await;
         if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
             pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
         } else {

@@ -44,6 +44,7 @@ pub(super) struct UsageLimits {
     pub(super) stop_time: Duration,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(super) memory_kills: MemoryKills,
+    pub(super) placeholders: Option<super::placeholders::CommandPlaceholders>,
 }
 
 /// The limit for which a program was stopped; amounts are bytes.

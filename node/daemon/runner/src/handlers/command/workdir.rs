@@ -10,9 +10,8 @@ use super::home::TaskDirs;
 use super::system::{directory_builder, set_mode};
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::{KEPT_FIELD, ResultFiles};
-use rc_node_model::compat::OLD_LAYOUT_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_types::volume::{VOLUME_VARIABLE, short_hash};
+use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::TaskUser;
 use rc_node_workdirs::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptReason};
 use rc_scheduler::TaskId;
@@ -33,8 +32,8 @@ impl super::CommandHandler {
 
     /// The directories for a command: new ones, or spare ones that are as good as new.
     pub(super) async fn work_dir(&self, ctx: &TaskContext) -> Result<WorkDir, TaskError> {
-        let is_old = super::has_variable(ctx, OLD_LAYOUT_VARIABLE);
-        let volume = super::hardware::variable(ctx, VOLUME_VARIABLE);
+        let is_old = ctx.settings().scope.has_old_layout;
+        let volume = ctx.settings().scope.volume.as_deref();
         let layout = if is_old { TaskDirs::single } else { TaskDirs::nested };
         let new = WorkDir::create(&self.work_root, self.shelter.other_user(), layout, volume);
 

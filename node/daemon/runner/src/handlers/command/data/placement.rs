@@ -5,12 +5,11 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::super::{has_variable, system};
+use super::super::system;
 use super::copies::LentCopy;
 use super::view::DataView;
 use rc_node_base::windows_names::path_bytes;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::compat::OLD_LAYOUT_VARIABLE;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::data::{DataKind, LINK_AWARE, names_any};
 
@@ -87,7 +86,7 @@ impl DataPlacement {
     /// The placement for a command with this [text](command_text); `None` if the link stays.
     pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
         let needs_files = cfg!(windows) || names_any(text, LINK_AWARE);
-        if !needs_files && has_variable(ctx, OLD_LAYOUT_VARIABLE) {
+        if !needs_files && ctx.settings().scope.has_old_layout {
             return None;
         }
         if self.view.kind != DataKind::Directory && names_any(text, COUNT_LINKS) {

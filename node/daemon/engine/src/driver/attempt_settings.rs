@@ -1,0 +1,146 @@
+//! The facts about an attempt that its handler needs and that only the scheduler's view has.
+
+use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
+use rc_node_model::capabilities::{
+    CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY,
+};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::{PURE_TASK_TYPES, keeps_files};
+use rc_node_model::task_data::{is_of_map, job_place};
+use rc_node_model::task_limits::SandboxOptions;
+use rc_node_model::task_types::checkpoint::names_file;
+use rc_node_model::task_types::volume::{reads_volume, short_hash};
+use rc_node_model::warm::affinity_key;
+use rc_scheduler::service::is_replica;
+use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission};
+use rc_scheduler::{
+    Capacity, DeviceId, DeviceRecord, Liveness, PlacementCandidate, RerunCause, SchedulerView, StartAttempt,
+    TaskTraits, fits_soon,
+};
+
+/// Most other devices that a command asks for their programs.
+const OTHERS_MAX: usize = 8;
+
+/// The settings of an attempt that starts now.
+pub(super) fn of(
+    (start, payload): (&StartAttempt, &[u8]),
+    has_old_layout: bool,
+    has: &Capacity,
+    view: SchedulerView<'_>,
+) -> AttemptSettings {
+    if PURE_TASK_TYPES.contains(&start.spec.task_type.as_str()) {
+        return AttemptSettings::default();
+    }
+    let scope = AttemptScope {
+        is_for_guest: may_be_for_guest(start, view),
+        may_read_volumes: may_read_volumes(start, view),
+        volume: granted_volume(start, view),
+        caches: cache_scope(start, view),
+        warm: affinity_key(&start.spec, payload).and_then(|key| Some((key, warm_owner(start, view)?))),
+        is_local_map: !keeps_files(&start.spec) && is_of_map(&start.spec) && acceptor(start, view) == Some(view.me()),
+        has_old_checkpoint: has_old_checkpoint(start, payload),
+        has_old_layout,
+    };
+    AttemptSettings { scope, reruns: rerun_options(start, has, view) }
+}
+
+fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) -> RerunOptions {
+    let (spec, record, submitter) = (&*start.spec, view.record(start.task), acceptor(start, view));
+    let failures = || record.into_iter().flat_map(|record| record.failures());
+    let has_declined = |device| {
+        let is_decline = |cause: RerunCause| cause.fault() == rc_scheduler::DeviceFault::Unable;
+        failures().any(|(by, outcome)| by == device && outcome.cause().is_some_and(is_decline))
+    };
+    let could_run = |other: &&DeviceRecord| {
+        fits_soon(spec, &PlacementCandidate::new(other))
+            && view.members().may_run(other.device)
+            && !has_declined(other.device)
+    };
+
+    // The files that a task asks for may be only here.
+    let stays = SandboxOptions::of(&spec.extra).wants_files();
+    let mut peers = Vec::from_iter(view.peers().filter(|peer| peer.liveness == Liveness::Online && !stays));
+    peers.sort_by_key(|peer| Some(peer.device) != submitter);
+    let others = peers.iter().filter_map(|peer| view.device(peer.device)).filter(could_run).take(OTHERS_MAX);
+
+    // The command has failed without its placeholder, too. On each further device, it would run twice for that.
+    let has_had = |cause| failures().any(|(_, outcome)| outcome.cause() == Some(cause));
+    let is_hopeless = has_had(RerunCause::Fallback)
+        && (has_had(RerunCause::MissingProgram) || has_had(RerunCause::MissingInPipeline));
+
+    RerunOptions {
+        traits: TaskTraits::of(spec),
+        lacks_sandbox: !has.confines(),
+        has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
+        is_repeated: failures().any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
+        others: others.map(|other| OtherDevice { id: other.device, is_sandboxed: other.capacity.confines() }).collect(),
+        submitter: submitter
+            .filter(|_| spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !is_hopeless),
+        job: TaskTraits::in_job(spec, job_place(spec), false).job.unwrap_or_else(|| short_hash(&start.task.0)),
+        ..RerunOptions::default()
+    }
+}
+
+/// Whether 0.2.0 has stored a checkpoint that is a file by today's rule: later releases require a capability for that.
+fn has_old_checkpoint(start: &StartAttempt, payload: &[u8]) -> bool {
+    let requires = |name| start.spec.required_permissions.contains(name);
+    let submitted = if start.inputs.is_empty() { payload } else { &start.payload[..] };
+    requires(CHECKPOINT_CAPABILITY) && !requires(VOLUME_CAPABILITY) && names_file(&CommandPayload::decode(submitted))
+}
+
+fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
+    Some(view.record(start.task)?.resolve().submitted?.by)
+}
+
+/// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any large
+/// batch unchecked, so they may be a guest's.
+fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheScope> {
+    let device = start.spec.required_permissions.contains(CACHE_CAPABILITY).then(|| acceptor(start, view))??;
+    if !view.members().may_serve(device) {
+        return Some(CacheScope::Guest(device));
+    }
+
+    Some(if checks_guests(view, device) || !view.members().is_certified() {
+        CacheScope::Members
+    } else {
+        CacheScope::Nobody
+    })
+}
+
+/// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests unchecked.
+fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
+    let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
+    let (device, members) = (acceptor(start, view)?, view.members());
+    (members.may_serve(device) && (!has_guests(view) || checks_guests(view, device))).then(|| name.to_owned())
+}
+
+/// Whether a task reads a volume that it does not have, and is no guest's. A member before 0.4.0 does not check such tasks.
+fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let is_checked = |device| {
+        let record = crate::software::driver::record_of(view, device);
+        !is_of_map(&start.spec) && record.is_some_and(|it| it.capacity.permissions.contains(HERE_CAPABILITY))
+    };
+    let is_member = |device| view.members().may_serve(device) && (!has_guests(view) || is_checked(device));
+    reads_volume(&start.spec) && acceptor(start, view).is_some_and(is_member)
+}
+
+fn has_guests(view: SchedulerView<'_>) -> bool {
+    view.members().is_certified() && view.members().present().any(|device| !view.members().may_serve(device))
+}
+
+/// Members submit a guest's schedules, services and large batches, whose tasks have keys, and the commands of its agents.
+fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let is_passed_on = || start.spec.idempotency_key.is_some() || is_of_map(&start.spec);
+    has_guests(view) && (is_passed_on() || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device)))
+}
+
+fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {
+    let record = crate::software::driver::record_of(view, device);
+    record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY))
+}
+
+/// Only the tasks of the same submitter share a warm process.
+fn warm_owner(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
+    let named = start.spec.submitter.as_ref().map(|submitter| format!("{submitter:?}"));
+    named.or_else(|| Some(acceptor(start, view)?.to_string()))
+}

@@ -1,0 +1,192 @@
+//! Notices that a command starts a program which this device lacks. `tool a 2>/dev/null | wc -l` succeeds without `tool`,
+//! but with a wrong result.
+//!
+//! The command's `PATH` ends with a directory that has a link for each missing program of the user's shell. All links lead
+//! to one script, which notes its name and fails as a shell would. Such an attempt never counts: the command runs again
+//! on a device with the program, or else here without that placeholder.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsString;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use rc_node_base::locks::locked;
+use rc_node_base::shell::programs::is_listed_name;
+use rc_node_handler::TaskContext;
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_sandbox::directory::OpenDirectory;
+use rc_node_sandbox::{AccessPolicy, ProgramSpec, Sandbox};
+use rc_scheduler::RerunCause;
+
+use super::home::TaskDirs;
+use super::{CommandHandler, system};
+use crate::programs::ProgramList;
+
+/// The file in the command's temporary directory that gets the names. The script finds it as the last entry of the `PATH`,
+/// because commands change `TMPDIR`.
+const NOTE: &str = ".rc-node-missing";
+const SCRIPT: &str = r#"IFS=:; set -f
+for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
+echo "sh: ${0##*/}: not found" >&2; exit 127
+"#;
+/// Most directories that are kept for later commands.
+const DIRS_MAX: usize = 4;
+/// Most pairs of a job and a program that are remembered.
+const LESSONS_MAX: usize = 256;
+/// How long a command may go on in vain after it has started a placeholder.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The placeholders of one command.
+#[derive(Clone, Debug)]
+pub(super) struct CommandPlaceholders {
+    dir: Arc<PlaceholderDir>,
+    tmp: PathBuf,
+}
+
+/// A directory of placeholders. Dropping it removes it.
+#[derive(Debug)]
+struct PlaceholderDir {
+    dir: tempfile::TempDir,
+    names: BTreeSet<String>,
+}
+
+/// The directories of this device, and the programs that commands have missed here.
+#[derive(Default)]
+pub(super) struct PlaceholderStore {
+    /// Each with the versions of its lists and the names that it leaves out; the latest last.
+    dirs: tokio::sync::Mutex<VecDeque<(String, Option<Arc<PlaceholderDir>>)>>,
+    missed: Mutex<VecDeque<(u64, String)>>,
+}
+
+impl PlaceholderStore {
+    /// Remembers that a command of this job has started a missing program.
+    pub(super) fn note_missed(&self, job: u64, name: &str) {
+        let mut missed = locked(&self.missed);
+        missed.retain(|known| known.0 != job || known.1 != name);
+        missed.push_front((job, name.to_owned()));
+        missed.truncate(LESSONS_MAX);
+    }
+
+    /// The missing programs that commands of this job have started.
+    pub(super) fn missed_by(&self, job: u64) -> BTreeSet<String> {
+        locked(&self.missed).iter().filter(|(of, _)| *of == job).map(|(_, name)| name.clone()).collect()
+    }
+}
+
+impl PlaceholderDir {
+    /// Blocks.
+    fn create(root: &Path, shell: &Path, names: BTreeSet<String>) -> io::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("programs-").tempdir_in(root)?;
+        let script = dir.path().join(".placeholder");
+        std::fs::write(&script, format!("#!{}\n{SCRIPT}", shell.display()))?;
+        [dir.path(), &script].into_iter().try_for_each(|path| system::set_mode(path, 0o755))?;
+        // A disk that forbids programs would turn "not found" into "Permission denied".
+        #[cfg(unix)]
+        rustix::fs::access(&script, rustix::fs::Access::EXEC_OK)?;
+
+        names.iter().try_for_each(|name| system::symlink(b".placeholder", &dir.path().join(name)))?;
+        Ok(Self { dir, names })
+    }
+}
+
+impl CommandPlaceholders {
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.dir.names.contains(name)
+    }
+
+    /// Lets a program find the placeholders. `seen` are its directories as it sees them.
+    pub(super) fn add_to(
+        &self,
+        program: &mut ProgramSpec,
+        hold: &mut AccessPolicy,
+        sandbox: &Sandbox,
+        seen: &TaskDirs,
+    ) {
+        let Some((_, path)) = program.env.iter_mut().rfind(|(name, _)| name == "PATH") else { return };
+        let dir = self.dir.dir.path();
+        for entry in [sandbox.read_seen(dir), seen.tmp.join(NOTE)] {
+            path.extend([OsString::from(":"), entry.into()]);
+        }
+        hold.read.push(dir.to_owned());
+    }
+
+    /// The first placeholder that the command has started. The command controls the file, so no link is followed.
+    pub(super) fn started(&self) -> Option<&str> {
+        self.tmp.join(NOTE).symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
+        let mut text = String::new();
+        OpenDirectory::open(&self.tmp).ok()?.file(NOTE.as_ref()).ok()?.take(256).read_to_string(&mut text).ok()?;
+        self.dir.names.get(text.lines().next()?).map(String::as_str)
+    }
+
+    /// Completes once the command has started one; never without placeholders.
+    pub(super) async fn until_started(this: Option<&Self>) {
+        let Some(this) = this else { return std::future::pending().await };
+        while this.started().is_none() {
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+    }
+}
+
+impl CommandHandler {
+    /// The placeholders for a command; `None` if it must not run again, or if the device lacks nothing.
+    pub(super) async fn placeholders(
+        &self,
+        ctx: &TaskContext,
+        command: &CheckedCommand,
+        dirs: &TaskDirs,
+    ) -> Option<CommandPlaceholders> {
+        let of_command = |dir| CommandPlaceholders { dir, tmp: dirs.tmp.clone() };
+        let (scope, reruns) = (&ctx.settings().scope, &ctx.settings().reruns);
+        // A checkpoint or a volume would keep what the attempt has done without its program.
+        let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
+        let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");
+        let is_excluded = cfg!(windows) || !command.may_move() || keeps_state || has_own_path || scope.has_old_layout;
+        let submitter = reruns.submitter.filter(|_| !is_excluded)?;
+        let (others, has_fallback) =
+            (reruns.permitted(RerunCause::Placeholder), reruns.permits_here(RerunCause::Fallback));
+        if others.is_empty() && !has_fallback {
+            return None;
+        }
+
+        let own = self.programs.own_list();
+        let wanted = self.programs.list_of(submitter, reruns.job).await;
+        let is_helping =
+            !wanted.of_commands.is_empty() && (wanted.version == own.version || others.contains(&submitter));
+        let asked = others.iter().filter(|_| !is_helping || !has_fallback);
+        let offered = join_all(asked.map(|device| self.programs.list_of(*device, reruns.job))).await;
+
+        // The start of a missing main program fails anyway.
+        let mut left_out = BTreeSet::from_iter(command.argv.first().filter(|it| !self.programs.has(it)).cloned());
+        for name in self.placeholders.missed_by(reruns.job) {
+            if self.devices_with(&name, &others).await.is_empty() {
+                left_out.insert(name);
+            }
+        }
+
+        let versions = Vec::from_iter([&own, &wanted].into_iter().chain(&offered).map(|list| list.version));
+        let key = format!("{:?}", (versions, &left_out, scope.is_for_guest, is_helping, has_fallback));
+        let mut dirs = self.placeholders.dirs.lock().await;
+        if let Some((_, dir)) = dirs.iter().find(|(known, _)| *known == key) {
+            return dir.clone().map(of_command);
+        }
+
+        let is_offered = |name: &String| offered.iter().any(|list: &Arc<ProgramList>| list.of_commands.contains(name));
+        let of_others = offered.iter().filter(|_| !is_helping).flat_map(|list| &list.of_commands);
+        let names =
+            wanted.of_commands.iter().chain(wanted.of_shell.iter().filter(|_| !scope.is_for_guest)).chain(of_others);
+        let names = names.filter(|name| !own.of_commands.contains(*name) && !left_out.contains(*name));
+        let names =
+            BTreeSet::from_iter(names.filter(|it| is_listed_name(it) && (has_fallback || is_offered(it))).cloned());
+
+        let (root, shell) = (self.work_root.clone(), self.programs.places.get()?.shell()?);
+        let create = move || (!names.is_empty()).then(|| PlaceholderDir::create(&root, &shell, names)).transpose();
+        // On a full disk, the command runs without them.
+        let dir = tokio::task::spawn_blocking(create).await.ok()?.ok()?.map(Arc::new);
+        dirs.push_front((key, dir.clone()));
+        dirs.truncate(DIRS_MAX);
+        dir.map(of_command)
+    }
+}

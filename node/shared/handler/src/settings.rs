@@ -1,0 +1,99 @@
+//! Facts about an attempt that the node knows and passes to the built-in handlers. Programs never see them.
+
+use rc_node_base::locks::locked;
+use rc_scheduler::{DeviceId, RerunCause, RerunMark, RunSandboxes, TaskTraits, may_rerun};
+use std::sync::Mutex;
+
+/// The facts about one attempt.
+#[derive(Debug, Default)]
+pub struct AttemptSettings {
+    /// The things that it may use.
+    pub scope: AttemptScope,
+    /// The facts that decide whether it may run again.
+    pub reruns: RerunOptions,
+}
+
+/// The things that an attempt may use, and its layout. Attempts share a warm process only if all of this is equal.
+#[derive(Debug, Default, Clone)]
+pub struct AttemptScope {
+    /// A guest may have asked for the task.
+    pub is_for_guest: bool,
+    /// It is a member's task that reads a volume which it does not have.
+    pub may_read_volumes: bool,
+    /// The volume that it may have.
+    pub volume: Option<String>,
+    /// `None` unless it asked for caches when it was submitted.
+    pub caches: Option<CacheScope>,
+    /// The affinity key of its warm process, and its submitter.
+    pub warm: Option<(u32, String)>,
+    /// A `map` on this device waits for the results, and syncs them itself.
+    pub is_local_map: bool,
+    /// `checkpoint` is a directory, whatever its name, as in 0.2.0.
+    pub has_old_checkpoint: bool,
+    /// The work directory is `HOME` and `TMPDIR`, too, and `data` can be moved, as in 0.2.0.
+    pub has_old_layout: bool,
+}
+
+/// The commands with which a command shares its caches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CacheScope {
+    /// The commands of all members.
+    Members,
+    /// The commands of this guest.
+    Guest(DeviceId),
+    /// None: it gets empty directories, which are not kept.
+    Nobody,
+}
+
+/// Another device that could take the task now.
+#[derive(Debug, Clone, Copy)]
+pub struct OtherDevice {
+    /// Its id.
+    pub id: DeviceId,
+    /// It has a sandbox.
+    pub is_sandboxed: bool,
+}
+
+/// The facts that decide whether a task runs again after this attempt, and the runner's decision.
+#[derive(Debug, Default)]
+pub struct RerunOptions {
+    /// The task's traits.
+    pub traits: TaskTraits,
+    /// This device has no sandbox.
+    pub lacks_sandbox: bool,
+    /// An earlier attempt has failed on a device without one.
+    pub has_run_unsandboxed: bool,
+    /// The task has been started or passed on before.
+    pub is_repeated: bool,
+    /// Some other devices; the submitter's comes first.
+    pub others: Vec<OtherDevice>,
+    /// For a command that may get placeholders: the device on which it was submitted.
+    pub submitter: Option<DeviceId>,
+    /// Identifies the task's job, or else the task.
+    pub job: u64,
+    /// The reason for running the task again.
+    pub mark: Mutex<Option<RerunMark>>,
+}
+
+impl RerunOptions {
+    /// Whether the task may run again on a device with or without a sandbox.
+    pub fn permits(&self, cause: RerunCause, next: bool) -> bool {
+        let earlier = !self.lacks_sandbox && !self.has_run_unsandboxed;
+        may_rerun(&self.traits, cause, RunSandboxes { earlier, next }).is_ok()
+    }
+
+    /// Whether the task may run again on this device.
+    pub fn permits_here(&self, cause: RerunCause) -> bool {
+        self.permits(cause, !self.lacks_sandbox)
+    }
+
+    /// The other devices on which the task may run again.
+    pub fn permitted(&self, cause: RerunCause) -> Vec<DeviceId> {
+        self.others.iter().filter(|other| self.permits(cause, other.is_sandboxed)).map(|other| other.id).collect()
+    }
+
+    /// Takes the reason that the runner has given.
+    pub fn take_mark(&self) -> Option<RerunMark> {
+        locked(&self.mark).take()
+    }
+}
