@@ -75,6 +75,7 @@ mod queue;
 mod releases;
 mod removal;
 mod rename;
+mod reruns;
 mod resources;
 mod restore;
 mod retire_cluster;

@@ -173,7 +173,7 @@ class CallBatch:
             reports, is_lost = self._reader.finish(self._client, replace(outcome, value=None)), True
         self._executor._second_tries.note_progress(outcome.device)
         self._executor._free(outcome, job)
-        for rerun in outcome.raw.get("reruns") or ():
+        for rerun in (outcome.raw.get("cause") or {}).get("attempts") or ():
             _notes.warn("rerun", f"{rerun['device']}: {rerun['message']}")
         reports, self._held = [*self._held, *reports], []
         reports.reverse()

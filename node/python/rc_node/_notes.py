@@ -48,7 +48,7 @@ _TEXTS = {
     "silent conflict": "{0} has changed during a call that changed it too, so the call runs again",
     "file": "a call needs {0}, so it begins again with that file; to send it at once: Executor(data=[{0!r}])",
     "module": "a call has imported {0} on a device that lacks it, so the call begins again on another one",
-    "rerun": "some calls run again because of {0}",
+    "rerun": "some calls ran again after an attempt on {0}",
     "second try": "a call of {0} has raised an exception on another device, so it is tried again on this one",
 }
 # Many programs restart calls for these reasons, and behave as with the standard pool.

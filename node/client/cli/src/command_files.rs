@@ -216,6 +216,7 @@ impl CommandFiles {
         if self.stager.bytes() > SLOW_UPLOAD_BYTES {
             crate::software::resolve(&ApiClient::new(&node.socket), &self.spec.with, self.spec.needs_gpu).await?;
         }
+        crate::software::send_shell_programs(node).await;
         Ok(self.stager.upload(node).await?)
     }
 

@@ -14,6 +14,7 @@ mod help;
 mod hints;
 mod input;
 mod interrupt;
+mod job_remarks;
 mod key_values;
 pub mod launcher;
 mod logs;

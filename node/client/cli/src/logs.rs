@@ -7,9 +7,12 @@ use crate::client::ApiClient;
 use crate::files::COMPARED_BYTES;
 use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
-use rc_node_model::routes::{LOGS, LogsQuery};
+use rc_node_model::routes::{LOGS, LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
 use rc_scheduler::{ErrorClass, Status};
+
+/// Longer output of a command is printed again if the command moves.
+const REPEATED_BYTES_MAX: usize = 1 << 20;
 
 /// The state of a printed log.
 #[derive(Debug, Default)]
@@ -27,9 +30,19 @@ pub(super) struct PrintedLog {
     outlet: OutputWriter,
     attempts: u32,
     command: bool,
+    /// Only the attempt that counts is printed, unless the task goes on or the log is followed.
+    wants_result: bool,
+    counted_epoch: Option<u64>,
+    is_skipping: bool,
     /// For an agent, whose attempts repeat the standard output of earlier ones: the bytes that are printed, and the
     /// bytes of this attempt.
     agent_output: Option<(usize, usize)>,
+    /// The beginning of a command's standard output.
+    printed: Vec<u8>,
+    /// The number of the latest attempt, unless it was lost.
+    attempt: Option<u32>,
+    /// The length of `printed` that a command has printed again, on the device to which it has moved.
+    repeated: Option<usize>,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -55,6 +68,11 @@ pub(super) async fn print(
     seen: &mut PrintedLog,
     mut progress: ProgressReporter,
 ) -> Result<(), CliError> {
+    if seen.wants_result && !query.follow && format == TaskLogFormat::Streams {
+        let result = client.call(RESULT.of(id)).await?;
+        let has_result = result.status().is_some_and(|status| status.is_terminal() && status != Status::Cancelled);
+        seen.counted_epoch = result.epoch.filter(|_| has_result);
+    }
     let call = LOGS.of(id).query(&query);
     let mut invalid = None;
     let outlet = seen.outlet.clone();
@@ -87,6 +105,11 @@ impl PrintedLog {
         Self { command: true, ..Self::default() }
     }
 
+    /// For `logs`.
+    pub(super) fn of_result() -> Self {
+        Self { wants_result: true, ..Self::default() }
+    }
+
     /// For the agent of a `map`.
     pub(super) fn of_agent() -> Self {
         Self { agent_output: Some((0, 0)), ..Self::default() }
@@ -99,6 +122,22 @@ impl PrintedLog {
         *read += bytes.len();
         *printed = (*printed).max(*read);
         &bytes[seen..]
+    }
+
+    /// Leaves out what a command prints again after it has moved, unless it differs from the first time.
+    fn unrepeated(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let mut new = bytes.to_vec();
+        if let Some(at) = self.repeated.take() {
+            let same = bytes.len().min(self.printed.len() - at);
+            if self.printed[at..].starts_with(&bytes[..same]) {
+                self.repeated = Some(at + same).filter(|at| *at < self.printed.len());
+                new.drain(..same);
+            } else {
+                new.splice(..0, self.printed.drain(..).take(at));
+            }
+        }
+        self.printed.extend(new.iter().take(REPEATED_BYTES_MAX.saturating_sub(self.printed.len())));
+        new
     }
 
     /// Waits until everything is written, or nothing can be.
@@ -125,6 +164,9 @@ impl PrintedLog {
     fn show(&mut self, view: &LogView, progress: &mut ProgressReporter) {
         self.note(view);
         match view {
+            LogView::Attempt { epoch, .. } if Some(*epoch) < self.counted_epoch => self.is_skipping = true,
+            LogView::Over { .. } if self.counted_epoch.is_some() => self.is_skipping = false,
+            LogView::Output { .. } | LogView::Missing { .. } | LogView::Progress { .. } if self.is_skipping => {}
             LogView::Output { stream, .. } => {
                 if self.command {
                     progress.hush()
@@ -137,14 +179,18 @@ impl PrintedLog {
                 self.tail.drain(..self.tail.len().saturating_sub(COMPARED_BYTES));
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream == "stdout" {
-                    let unseen = self.unseen(&bytes);
-                    self.out(unseen);
+                    let new = if self.command { self.unrepeated(&bytes) } else { self.unseen(&bytes).to_vec() };
+                    self.out(&new);
                 } else {
                     self.err(&bytes);
                 }
             }
-            LogView::Attempt { device, .. } => {
-                self.attempts += 1;
+            LogView::Attempt { device, attempt, .. } => {
+                let has_moved =
+                    self.attempt.replace(*attempt) == Some(*attempt) && self.printed.len() < REPEATED_BYTES_MAX;
+                self.printed.retain(|_| has_moved);
+                self.repeated = has_moved.then_some(0);
+                (self.attempts, self.is_skipping) = (self.attempts + 1, false);
                 self.agent_output = self.agent_output.map(|(printed, _)| (printed, 0));
                 if let Some(failed) = self.failed.take() {
                     notice(progress, &failed);
@@ -164,6 +210,7 @@ impl PrintedLog {
             }
             LogView::Over { device, outcome, .. } => {
                 self.attempts += 1;
+                self.attempt.take_if(|_| ErrorClass::from_word(outcome).is_none());
                 let how = AttemptEnd::from_outcome(outcome).map_or(outcome.as_str(), |end| end.words());
                 let text = match Status::from_word(outcome) {
                     Some(Status::Completed) => format!("the attempt on {device} completed, but another one counts"),

@@ -37,7 +37,7 @@ pub(super) struct RequestBody {
 
 /// Validates a task as the node will, except for device names, which only a node knows.
 pub(super) fn check(task: TaskRequest) -> Result<(), CliError> {
-    check_at(task, None)
+    check_at(task, None).map(drop)
 }
 
 /// The same for a task or a list of tasks in JSON.
@@ -45,16 +45,16 @@ pub(super) fn check_json(bytes: &[u8]) -> Result<(), CliError> {
     match parse_tasks(bytes).map_err(|error| invalid(&error, ""))? {
         TaskRequests::One(task) => check(*task),
         TaskRequests::Many(tasks) => {
-            tasks.into_iter().enumerate().try_for_each(|(index, task)| check_at(task, Some(index)))
+            tasks.into_iter().enumerate().try_for_each(|(index, task)| check_at(task, Some(index)).map(drop))
         }
     }
 }
 
 /// `index` is the task's position, if it is in a list.
-fn check_at(task: TaskRequest, index: Option<usize>) -> Result<(), CliError> {
+pub(super) fn check_at(task: TaskRequest, index: Option<usize>) -> Result<rc_scheduler::NewTask, CliError> {
     let task_type = task.task_type.clone();
     match (task.into_task(&unseen_device), index) {
-        (Ok(_), _) => Ok(()),
+        (Ok(task), _) => Ok(task),
         (Err(error), None) => Err(invalid(&error, &task_type)),
         (Err(error), Some(index)) => Err(invalid(&error.at(index), &task_type)),
     }

@@ -13,11 +13,12 @@ use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
+use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_base::text::mentions;
 use rc_node_client::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
 use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
-use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
+use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery, SHELL_PROGRAMS, ShellPrograms};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -25,6 +26,20 @@ use std::sync::Mutex;
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), SOFTWARE_HELP)
+}
+
+/// Tells the node which programs this shell has, so that a device notices when a command starts one that it lacks.
+pub(super) async fn send_shell_programs(node: &rc_node_client::LocalNode) {
+    let dirs = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    let mut client = ApiClient::new(&node.socket);
+    let mut send = async |names| {
+        let body = serde_json::to_vec(&ShellPrograms { version: version_of(&dirs), names }).unwrap_or_default();
+        // An older node does not know the route.
+        client.call(SHELL_PROGRAMS.call().body(body)).await.unwrap_or(true)
+    };
+    if !send(None).await {
+        send(Some(programs_in(&dirs))).await;
+    }
 }
 
 /// Prints each notice once.

@@ -278,7 +278,9 @@ impl<'a> ResultCommit<'a> {
             self.tell_repeated(&repeated);
         }
         let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
-        if let Some((_, arrival)) = stale.filter(|_| !has_folder && self.work.command.tasks.may_repeat()) {
+        if let Some((_, arrival)) =
+            stale.filter(|_| !has_folder && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict))
+        {
             return Ok(CommitOutcome::Stale(arrival.path.clone()));
         }
         let is_in_conflict =

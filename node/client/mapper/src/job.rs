@@ -25,10 +25,11 @@ use crate::system::{has_other_names, path_bytes};
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
+use rc_node_model::reasons::Repetition;
 use rc_node_outcome::command_output::{CommandOutput, command_output};
 use rc_node_outcome::task_end::TaskRun;
 use rc_node_outcome::task_end::end_of;
-use rc_scheduler::Status;
+use rc_scheduler::{RerunCause, Status};
 use std::collections::HashSet;
 use std::ffi::OsString;
 use std::fs::{self, Metadata};
@@ -69,14 +70,10 @@ fn reason(error: &io::Error) -> String {
 /// The end of one run of the command.
 enum RunEnd {
     Finished(Box<JobOutcome>),
-    /// It has to run again; if it may not, this is the reason for the failure.
-    Again(String),
-    /// It is done sooner here than its results arrive.
-    AgainHere,
+    /// It has to run again, for this cause and in these words.
+    Again(RerunCause, String),
     /// Its task was cancelled, and it goes into the batch of detached commands.
     AgainDetached,
-    /// No device has the task or its results any more.
-    Lost(String),
 }
 
 /// The work on one file or group.
@@ -101,6 +98,9 @@ struct MapJob<'a> {
     /// Its share of the [window](super::inline_window) for small files.
     inline_bytes: u64,
     notices: Vec<PendingNotice>,
+    /// The runs that do not count, and the device of the latest run.
+    repeated: Vec<Repetition>,
+    device: String,
 }
 
 impl MapContext {
@@ -164,6 +164,8 @@ impl MapContext {
             held: Vec::new(),
             inline_bytes: 0,
             notices,
+            repeated: Vec::new(),
+            device: String::new(),
         };
         if sent.is_none() {
             job.note_differences(typed);
@@ -181,22 +183,27 @@ impl MapContext {
             self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
             self.uploads.put_back(job.client, job.held.drain(..)).await;
             job.given.clear();
-            match end? {
+            let (cause, why) = match end? {
                 RunEnd::Finished(finished) => break *finished,
-                RunEnd::AgainHere => runs_here = true,
-                RunEnd::AgainDetached => {}
-                RunEnd::Again(_) | RunEnd::Lost(_)
-                    if let Some(outcome) =
-                        sent_stamps.as_ref().and_then(|sent| super::resume::done_since(self, typed, sent)) =>
-                {
-                    break outcome;
-                }
-                // With its key, `watch` would only get the same task again.
-                RunEnd::Lost(why) if self.command.watches => break JobOutcome::failed(why),
-                RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break JobOutcome::failed(why),
-                RunEnd::Again(_) | RunEnd::Lost(_) => again += 1,
+                RunEnd::AgainDetached => continue,
+                RunEnd::Again(cause, why) => (cause, why),
+            };
+            // With its key, `watch` would only get the same task again.
+            let is_futile = again == AGAIN_MAX || command.watches && cause == RerunCause::LostDevice;
+            if cause == RerunCause::SlowResults {
+                runs_here = true;
+            } else if let Some(done) =
+                sent_stamps.as_ref().and_then(|sent| super::resume::done_since(self, typed, sent))
+            {
+                break done;
+            } else if is_futile {
+                break JobOutcome::failed(why);
+            } else {
+                again += 1;
             }
+            job.repeated.push(Repetition::new(cause, &std::mem::take(&mut job.device), &why));
         };
+        finished.repeated = job.repeated;
         finished.notices.splice(..0, job.notices);
         Ok(finished)
     }
@@ -271,11 +278,13 @@ impl MapJob<'_> {
                 Err(failure) => failure,
             };
             // With its key, `watch` finds its task again.
-            if error.exit != ExitKind::NoDaemon
-                || (may_be_accepted && !work.command.tasks.may_repeat() && !work.command.watches)
-            {
+            let may_run_twice = may_be_accepted && !work.command.watches;
+            let cause = RerunCause::Unconfirmed;
+            if error.exit != ExitKind::NoDaemon || may_run_twice && !work.command.may_rerun_anywhere(cause) {
                 return Err(error);
             }
+            self.repeated
+                .extend(may_run_twice.then(|| Repetition::new(cause, "", "the node stopped before it confirmed it")));
             work.wait_for_node(self.client, error).await?;
         };
         work.tasks.borrow_mut().insert(self.number, task.clone());
@@ -310,7 +319,9 @@ impl MapJob<'_> {
             };
             let ended = match view {
                 Ok(view) => self.finish(&view).await,
-                Err(error) if error.exit == ExitKind::NotFound => Ok(RunEnd::Lost(error.in_one_line())),
+                Err(error) if error.exit == ExitKind::NotFound => {
+                    Ok(RunEnd::Again(RerunCause::LostDevice, error.in_one_line()))
+                }
                 Err(error) => Err(error),
             };
             match ended {
@@ -343,6 +354,8 @@ impl MapJob<'_> {
     /// Fetches and writes the results of a task that has ended.
     async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
         let (work, task) = (self.work, view.task_id.clone());
+        self.repeated.extend_from_slice(Repetition::listed(view.cause.as_ref()));
+        self.device = view.device.clone().unwrap_or_default();
         if let Some(why) = self.lost_folder() {
             return Ok(RunEnd::Finished(Box::new(JobOutcome { task, ..JobOutcome::failed(why) })));
         }
@@ -386,10 +399,12 @@ impl MapJob<'_> {
         let good_run = run.as_ref().filter(|_| failure.is_none());
         let Some(fetched) = work.redo.fetch(work.client(), good_run, &left, commit.fetch(&left, &away)).await else {
             work.unsynced.add([], left.stored_blobs().map(str::to_owned));
-            return Ok(RunEnd::AgainHere);
+            return Ok(RunEnd::Again(RerunCause::SlowResults, "that was faster than fetching its results".to_owned()));
         };
         match &fetched {
-            Err(error) if error.exit == ExitKind::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
+            Err(error) if error.exit == ExitKind::NotFound => {
+                return Ok(RunEnd::Again(RerunCause::LostDevice, error.in_one_line()));
+            }
             Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
             _ => {}
         }
@@ -441,7 +456,10 @@ impl MapJob<'_> {
                 let path = self.layout.shown(&path);
                 let text = format!("several commands change {}, so they run one after the other", path.display());
                 self.notices.push((NoticeKind::Differs, text));
-                return Ok(RunEnd::Again(format!("other commands kept changing {}", path.display())));
+                return Ok(RunEnd::Again(
+                    RerunCause::Conflict,
+                    format!("other commands kept changing {}", path.display()),
+                ));
             }
             CommitOutcome::Ended { mut notices, problem, has_unfetched } => {
                 if has_unfetched {

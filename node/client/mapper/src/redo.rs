@@ -61,7 +61,7 @@ impl ResultQueue {
 /// The state of one `map`.
 #[derive(Debug, Default)]
 pub struct LocalRedo {
-    /// The devices; empty if the command must not be repeated.
+    /// This device and those whose commands it may repeat; empty if there are none.
     pub peers: RefCell<Vec<PeerView>>,
     /// The commands under way, and those among them that wait for their results.
     pub under_way: Cell<usize>,

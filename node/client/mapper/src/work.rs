@@ -34,7 +34,7 @@ use rc_node_model::map_job::{JOB_LABEL, detached_batch_name};
 use rc_node_model::request::TaskRequest;
 use rc_node_model::task_types::cache::CacheUse;
 use rc_node_model::task_types::folder::FolderOrigin;
-use rc_scheduler::BatchId;
+use rc_scheduler::{BatchId, RerunCause, RunSandboxes, TaskTraits, may_rerun};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -49,16 +49,14 @@ pub const NAME_CHARS_MAX: usize = 60;
 pub trait TaskSettings {
     /// A task without these options. `is_attended`: the user waits for it.
     fn new_task(&self, payload: &CommandPayload<'_>, is_attended: bool) -> TaskRequest;
-    /// Sets the options, and checks the task as the node will.
-    fn apply(&self, task: &mut TaskRequest) -> Result<(), CliError>;
+    /// Sets the options, and reads the task as the node will.
+    fn apply(&self, task: &mut TaskRequest) -> Result<TaskTraits, CliError>;
     /// The task as it is sent.
     fn encode(&self, task: TaskRequest) -> Vec<u8>;
     /// Makes the tasks of a client a part of the user's trace.
     fn set_trace(&self, client: &mut ApiClient);
     /// The message of a task's error, with advice.
     fn error_words(&self, view: &ResultView, message: &str) -> String;
-    /// Whether running the command once more changes nothing but its files.
-    fn may_repeat(&self) -> bool;
     /// Whether only certain devices may run it.
     fn names_devices(&self) -> bool;
     /// Whether it sees files of its device.
@@ -77,6 +75,8 @@ pub struct FileCommand {
     pub file_flags: FileFlags,
     /// The options of each task.
     pub tasks: Box<dyn TaskSettings>,
+    /// The traits of the latest request.
+    pub traits: Cell<Option<TaskTraits>>,
     /// Standard input and variables.
     pub spec: CommandSpec,
     /// Stores that input.
@@ -340,9 +340,14 @@ impl FileCommand {
         self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
     }
 
-    /// Whether this device may repeat a command that has succeeded elsewhere.
-    pub fn may_run_again_here(&self) -> bool {
-        self.tasks.may_repeat() && !self.tasks.names_devices()
+    /// Whether the command may run again for this cause.
+    pub fn may_rerun(&self, cause: RerunCause, sandboxes: RunSandboxes) -> bool {
+        self.traits.get().is_some_and(|traits| may_rerun(&traits, cause, sandboxes).is_ok())
+    }
+
+    /// The same if it is unknown where the command runs.
+    pub(super) fn may_rerun_anywhere(&self, cause: RerunCause) -> bool {
+        self.may_rerun(cause, RunSandboxes::NEITHER)
     }
 
     /// Makes the directories of a payload relative to `here`, in which the command starts.
@@ -402,7 +407,7 @@ impl FileCommand {
         if !self.watches && !self.file_flags.urls.is_empty() {
             task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
         }
-        self.tasks.apply(&mut task)?;
+        self.traits.set(Some(self.tasks.apply(&mut task)?));
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
             let mut request = self.tasks.encode(task.clone());

@@ -125,6 +125,8 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         }
         files.upload(place).await?;
         body = input.json(&mut files)?;
+    } else {
+        software::send_shell_programs(place).await;
     }
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
     session.client.set_starts_early(args.submission.wait.wait.is_some());

@@ -13,6 +13,7 @@ use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
 use crate::gain::JobTally;
 use crate::interrupt::InterruptListener;
+use crate::job_remarks::JobRemarks;
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
@@ -102,14 +103,18 @@ pub(super) async fn print<W: std::io::Write>(
     }
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
     let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
-    let tally = if is_for_people && view.completed + view.failed > 0 && job.is_none() {
-        usage::tally(session, view).await
-    } else {
-        JobTally::default()
-    };
+    let (mut tally, mut remarks) = (JobTally::default(), JobRemarks::default());
+    if let Some(job) = &job {
+        if let Some(detached) = job.progress.detached.as_ref().filter(|_| is_for_people) {
+            remarks = usage::remarks(session, &detached.batch_id).await;
+        }
+        remarks.add(&job.progress.repeated, None);
+    } else if is_for_people && view.completed + view.failed > 0 {
+        (tally, remarks) = (usage::tally(session, view).await, usage::remarks(session, &view.batch_id).await);
+    }
     job.iter().for_each(tell_of_results);
     let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
-    output.one(&usage::BatchSummary { view, device: device.flatten(), devices, tally: &tally })?;
+    output.one(&usage::BatchSummary { view, device: device.flatten(), devices, tally: &tally, remarks })?;
     if is_for_people && !view.tasks.is_empty() {
         output.text("\n")?;
         output.list(&view.tasks)?;

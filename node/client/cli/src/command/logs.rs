@@ -17,7 +17,7 @@ use rc_scheduler::Status;
 pub(super) async fn logs(place: &NodePaths, mut args: LogsArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
     let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
-    let mut seen = PrintedLog::default();
+    let mut seen = PrintedLog::of_result();
     let mut progress = ProgressReporter::terminal_only();
     let format = if raw { TaskLogFormat::Json } else { TaskLogFormat::Streams };
 

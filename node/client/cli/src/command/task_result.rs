@@ -124,11 +124,6 @@ fn not_ended(view: &ResultView) -> CliError {
     )
 }
 
-/// Whether a task has failed because no device had enough memory for it.
-pub(crate) fn lacked_memory(view: &ResultView) -> bool {
-    view.error.as_ref().is_some_and(|error| error.message.starts_with(rc_scheduler::AttemptOutcome::OUT_OF_MEMORY))
-}
-
 /// The error for a task that ended without a result.
 pub(super) fn failure(view: &ResultView) -> CliError {
     let why = view.error.as_ref().map(|error| format!("{}: {}", error.class, error_words(view, &error.message)));

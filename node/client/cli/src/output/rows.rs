@@ -7,7 +7,7 @@ use rc_node_model::api::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
     SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
-use rc_node_model::reasons::{CodedReason, ReasonKind, listed_words, optional_words, words_or};
+use rc_node_model::reasons::{CodedReason, ReasonKind, Repetition, listed_words, optional_words, words_or};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Priority;
 use std::collections::BTreeMap;
@@ -322,7 +322,11 @@ impl DetailCard for TaskDetail {
     }
     fn lines(&self, wide: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let error = self.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
+        // Else the error would hide them.
+        let repeated =
+            Repetition::listed(self.cause.as_ref().filter(|_| error.is_some())).iter().map(Repetition::words);
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
+        let note = Vec::from_iter([note].into_iter().chain(repeated)).join("; ");
         let extra = DisplayedExtra::of(self.extra.as_deref());
         let mut lines = vec![
             ("task", StyledCell::new(&self.task_id)),

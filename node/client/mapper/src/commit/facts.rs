@@ -54,7 +54,11 @@ impl<'a> ResultCommit<'a> {
             Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => {
                 return unseen(LocalContent::Unsent);
             }
-            Some(_) if !command.watches && is_gone && command.tasks.may_repeat() => return unseen(LocalContent::Stale),
+            Some(_)
+                if !command.watches && is_gone && command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict) =>
+            {
+                return unseen(LocalContent::Stale);
+            }
             Some(_) if !command.watches => return unseen(LocalContent::OtherResult),
             Some(owner) if owner.number > self.number => return unseen(LocalContent::NewerResult),
             _ => {}

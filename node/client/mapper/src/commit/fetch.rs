@@ -79,7 +79,7 @@ impl ResultCommit<'_> {
         let has_removed = left.details.as_ref().is_some_and(|details| !details.removed.is_empty());
         let is_silent_at_home = !self.has_stdout && place.starts_with('~');
         let is_meant = self.work.command.template.means_local(place, is_own);
-        is_silent_at_home || is_meant.unwrap_or(has_removed || (is_own && !self.has_stdout))
+        is_silent_at_home || is_meant.unwrap_or(has_removed)
     }
 
     /// Notes the results that the device has not returned.

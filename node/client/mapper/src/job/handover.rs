@@ -9,7 +9,7 @@ use crate::system::file_name;
 use crate::trees::JobInputs;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, TASK};
-use rc_scheduler::Status;
+use rc_scheduler::{RerunCause, Status};
 
 impl MapJob<'_> {
     /// The command as it was sent.
@@ -38,7 +38,8 @@ impl MapJob<'_> {
         RunEnd::Finished(Box::new(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() }))
     }
 
-    /// Decides about a task under way when the job is detached: it stays if another device runs it. `None` if it has ended.
+    /// Decides about a task under way when the job is detached: it stays if another device runs it. `None` if it has
+    /// ended, or has to end first.
     pub(super) async fn hand_over(&mut self, id: &str) -> Result<Option<RunEnd>, CliError> {
         let task = self.client.call(TASK.of(id).query(&NOT_LIVE)).await?;
         let peers = self.client.call(PEERS.call()).await?;
@@ -49,6 +50,12 @@ impl MapJob<'_> {
             Some(Status::Running) if is_elsewhere && self.work.hand_over.admits_running() => {
                 Some(self.detached(Some(id), None))
             }
+            // It may start at any moment.
+            Some(status)
+                if status != Status::Pending && !self.work.command.may_rerun_anywhere(RerunCause::Detached) =>
+            {
+                None
+            }
             // It may end meanwhile.
             _ => self.client.call(CANCEL.of(id)).await.ok().map(|_| RunEnd::AgainDetached),
         })
@@ -57,7 +64,9 @@ impl MapJob<'_> {
     /// Waits for the task of a command that an earlier process has sent, and writes its results.
     pub(super) async fn adopt(&mut self, sent: SentCommand) -> Result<RunEnd, CliError> {
         let (work, here) = (self.work, &self.work.command.here);
-        let Some(task) = sent.task else { return Ok(RunEnd::Lost("its task is gone".to_owned())) };
+        let Some(task) = sent.task else {
+            return Ok(RunEnd::Again(RerunCause::LostDevice, "its task is gone".to_owned()));
+        };
 
         self.inputs = JobInputs::default();
         self.inputs.hidden = sent.hidden.into_iter().map(|path| here.join(file_name(path.0))).collect();
@@ -65,7 +74,9 @@ impl MapJob<'_> {
             match work.inputs.restore(&work.place, here, input).await {
                 Ok((Some(place), stored)) => self.inputs.trees.push((place, stored)),
                 Ok((None, stored)) => self.inputs.data.push(stored),
-                Err(error) if error.exit == ExitKind::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
+                Err(error) if error.exit == ExitKind::NotFound => {
+                    return Ok(RunEnd::Again(RerunCause::LostDevice, error.in_one_line()));
+                }
                 Err(error) => return Err(error),
             }
         }

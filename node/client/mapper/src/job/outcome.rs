@@ -49,6 +49,8 @@ pub struct JobOutcome {
     pub run: Option<(TaskRun, u64)>,
     /// The name of the device that ran it.
     pub device: Option<String>,
+    /// Its runs that do not count.
+    pub repeated: Vec<rc_node_model::reasons::Repetition>,
     /// It was left to the cluster: with its task, or else with a `request` for the batch.
     pub is_detached: bool,
     /// See `is_detached`.

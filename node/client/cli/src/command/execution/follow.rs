@@ -7,7 +7,7 @@ use super::terminal;
 use crate::client::ApiClient;
 use crate::command::explanation::advice;
 use crate::command::kept_work_dir;
-use crate::command::task_result::{command_output, failure, lacked_memory, print_streams, save_here};
+use crate::command::task_result::{command_output, failure, print_streams, save_here};
 use crate::error::{CliError, ExitKind};
 use crate::files::{OutputFiles, folder_origin};
 use crate::hints;
@@ -305,13 +305,16 @@ pub(in crate::command) async fn finish(
     if let Some(missing) = &missing {
         missing.print();
     }
+    for repetition in rc_node_model::reasons::Repetition::listed(view.cause.as_ref()) {
+        ProgressReporter::stderr().notice(&format!("rc-node: {}", repetition.words()));
+    }
 
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
     if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
         failure(view).print();
         return Ok(ExitKind::ExecTimeout.code());
     }
-    if lacked_memory(view) {
+    if view.error.as_ref().is_some_and(rc_node_model::compat::lacked_memory) {
         failure(view).print();
         return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
     }

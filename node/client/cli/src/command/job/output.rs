@@ -51,7 +51,7 @@ async fn print_tasks(client: &mut ApiClient, id: &str, follow: bool, format: Tas
     let (mut printed, mut incomplete) = (HashSet::new(), None);
     loop {
         for task in client.call(JOB_TASKS.of(id)).await?.into_iter().filter(|task| printed.insert(task.clone())) {
-            let mut seen = PrintedLog::default();
+            let mut seen = PrintedLog::of_result();
             logs::print(client, &task, LogsQuery { follow }, format, &mut seen, ProgressReporter::terminal_only())
                 .await?;
             seen.written().await;

@@ -189,6 +189,7 @@ pub(super) fn of_line(
         values: Default::default(),
         file_flags,
         tasks: Box::new(task),
+        traits: None.into(),
         spec: input.spec,
         stager: input.stager,
         versions: String::new(),
@@ -223,6 +224,7 @@ pub(super) async fn upload(command: &mut FileCommand, place: &NodePaths) -> Resu
     let software =
         software::resolve(&ApiClient::new(&place.socket), &command.spec.with, command.spec.needs_gpu).await?;
     command.versions = software.map(|software| software.id).unwrap_or_default();
+    software::send_shell_programs(place).await;
     command.upload(place).await
 }
 
@@ -239,9 +241,9 @@ impl TaskSettings for TaskFlags {
         task
     }
 
-    fn apply(&self, task: &mut TaskRequest) -> Result<(), CliError> {
+    fn apply(&self, task: &mut TaskRequest) -> Result<rc_scheduler::TaskTraits, CliError> {
         request::apply_flags(task, self)?;
-        request::check(task.clone())
+        request::check_at(task.clone(), None).map(|task| rc_scheduler::TaskTraits::of(&task.spec))
     }
 
     fn encode(&self, task: TaskRequest) -> Vec<u8> {
@@ -256,12 +258,8 @@ impl TaskSettings for TaskFlags {
         software::error_words(view, message)
     }
 
-    fn may_repeat(&self) -> bool {
-        self.idempotent || (self.allow_network != Some(true) && self.required_permissions.is_empty())
-    }
-
     fn names_devices(&self) -> bool {
-        !self.requirements.only_devices.is_empty()
+        !self.requirements.only_devices.is_empty() || !self.idempotent && !self.required_permissions.is_empty()
     }
 
     fn uses_granted_paths(&self) -> bool {

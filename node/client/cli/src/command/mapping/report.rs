@@ -10,6 +10,7 @@ use crate::client::ApiClient;
 use crate::command::task_result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
 use crate::gain::JobTally;
+use crate::job_remarks::JobRemarks;
 use crate::notices::{NoticeKind, NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
@@ -46,6 +47,7 @@ enum HeldOutput {
 pub(super) struct MapReport {
     pub(super) progress: ProgressReporter,
     pub(super) tally: JobTally,
+    remarks: JobRemarks,
     /// The end of the last line, after a complete run on a terminal.
     gain: String,
     notices: NoticeLog,
@@ -91,6 +93,7 @@ impl MapReport {
         Self {
             progress: ProgressReporter::stderr(),
             tally: JobTally::default(),
+            remarks: JobRemarks::default(),
             gain: String::new(),
             notices: NoticeLog::default(),
             output: FormatPrinter::stdout(OutputFormat::Table),
@@ -179,6 +182,7 @@ impl MapReport {
             running: count(running),
             eta_seconds: self.time_left(total).filter(|_| is_final).map(|time| time.as_secs_f64().round()),
             devices: self.devices.clone(),
+            repeated: self.remarks.repeated.clone(),
             label: self.label.clone(),
             resumes: self.resumes,
             // The node leaves out the last ones if they do not fit.
@@ -257,6 +261,8 @@ impl MapReport {
         finished: JobOutcome,
     ) -> Result<Vec<JournalEntry>, CliError> {
         let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
+        let has_errors = output.as_ref().is_some_and(|output| !output.stderr().is_empty());
+        self.remarks.add(&finished.repeated, device.as_ref().filter(|_| failure.is_none()).map(|it| (it, has_errors)));
         if let Some((run, bytes)) = run {
             self.helpers.add(&run, failure.is_none());
             self.tally.add(run, 1.0);
@@ -372,6 +378,7 @@ impl MapReport {
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
         self.end_notices();
+        self.remarks.lines().iter().for_each(|text| self.progress.notice(&format!("rc-node: {text}")));
         let seconds = self.began.elapsed();
         let files = |count: usize| format!("{count} {}{}", self.noun, if count == 1 { "" } else { "s" });
         let mut text = match self.is_collecting {

@@ -134,7 +134,7 @@ async fn run(
             }
             Some((file, stamp, finished, client)) = running.next(), if !running.is_empty() => {
                 clients.push(client);
-                let JobOutcome { output: printed, failure, notices: told, is_postponed, .. } = finished?;
+                let JobOutcome { output: printed, failure, notices: told, is_postponed, repeated, .. } = finished?;
                 let is_still_new = is_postponed || (failure.is_some() && !note_failure(work, &inbox.real.join(&file), stamp));
                 inbox.put_back(&file, is_still_new);
                 let name = inbox.typed.join(file);
@@ -145,6 +145,7 @@ async fn run(
                         _ => progress.notice(&format!("rc-node: {}", notice.1)),
                     }
                 }
+                repeated.iter().for_each(|it| progress.notice(&format!("rc-node: {}: {}", name.display(), it.words())));
                 match failure {
                     None if is_postponed => progress.notice(&format!("rc-node: {} waits: its directory is away", name.display())),
                     None => progress.notice(&format!("rc-node: {} done", name.display())),

@@ -1,0 +1,155 @@
+//! Counts how often commands start, on devices that differ: `attic` submits and has the program `rare`; the faster `barn`
+//! lacks it.
+
+use crate::trio::{PATIENCE, Trio};
+use rc_rig::executable;
+use rc_rig::receiver::WebhookReceiver;
+use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
+use serde_json::{Value, json};
+
+/// `cellar` runs no commands. The directory has the programs of `attic`, and below `mine` those of its user alone.
+fn unequal() -> (Trio, tempfile::TempDir) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    for (file, text) in [("bin/rare", "echo rare \"$@\""), ("mine/fancy", "echo fancy")] {
+        std::fs::create_dir_all(dir.path().join(file).parent().expect("a directory")).expect("room");
+        executable::write(&dir.path().join(file), &format!("#!/bin/sh\n{text}\n"));
+    }
+    // The commands of root run as another user.
+    assert!(rc_rig::succeeds(&format!("chmod -R 755 '{}'", dir.path().display())));
+
+    let trio = Trio::start_with(&["--max-concurrent-tasks", "1"], |node| {
+        let own = match node.name.as_str() {
+            "attic" => format!("--software={}/bin", dir.path().display()),
+            "barn" => "--speed=400".to_owned(),
+            _ => return,
+        };
+        node.flags.extend(["--allow=command,serve,network_access".to_owned(), own]);
+    });
+    rc_rig::needs!(SandboxLevel(2, trio.nodes[0].sandbox_level()));
+    (trio, dir)
+}
+
+/// The number of starts that `reruns.json` has for a case.
+fn recorded_starts(case: &Value) -> usize {
+    let cases: Value = serde_json::from_str(include_str!("../cases/reruns.json")).expect("JSON");
+    let matches = |row: &&Value| {
+        let mut fields = case.as_object().expect("an object").iter();
+        fields.all(|(name, value)| row[name].as_array().is_none_or(|values| values.contains(value)))
+    };
+    let row = cases["rows"].as_array().expect("rows").iter().find(matches).expect("the last row matches");
+    row["starts"].as_u64().expect("a number") as usize
+}
+
+#[test]
+#[ignore = "needs sandbox level 2 and curl"]
+fn commands_have_their_effects_as_often_as_the_table_says() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let clients =
+        ["exec FLAGS -- sh -c LINE", "map FLAGS LINE ::: 1", "batch submit --array 1-1 --wait FLAGS -- sh -c LINE"];
+    let scripts = [
+        // No check beforehand can read this name.
+        ("missing_program", "r=ra; ${r}re"),
+        ("suspected_device", "echo \"ModuleNotFoundError: No module named '\\''a'\\''\" >&2; exit 1"),
+        ("suspected_device", "echo \"bash: line 1: nowhere: command not found\" >&2; exit 12"),
+        ("suspected_kill", "test $RC_DEVICE = attic || exit 137"),
+        ("failure_in_job", "exit 1"),
+    ];
+    let settings = [(3, false), (0, false), (0, true)];
+
+    for (at, (cause, script)) in scripts.into_iter().enumerate() {
+        for (turn, (retries, idempotent)) in settings.into_iter().enumerate() {
+            let counter = WebhookReceiver::start();
+            // A device is avoided for the kind of work that it has failed, so each line has a program of its own.
+            let line =
+                format!("'f{at}{turn}() {{ :; }}; f{at}{turn}; curl -sd 1 {}; {script}; exit; : {{}}'", counter.url());
+            let flags =
+                format!("--allow-network --max-retries {retries}{}", if idempotent { " --idempotent" } else { "" });
+            let client = clients[(at + turn) % clients.len()].replace("FLAGS", &flags).replace("LINE", &line);
+            let said = place.run(&format!("rc-node {client}"));
+
+            let case = json!({
+                "cause": cause, "grant": "network", "sandboxed": 2, "max_retries": retries, "idempotent": idempotent,
+            });
+            let starts = recorded_starts(&case);
+            assert_eq!(counter.messages().len(), starts, "{client}\n{said:?}");
+            assert_eq!((said.out + &said.err).contains("repeated an attempt on barn"), starts == 2, "{client}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2, Python and make"]
+fn a_missing_program_is_noticed_when_it_is_started() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let path = format!("export PATH=$PATH:{0}/bin:{0}/mine\n", programs.path().display());
+    place.ok(r"printf 'all:\n\t-@rare made\n' > Makefile");
+
+    for (at, script) in [
+        "echo head; rare a 2>/dev/null | cat",
+        "echo a | xargs rare 2>&- || true",
+        "make -s 2>&-",
+        "python3 -c \"import os; os.system(\\\"rare a 2>&-\\\")\"",
+        "if command -v rare >/dev/null; then rare a; else echo plain; fi",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let line = format!("sh -c 'f{at}() {{ :; }}; f{at}; {script}'");
+        let (local, said) =
+            (place.ok(&format!("{path}{line}")), place.run(&format!("{path}rc-node exec --in Makefile -- {line}")));
+        assert_eq!((said.code, &said.out), (0, &local), "{script}\n{said:?}");
+        assert_eq!(place.ok("rc-node logs last"), local, "{script}");
+        for text in [said.err, place.ok("rc-node show last")] {
+            assert!(text.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{text}");
+        }
+    }
+
+    let unused = place.run(&format!("{path}rc-node exec -- sh -c 'echo $RC_DEVICE 2>&1 || rare'"));
+    assert_eq!((&*unused.out, &*unused.err), ("barn\n", ""));
+
+    // No device has it, so the job runs as it does without placeholders, and says so once for each device.
+    let line = "if command -v fancy >/dev/null; then fancy; else echo plain {}; fi";
+    let said = place.run(&format!("{path}rc-node map -k --name plain '{line}' ::: $(seq 12)"));
+    assert_eq!(said.out, place.ok("seq -f 'plain %g' 12"), "{said:?}");
+    for text in [said.err, place.ok("rc-node show plain")] {
+        assert!((1..=2).contains(&text.matches("no available device has `fancy`").count()), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_is_passed_on_only_to_a_free_device() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let exec = "timeout 60 rc-node exec --allow-network -- sh -c 'echo $RC_DEVICE || rare'";
+    assert_eq!(place.ok(exec), "attic\n");
+
+    place.ok("rc-node exec --detach --only-device attic -- sleep 600");
+    until("attic is busy", PATIENCE, || {
+        place.ok("rc-node show last").contains("running").then_some(()).ok_or_else(String::new)
+    });
+    assert_eq!(place.ok(exec), "barn\n");
+    let said = place.run(&exec.replace("rare", "rare 2>&-"));
+    assert!(said.out == "barn\n" && said.err.contains("this device lacks `rare`"), "{said:?}");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn the_summary_names_the_only_device_that_printed_errors() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    for (quiet, is_named) in [("attic", true), ("nowhere", false)] {
+        let line = format!("'sleep 0.3; test $RC_DEVICE = {quiet} || echo warning >&2; : {{}}'");
+        for client in [format!("map {line} ::: $(seq 8)"), format!("batch submit --array 1-8 --wait -- sh -c {line}")] {
+            let said = place.run(&format!("rc-node {client}"));
+            assert_eq!(
+                (said.code, (said.out + &said.err).contains("only barn printed errors")),
+                (0, is_named),
+                "{client}"
+            );
+        }
+    }
+}
