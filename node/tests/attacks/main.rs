@@ -8,6 +8,7 @@ mod device;
 mod files;
 mod http;
 mod plain;
+mod programs;
 mod python;
 mod script;
 mod wasm;

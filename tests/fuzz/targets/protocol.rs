@@ -2,14 +2,16 @@
 
 use super::Target;
 use rc_scheduler::{
-    Capacity, ClockTimes, DeviceId, DurableState, FactRecord, Heartbeat, Incarnation, MonoTime, PeerMessage,
-    PollOutput, Scheduler, SchedulerConfig, SchedulerInput, SessionHello, TimeSpan, wire,
+    AttemptOutcome, Capacity, ClockTimes, DeviceId, DurableState, ErrorClass, FactRecord, Heartbeat, Incarnation,
+    MonoTime, PeerMessage, PollOutput, RerunCause, RerunMark, Scheduler, SchedulerConfig, SchedulerInput, SessionHello,
+    TimeSpan, wire,
 };
 
 pub fn all() -> Vec<Target> {
     vec![
         Target { name: "message", run: message, seeds: messages, weight: 1 },
         Target { name: "fact", run: fact, seeds: facts, weight: 1 },
+        Target { name: "outcome_mark", run: outcome_mark, seeds: marked_bodies, weight: 1 },
         Target { name: "device_record", run: device_record, seeds: records, weight: 1 },
         Target { name: "core", run: core, seeds: conversations, weight: 2 },
     ]
@@ -53,6 +55,21 @@ fn fact(bytes: &[u8]) {
         record.normalise();
         let _ = record.resolve();
     }
+}
+
+fn failure(body: &[u8]) -> AttemptOutcome {
+    let error = Some((ErrorClass::Task, String::new()));
+    AttemptOutcome { error, body: body.into(), started_wall_ms: 0, finished_wall_ms: 0, run: TimeSpan::ZERO }
+}
+
+fn marked_bodies() -> Vec<Vec<u8>> {
+    let marks = RerunCause::ALL.iter().map(|cause| RerunMark::new(*cause, vec![DeviceId([1; 16])]));
+    marks.map(|mark| failure(b"{\"result\":1}").with_rerun_mark(&mark).body.to_vec()).collect()
+}
+
+fn outcome_mark(body: &[u8]) {
+    let outcome = failure(body);
+    assert_eq!(outcome.cause().map(RerunCause::fault), outcome.device_fault(), "all versions read the same fault");
 }
 
 fn device_record(bytes: &[u8]) {
