@@ -35,6 +35,8 @@ pub fn sorted(said: &CliOutput) -> CliOutput {
     let said = said.masking(r"(code \d+ on) \w+", "${1} [DEVICE]");
     let mut notices: Vec<_> = said.err.split("rc-node: ").skip(1).map(|text| format!("rc-node: {text}")).collect();
     let mut summary = notices.pop().expect("a summary");
+    // The number and the places of a failed command's second tries depend on the load.
+    notices.retain(|text| !(text.contains("repeated") && text.contains("exited with code")));
     notices.sort();
     if let Some((counts, files)) = summary.trim_end().split_once(" failed: ") {
         let files = Vec::from_iter(BTreeSet::from_iter(files.split(", ")));

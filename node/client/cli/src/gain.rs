@@ -3,10 +3,10 @@
 use crate::client::ApiClient;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{GB_BYTES, PeerView, UsageView};
-use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
+use rc_node_model::routes::{EXPLAIN, NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
 pub(crate) use rc_node_outcome::task_end::TaskRun;
-use rc_scheduler::LARGE_DATA_BYTES;
+use rc_scheduler::{DROPPED_FROM_JOB, LARGE_DATA_BYTES};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,6 +62,15 @@ pub(crate) struct JobTally {
     pub(crate) bytes: u64,
     /// `--jobs`.
     pub(crate) jobs: Option<usize>,
+}
+
+/// The devices that got no more commands of this task's job, and a line that says so.
+pub(crate) async fn dropped_devices(client: &mut ApiClient, task: &str) -> Option<(Vec<String>, String)> {
+    let rows = client.call(EXPLAIN.of(task)).await.ok()?.rows;
+    let dropped = rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job);
+    let names = Vec::from_iter(dropped.map(|row| row.device));
+    let line = format!("rc-node: {} got no more work: {DROPPED_FROM_JOB}", names.join(", "));
+    (!names.is_empty()).then_some((names, line))
 }
 
 impl JobTally {

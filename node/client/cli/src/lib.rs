@@ -14,7 +14,6 @@ mod help;
 mod hints;
 mod input;
 mod interrupt;
-mod job_remarks;
 mod key_values;
 pub mod launcher;
 mod logs;

@@ -29,7 +29,6 @@ use crate::operations::concurrently::each;
 use crate::operations::submit::SubmitOptions;
 use crate::operations::task_list::open_statuses;
 use rc_node_base::suggest::did_you_mean;
-use rc_node_base::text::mentions;
 use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,
     batch_wall_ms, input, is_bad_end, is_long, shorten,
@@ -167,16 +166,14 @@ async fn rows_of<N: NodeApi>(
                 index,
                 task_id: task.to_string(),
                 status: status.map_or("unknown", Status::word).to_owned(),
-                ..BatchTaskView::default()
+                name: None,
+                input: None,
+                device: None,
+                error: None,
             };
             if let Some(report) = report {
                 let task = TaskView::new(&report, &names);
                 (row.name, row.device, row.error) = (task.name, task.device, task.error);
-                row.repeated = rc_node_model::reasons::Repetition::listed(task.cause.as_ref()).to_vec();
-                row.has_stderr = report
-                    .outcome
-                    .as_ref()
-                    .is_some_and(|it| !mentions(&it.body, br#""stderr":"""#) && mentions(&it.body, br#""stderr":"#));
                 row.input = input(report.spec.as_ref(), &report.payload, count);
             }
             row

@@ -9,30 +9,29 @@
 //! | [a mark](NodeRelease::schedule_mark) after the zone of a schedule | each release that cannot read its work |
 //! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
 
-use crate::api::{ErrorView, ExplainRowView};
+use crate::api::{ExplainRowView, ResultView};
 use crate::command_payload::CommandPayload;
 use crate::command_result::MissingSoftware;
 use crate::interpolate::has_result_in_script;
 use crate::problem::{ApiProblem, ErrorCode};
+use crate::reasons::ReasonKind;
 use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
 use crate::task_types::data::{LINK_AWARE, names_any};
 use rc_scheduler::reservation::Reservation;
-use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, RerunCause, TaskSpec};
+use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, TaskSpec};
 
 /// Whether a task has failed because no device had enough memory for it. Nodes before 0.5.0 say so only in words.
 #[must_use]
-pub fn lacked_memory(error: &ErrorView) -> bool {
-    match error.cause.as_deref().map(RerunCause::from_word) {
-        Some(cause) => matches!(cause, Some(RerunCause::OutOfMemory | RerunCause::SuspectedMemory)),
-        None => error.message.starts_with(AttemptOutcome::OUT_OF_MEMORY),
-    }
+pub fn lacked_memory(view: &ResultView) -> bool {
+    view.cause.as_ref().is_some_and(|cause| matches!(cause.kind(), ReasonKind::LackedMemory { .. }))
+        || view.error.as_ref().is_some_and(|error| error.message.starts_with(AttemptOutcome::OUT_OF_MEMORY))
 }
 
-/// Whether a device gets no more commands of a job. Nodes before 0.5.0 say so only in words.
+/// Whether a device gets no more commands of a job. The row is a released type, so it has no field for a code.
 #[must_use]
 pub fn is_dropped_from_job(row: &ExplainRowView) -> bool {
-    row.dropped_from_job.unwrap_or_else(|| row.avoided_because.as_deref() == Some(DROPPED_FROM_JOB))
+    row.avoided_because.as_deref() == Some(DROPPED_FROM_JOB)
 }
 
 /// A release that has added capabilities, oldest first.

@@ -2,6 +2,7 @@
 //! is printed, and `kind.rs` has the words for all of them. JSON carries both, so every client says the same.
 
 mod attempt_end;
+mod job_remarks;
 mod kind;
 mod placement;
 mod repetition;
@@ -9,6 +10,7 @@ mod repetition;
 mod tests;
 
 pub use attempt_end::AttemptEnd;
+pub use job_remarks::JobRemarks;
 pub use kind::{ReasonKind, failed_attempt};
 pub use repetition::Repetition;
 

@@ -13,7 +13,6 @@ use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
 use crate::gain::JobTally;
 use crate::interrupt::InterruptListener;
-use crate::job_remarks::JobRemarks;
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
@@ -103,15 +102,15 @@ pub(super) async fn print<W: std::io::Write>(
     }
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
     let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
-    let (mut tally, mut remarks) = (JobTally::default(), JobRemarks::default());
-    if let Some(job) = &job {
-        if let Some(detached) = job.progress.detached.as_ref().filter(|_| is_for_people) {
-            remarks = usage::remarks(session, &detached.batch_id).await;
-        }
-        remarks.add(&job.progress.repeated, None);
-    } else if is_for_people && view.completed + view.failed > 0 {
-        (tally, remarks) = (usage::tally(session, view).await, usage::remarks(session, &view.batch_id).await);
-    }
+    let has_ends = is_for_people && view.completed + view.failed > 0;
+    let tally = if has_ends && job.is_none() { usage::tally(session, view).await } else { JobTally::default() };
+    let batch = job.as_ref().map_or(Some(&view.batch_id), |job| job.progress.detached.as_ref().map(|it| &it.batch_id));
+    let mut remarks = match batch.filter(|_| has_ends) {
+        // An older node does not know the route.
+        Some(batch) => session.client.call(rc_node_model::routes::BATCH_REMARKS.of(batch)).await.unwrap_or_default(),
+        None => Default::default(),
+    };
+    job.iter().for_each(|job| remarks.add(&job.progress.repeated, None));
     job.iter().for_each(tell_of_results);
     let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
     output.one(&usage::BatchSummary { view, device: device.flatten(), devices, tally: &tally, remarks })?;

@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn a_table_has_the_exception_of_a_traceback() {
-        let line = |message: &str| error_line(&ErrorView::new(rc_scheduler::ErrorClass::Task, message));
+        let line =
+            |message: &str| error_line(&ErrorView { class: "task_error".to_owned(), message: message.to_owned() });
         let trace =
             "Traceback (most recent call last):\n  File \"x\", line 1\n    1/0\nZeroDivisionError: division by zero";
         assert_eq!(line(trace), "task_error: ZeroDivisionError: division by zero");

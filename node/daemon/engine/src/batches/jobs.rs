@@ -7,10 +7,12 @@ use crate::operations::concurrently::each;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;
 use rc_node_base::clock;
+use rc_node_base::text::mentions;
 use rc_node_model::api::{DeviceNames, JobView, TaskView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
 use rc_node_model::map_job::job_of_batch;
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::reasons::{JobRemarks, Repetition};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::JobListQuery;
 use rc_node_notify::TaskJob;
@@ -149,6 +151,31 @@ impl<N: NodeApi> ClusterOperations<N> {
         let job = self.resolve_batch(id).await?;
         let map = MapJob::with_batch(self, job).await?;
         Ok(self.tasks_of_job(job, map.as_ref()).await?.iter().map(|(task, _)| task.to_string()).collect())
+    }
+
+    /// The remarks about the first tasks of a batch. Tasks that cannot be read are left out.
+    #[doc(hidden)]
+    pub async fn batch_remarks(&self, id: &str) -> Result<JobRemarks, ApiProblem> {
+        let filter = TaskFilter::first(rc_node_model::routes::BATCH_TASKS_SHOWN_MAX, Status::ALL);
+        let BatchState { wanted, found, .. } = BatchState::of(self, self.resolve_batch(id).await?, filter).await?;
+        let ended =
+            wanted.into_iter().filter(|(index, _)| found.statuses[*index as usize].is_some_and(Status::is_terminal));
+        let read = crate::operations::concurrently::each(ended, |(_, task)| async move {
+            let report = self.node().task(task).await.ok()?;
+            let has_errors = |body: &[u8]| mentions(body, br#""stderr":"#) && !mentions(body, br#""stderr":"""#);
+            let success = report.outcome.filter(|it| it.is_ok()).map(|it| has_errors(&it.body));
+            Some((report.cause, report.device.zip(success)))
+        });
+
+        let (names, mut remarks) = (self.names().await, JobRemarks::default());
+        for (cause, success) in read.await.into_iter().flatten() {
+            let success = success.map(|(device, has_errors)| (names.name(device), has_errors));
+            remarks.add(
+                Repetition::listed(cause.as_ref()),
+                success.as_ref().map(|(name, has_errors)| (name, *has_errors)),
+            );
+        }
+        Ok(remarks)
     }
 
     /// The tasks of a job in the order of their submission. Only the tasks of a batch have a known status.

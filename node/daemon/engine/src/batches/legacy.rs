@@ -43,7 +43,7 @@ pub(super) async fn view<N: NodeApi>(
     let row = |(index, report): (u32, &TaskReport)| {
         let TaskView { task_id, status, name, device, error, .. } = TaskView::new(report, &names);
         let input = input(report.spec.as_ref(), &report.payload, limit);
-        BatchTaskView { index, task_id, status, name, input, device, error, ..BatchTaskView::default() }
+        BatchTaskView { index, task_id, status, name, input, device, error }
     };
     view.tasks = wanted.by_ref().take(limit).map(row).collect();
     view.more = wanted.next().is_some();

@@ -324,8 +324,9 @@ impl MapJob {
             task_id: listed.task_id.clone().unwrap_or_default(),
             status: Status::Failed.word().to_owned(),
             name: Some(listed.name.clone()),
-            error: listed.error.as_deref().map(|message| ErrorView::new(ErrorClass::Task, message)),
-            ..BatchTaskView::default()
+            input: None,
+            device: None,
+            error: listed.error.clone().map(|message| ErrorView { class: ErrorClass::Task.word().to_owned(), message }),
         };
         let mut rows: Vec<_> = self.progress.commands.iter().filter(|it| it.error.is_some()).map(row).collect();
 

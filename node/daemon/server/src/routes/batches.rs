@@ -14,12 +14,14 @@ use rc_node_base::blocking::compute;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES, JobView, TimelineView, parse_batch};
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::{self, BatchListQuery, BatchQuery, JobListQuery, RetryQuery, SubmitQuery};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BATCHES, list::<N>);
     table.add(routes::BATCH, show::<N>);
     table.add(routes::JOBS, list_jobs::<N>);
+    table.add(routes::BATCH_REMARKS, remarks::<N>);
     table.add(routes::JOB_TASKS, job_tasks::<N>);
     table.add(routes::JOB_TIMELINE, timeline::<N>);
     table.add(routes::SUBMIT_BATCH, submit::<N>);
@@ -98,6 +100,13 @@ async fn job_tasks<N: NodeApi>(
     Path(id): Path<String>,
 ) -> Result<Json<Vec<String>>, ApiProblem> {
     Ok(Json(app.job_tasks(&id).await?))
+}
+
+async fn remarks<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<JobRemarks>, ApiProblem> {
+    Ok(Json(app.batch_remarks(&id).await?))
 }
 
 async fn timeline<N: NodeApi>(

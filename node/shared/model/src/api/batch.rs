@@ -169,7 +169,7 @@ pub struct BatchView {
 }
 
 /// A task of a batch.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BatchTaskView {
     /// Index in the batch, from 0.
@@ -190,12 +190,6 @@ pub struct BatchTaskView {
     /// Why the task failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorView>,
-    /// Its attempts that do not count.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub repeated: Vec<crate::reasons::Repetition>,
-    /// It has written to its standard error.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_stderr: bool,
 }
 
 /// The outcome of cancelling or retrying a batch's tasks.

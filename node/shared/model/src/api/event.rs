@@ -76,7 +76,7 @@ impl EventView {
             epoch: row.epoch.map(|epoch| epoch.0),
             progress: row.progress,
             run_seconds: row.run_ms.map(|ms| ms as f64 / 1_000.0),
-            error: error.map(|(class, text)| ErrorView::new(*class, text)),
+            error: error.map(|(class, text)| ErrorView { class: class.word().to_owned(), message: text.clone() }),
             text: row.text.clone(),
             cause: match row.kind {
                 EventKind::Attempt => CodedReason::of_outcome(&row.text),

@@ -85,17 +85,6 @@ pub struct ErrorView {
     pub class: String,
     /// The message for people.
     pub message: String,
-    /// In a result: the code of the cause, if the device knows one that might be mended elsewhere.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<String>,
-}
-
-impl ErrorView {
-    /// An error without a cause.
-    #[must_use]
-    pub fn new(class: rc_scheduler::ErrorClass, message: &str) -> Self {
-        Self { class: class.word().to_owned(), message: message.to_owned(), cause: None }
-    }
 }
 
 /// Resources that an attempt used.
@@ -150,14 +139,13 @@ impl ResultView {
         let started = outcome.map_or_else(|| counts.and_then(|a| a.started_wall_ms), |o| Some(o.started_wall_ms));
         let finished = outcome.map_or_else(|| counts.and_then(|a| a.finished_wall_ms), |o| Some(o.finished_wall_ms));
         let error = report.error.as_ref().or_else(|| outcome.and_then(|outcome| outcome.error.as_ref()));
-        let cause = outcome.and_then(AttemptOutcome::cause).map(|cause| cause.word().to_owned());
         Self {
             task_id: report.id.to_string(),
             task_type: report.spec.as_ref().map(|spec| spec.task_type.clone()),
             status: report.status.word().to_owned(),
             disks: report.disks,
             result: body.result,
-            error: error.map(|(class, message)| ErrorView { cause, ..ErrorView::new(*class, message) }),
+            error: error.map(|(class, message)| ErrorView { class: class.word().to_owned(), message: message.clone() }),
             device: report.device.map(|device| names.name(device)),
             device_id: report.device.map(|device| device.to_string()),
             attempt: counts.map(|attempt| attempt.attempt),

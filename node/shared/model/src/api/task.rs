@@ -250,7 +250,7 @@ fn submitter(report: &TaskReport, names: &dyn DeviceNames) -> Option<String> {
 
 fn error(report: &TaskReport) -> Option<ErrorView> {
     let (class, message) = report.error.as_ref()?;
-    Some(ErrorView::new(*class, message))
+    Some(ErrorView { class: class.word().to_owned(), message: message.clone() })
 }
 
 fn submitted_at(report: &TaskReport) -> Option<String> {

@@ -114,9 +114,6 @@ pub struct ExplainRowView {
     /// Which of these it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub avoided_because: Option<String>,
-    /// Whether that reason is that it gets no more commands of the task's job.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub dropped_from_job: Option<bool>,
     /// Number of tasks that it runs, by its own report.
     pub active_tasks: u32,
     /// Number of tasks that wait there.
@@ -250,7 +247,6 @@ impl ExplainRowView {
             contention: ContentionView::new(row.contention),
             avoided: row.avoided,
             avoided_because: row.objection.map(str::to_owned),
-            dropped_from_job: row.objection.map(|it| it == rc_scheduler::DROPPED_FROM_JOB),
             active_tasks: row.active_tasks,
             queued_tasks: row.queued_tasks,
             max_concurrent_tasks: row.max_concurrent_tasks,
@@ -304,7 +300,8 @@ impl ExplainView {
                 detail: explanation.detail.clone(),
                 cause: explanation.cause.clone(),
                 not_before: explanation.not_before_wall_ms.map(rfc3339),
-                error: error.map(|(class, message)| ErrorView::new(*class, message)),
+                error: error
+                    .map(|(class, message)| ErrorView { class: class.word().to_owned(), message: message.clone() }),
             },
             placement: explanation.placed.as_ref().map(placed),
             view_hash: format!("{:016x}", explanation.view_hash),

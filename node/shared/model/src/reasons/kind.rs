@@ -68,6 +68,8 @@ reasons! {
 
     // A task has ended.
     FilesRemoved "files_removed" => "its files were removed with `rc-node rm`",
+    LackedMemory "lacked_memory" { attempts: Vec<Repetition> } =>
+        attempts.iter().fold("it has run out of memory".to_owned(), |text, it| format!("{text}; {}", it.words())),
     RanAgain "ran_again" { attempts: Vec<Repetition> } => Vec::from_iter(attempts.iter().map(Repetition::words)).join("; "),
 
     // A device accepts no work.

@@ -33,7 +33,10 @@ impl Repetition {
 
     /// The attempts that the `cause` of a task lists.
     pub fn listed(cause: Option<&CodedReason>) -> &[Self] {
-        if let Some(ReasonKind::RanAgain { attempts }) = cause.map(CodedReason::kind) { attempts } else { &[] }
+        match cause.map(CodedReason::kind) {
+            Some(ReasonKind::RanAgain { attempts } | ReasonKind::LackedMemory { attempts }) => attempts,
+            _ => &[],
+        }
     }
 
     /// Adds these attempts to a list.

@@ -20,6 +20,8 @@ routes! {
     JOB_TASKS: Waiting = GET "/v1/jobs/{id}/tasks" () -> Vec<String>;
     /// The attempts of a map, a batch or a flow on each device.
     JOB_TIMELINE: Waiting = GET "/v1/jobs/{id}/timeline" () -> TimelineView;
+    /// The repetitions and the error output among the first 10,000 tasks of a batch or a flow.
+    BATCH_REMARKS: Waiting = GET "/v1/batches/{id}/remarks" () -> crate::reasons::JobRemarks;
     /// The newest flows.
     FLOWS: Quick = GET "/v1/flows" (BatchListQuery) -> Vec<BatchView>;
     /// A flow with all its tasks.

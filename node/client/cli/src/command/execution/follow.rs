@@ -314,7 +314,7 @@ pub(in crate::command) async fn finish(
         failure(view).print();
         return Ok(ExitKind::ExecTimeout.code());
     }
-    if view.error.as_ref().is_some_and(rc_node_model::compat::lacked_memory) {
+    if rc_node_model::compat::lacked_memory(view) {
         failure(view).print();
         return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
     }

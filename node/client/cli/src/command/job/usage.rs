@@ -2,35 +2,22 @@
 
 use super::look;
 use crate::args::TaskSelection;
-use crate::gain::{JobTally, TaskRun};
-use crate::job_remarks::{JobRemarks, dropped_devices};
+use crate::gain::{JobTally, TaskRun, dropped_devices};
 use crate::output::{DetailCard, OutputStyle, StyledCell, uses};
 use crate::session::NodeSession;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail};
 use rc_node_model::map_job::device_shares;
-use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, NOT_LIVE, TASK};
+use rc_node_model::reasons::JobRemarks;
+use rc_node_model::routes::{NOT_LIVE, TASK};
 use rc_node_model::task_data::input_sizes;
-use rc_scheduler::{Status, TaskSpec};
+use rc_scheduler::TaskSpec;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Each task costs a request, so these first ones stand for all.
 const READ_MAX: u32 = 500;
-/// These tasks cost one request together.
-const REMARKED_MAX: u32 = BATCH_TASKS_SHOWN_MAX as u32;
 const CONNECTIONS: usize = 4;
-
-/// The remarks about the tasks of a batch. Tasks that cannot be read are left out.
-pub(super) async fn remarks(session: &mut NodeSession, batch: &str) -> JobRemarks {
-    let tasks = look(session, batch, TaskSelection::All, REMARKED_MAX).await.map(|view| view.tasks).unwrap_or_default();
-    let mut remarks = JobRemarks::default();
-    for task in &tasks {
-        let device = task.device.as_ref().filter(|_| Status::from_word(&task.status) == Some(Status::Completed));
-        remarks.add(&task.repeated, device.map(|device| (device, task.has_stderr)));
-    }
-    remarks
-}
 
 /// Names the devices that got no more tasks of a batch.
 pub(in crate::command) async fn dropped_notice(session: &mut NodeSession, batch: &str) -> Option<String> {

@@ -1,8 +1,7 @@
 //! Says at the end of a `map` which devices could not help, and why.
 
 use crate::client::ApiClient;
-use crate::gain::TaskRun;
-use crate::job_remarks::dropped_devices;
+use crate::gain::{TaskRun, dropped_devices};
 use rc_node_model::api::{ExplainRowView, HistoryView};
 use rc_node_model::reasons::ReasonKind;
 use rc_node_model::routes::{EXPLAIN, HISTORY, PEERS};

@@ -13,9 +13,10 @@ pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Opt
     attempt_leases(record).iter().map(|lease| attempt(lease, record, state, live)).collect()
 }
 
-/// The attempts of an ended task that may have run and do not count; `None` if there are none.
+/// The attempts of an ended task that may have run and do not count; `None` if there are none, and memory was enough.
 pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Option<ReasonKind> {
-    let settled = record.resolve().settled.filter(|_| leases(record).nth(1).is_some())?;
+    let lacked_memory = record.resolve().outcome.is_some_and(AttemptOutcome::is_out_of_memory);
+    let settled = record.resolve().settled.filter(|_| lacked_memory || leases(record).nth(1).is_some())?;
     let all = attempt_leases(record);
     let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
 
@@ -38,6 +39,9 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
         let device = crate::software::driver::record_of(view, lease.to)
             .map_or_else(|| lease.to.to_string(), |record| record.capacity.name.clone());
         Repetition::new(cause, &device, message).add_to(&mut attempts);
+    }
+    if lacked_memory {
+        return Some(ReasonKind::LackedMemory { attempts });
     }
     (!attempts.is_empty()).then_some(ReasonKind::RanAgain { attempts })
 }
