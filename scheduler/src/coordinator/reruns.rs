@@ -81,10 +81,11 @@ impl PendingRerun {
     }
 }
 
-/// Whether all attempts of this round that started and failed ran in a sandbox.
+/// Whether all attempts of this round that started and failed are known to have run in a sandbox.
 pub(crate) fn were_failures_sandboxed(record: &FactRecord, devices: &DeviceRecords) -> bool {
     let mut started = record.failures().filter(|(_, outcome)| outcome.has_started());
-    started.all(|(device, _)| devices.get(device).is_some_and(|record| record.capacity.confines()))
+    !record.may_lack_ends()
+        && started.all(|(device, _)| devices.get(device).is_some_and(|record| record.capacity.confines()))
 }
 
 fn is_retried(spec: &TaskSpec, lease: &LeasedFact, outcome: &AttemptOutcome) -> bool {

@@ -1,5 +1,5 @@
-//! Marks failures after which a task may run again, with their cause (rule 24c), those that no retry can mend, because the
-//! task exceeded a limit of its own (rule 24d), and attempts whose data is on a device that is away (rule 31g).
+//! Marks failures after which a task may run again, with their cause (rule 24c), those that no retry can mend, because
+//! the task exceeded a limit of its own (rule 24d), and attempts whose data is on a device that is away (rule 31g).
 //!
 //! The mark is the last field of the outcome's body. Versions without it store the body, pass it on, and treat the
 //! failure by its class alone. The fields before it refine it for the versions that know them.
@@ -102,6 +102,11 @@ fn joined(first: Option<&str>, devices: &[DeviceId]) -> String {
 }
 
 impl FactRecord {
+    /// Whether the normal form may have dropped the ends of earlier attempts (rule 9).
+    pub(crate) fn may_lack_ends(&self) -> bool {
+        self.facts().filter(|fact| matches!(fact, Fact::Closed(_))).count() >= super::keep::CLOSED
+    }
+
     /// The failed attempts since the task was submitted or retried, each with its device.
     #[doc(hidden)]
     pub fn failures(&self) -> impl Iterator<Item = (DeviceId, &AttemptOutcome)> {

@@ -157,7 +157,8 @@ impl TaskContext {
         self
     }
 
-    /// Shares the suspension and the settings of another context of the same attempt. Has an effect only before the context is cloned.
+    /// Shares the suspension and the settings of another context of the same attempt. Has an effect only before the
+    /// context is cloned.
     #[must_use]
     #[doc(hidden)]
     pub fn with_suspension_of(mut self, other: &Self) -> Self {
