@@ -30,6 +30,8 @@ pub(super) struct PrintedLog {
     outlet: OutputWriter,
     attempts: u32,
     command: bool,
+    /// Each attempt begins without saved state, so equal output is a repetition.
+    starts_anew: bool,
     /// Only the attempt that counts is printed, unless the task goes on or the log is followed.
     wants_result: bool,
     counted_epoch: Option<u64>,
@@ -101,8 +103,8 @@ pub(super) async fn print(
 
 impl PrintedLog {
     /// For `exec`: the command has the terminal to itself once it writes.
-    pub(super) fn for_command() -> Self {
-        Self { command: true, ..Self::default() }
+    pub(super) fn for_command(starts_anew: bool) -> Self {
+        Self { command: true, starts_anew, ..Self::default() }
     }
 
     /// For `logs`.
@@ -186,8 +188,9 @@ impl PrintedLog {
                 }
             }
             LogView::Attempt { device, attempt, .. } => {
-                let has_moved =
-                    self.attempt.replace(*attempt) == Some(*attempt) && self.printed.len() < REPEATED_BYTES_MAX;
+                let has_moved = self.attempt.replace(*attempt) == Some(*attempt)
+                    && self.starts_anew
+                    && self.printed.len() < REPEATED_BYTES_MAX;
                 self.printed.retain(|_| has_moved);
                 self.repeated = has_moved.then_some(0);
                 (self.attempts, self.is_skipping) = (self.attempts + 1, false);

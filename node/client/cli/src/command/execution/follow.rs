@@ -227,7 +227,8 @@ async fn attend(
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
-    let mut seen = PrintedLog::for_command();
+    let flags = watched.own.map(|own| &own.args.files);
+    let mut seen = PrintedLog::for_command(flags.is_some_and(|it| it.checkpoint.is_none() && it.volume.is_none()));
     #[cfg(unix)]
     if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
