@@ -133,7 +133,7 @@ Examples:
   rc-node logs -f 01kakz      on any device, also if the task moves to another
   rc-node logs -f last -o jsonl
 The task's standard output goes to standard output, everything else to standard error.
-Of a task that ran more than once, prints the attempt that counts; with -f or as JSON, all.
+If a task ran more than once, logs prints the attempt that counts. With -f or JSON, it prints all attempts.
 With -f, exits with 1 if the task did not complete, and with 9 if only a part of a job did.")]
 pub(crate) struct LogsArgs {
     /// Follow the output until the task ends
