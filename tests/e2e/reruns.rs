@@ -153,3 +153,12 @@ fn the_summary_names_the_only_device_that_printed_errors() {
         }
     }
 }
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_that_resumes_loses_no_output_that_equals_its_earlier_one() {
+    let (trio, _programs) = unequal();
+    let script = "mkdir -p state; echo tick; test -e state/a && exit; touch state/a; sleep 4; kill -9 $$";
+    let exec = format!("rc-node exec --checkpoint state/ --checkpoint-every 1s -- sh -c '{script}'");
+    assert_eq!(Workplace::new(&trio.nodes[0]).ok(&exec), "tick\ntick\n");
+}
