@@ -227,8 +227,12 @@ async fn attend(
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
-    let flags = watched.own.map(|own| &own.args.files);
-    let mut seen = PrintedLog::for_command(flags.is_some_and(|it| it.checkpoint.is_none() && it.volume.is_none()));
+    let starts_anew = watched.own.is_some_and(|own| {
+        let (files, task) = (&own.args.files, &own.args.task);
+        let saves_state = files.checkpoint.is_some() || files.volume.is_some() || !files.services.is_empty();
+        !saves_state && task.allow_network != Some(true) && task.required_permissions.is_empty()
+    });
+    let mut seen = PrintedLog::for_command(starts_anew);
     #[cfg(unix)]
     if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
