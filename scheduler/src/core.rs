@@ -120,7 +120,8 @@ impl Scheduler {
 
     /// Moves the clock on, and handles the timers that are due.
     pub(crate) fn advance(&mut self, now: ClockTimes) {
-        let planned = self.agenda.planned();
+        // A late echo sets a deadline that has already passed, which is no sign of sleep.
+        let planned = self.agenda.planned().map(|planned| planned.max(self.env.now()));
         let slack = self.peers.slack();
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated + slack);
         self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));

@@ -86,10 +86,14 @@ impl Core {
 
     /// The peer answers the first heartbeat, and says whether its disk works.
     fn beats(&mut self, disk_works: bool) -> Vec<String> {
+        self.echoes(1, disk_works)
+    }
+
+    fn echoes(&mut self, echo: u64, disk_works: bool) -> Vec<String> {
         self.says(PeerMessage::Beat(Heartbeat {
             incarnation: INC,
             number: 1,
-            echo: 1,
+            echo,
             reply: true,
             can_coordinate: disk_works,
             take: disk_works,
@@ -288,6 +292,22 @@ fn a_link_is_greeted_and_a_hello_is_answered_with_questions() {
     let hello =
         SessionHello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known: None, reply: true };
     assert_eq!(core.says(PeerMessage::Hello(hello)), ["send hello 1.0", "send members", "persist member"]);
+}
+
+#[test]
+fn a_late_echo_is_not_taken_for_a_sleep() {
+    let mut core = Core::with_peer();
+    let first = core.core.view().incarnation();
+    // The peer answers two early beats, the second one about 8 s late.
+    for second in 1..=10 {
+        core.now.mono = core.now.mono + TimeSpan::from_secs(1);
+        core.does(SchedulerInput::Tick);
+        if let Some(echo) = [(5, 3), (10, 4)].iter().find_map(|(at, echo)| (*at == second).then_some(*echo)) {
+            core.echoes(echo, true);
+        }
+    }
+    core.does(SchedulerInput::Tick);
+    assert_eq!(core.core.view().incarnation(), first);
 }
 
 #[test]
