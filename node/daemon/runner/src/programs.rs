@@ -28,6 +28,8 @@ const NAMES_MAX: usize = 700;
 const FRESH: Duration = Duration::from_secs(10);
 /// Time for a device to say whether its list has changed.
 const RECHECK_TIME_MAX: Duration = Duration::from_secs(2);
+/// The same while a job runs, whose commands must not wait for a device with a bad link.
+const RECHECK_IN_JOB_TIME_MAX: Duration = Duration::from_millis(200);
 const ANSWERS_MAX: usize = 4_096;
 
 /// The places where the commands of this device find programs.
@@ -128,10 +130,15 @@ impl ProgramSurvey {
         let slot = Arc::clone(locked(&self.lists).entry(device).or_default());
         let mut slot = slot.lock().await;
         let known = slot.as_ref().map(|(list, ..)| Arc::clone(list)).unwrap_or_default();
-        let is_fresh = slot.as_ref().is_some_and(|(_, asker, asked)| *asker == job && asked.elapsed() < FRESH);
+        let asked = slot.as_ref().filter(|(_, asker, _)| *asker == job).map(|(.., asked)| asked);
+        let is_fresh = asked.is_some_and(|asked| asked.elapsed() < FRESH);
         let Some(network) = self.network_to(device).filter(|_| !is_fresh) else { return known };
 
-        let patience = if known.version == 0 { LIST_PROTOCOL.time_max } else { RECHECK_TIME_MAX };
+        let patience = match asked {
+            _ if known.version == 0 => LIST_PROTOCOL.time_max,
+            Some(_) => RECHECK_IN_JOB_TIME_MAX,
+            None => RECHECK_TIME_MAX,
+        };
         let answer = tokio::time::timeout(patience, LIST_PROTOCOL.ask(network, device, &known.version)).await;
         let list = if let Ok(Ok(Some(changed))) = answer { Arc::new(changed) } else { known };
         Arc::clone(&slot.insert((list, job, Instant::now())).0)
@@ -141,9 +148,12 @@ impl ProgramSurvey {
     pub(crate) async fn found_on<'a>(&self, device: DeviceId, names: &[&'a str]) -> Vec<&'a str> {
         let known = |name: &str| locked(&self.answers).get(&(device, name.to_owned())).copied();
         let names = &names[..names.len().min(NAMES_MAX)];
+        let is_recheck = names.iter().all(|name| known(name).is_some());
+        let patience = if is_recheck { RECHECK_IN_JOB_TIME_MAX } else { PROTOCOL.time_max };
         if names.iter().any(|name| known(name).is_none_or(|(_, asked)| asked.elapsed() > FRESH))
             && let Some(network) = self.network_to(device)
-            && let Ok(found) = PROTOCOL.ask::<_, Vec<String>>(network, device, &names).await
+            && let Ok(Ok(found)) =
+                tokio::time::timeout(patience, PROTOCOL.ask::<_, Vec<String>>(network, device, &names)).await
         {
             let mut answers = locked(&self.answers);
             if answers.len() > ANSWERS_MAX {
