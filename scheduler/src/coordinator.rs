@@ -22,18 +22,19 @@ mod settle;
 mod siblings;
 mod slow_devices;
 mod straggler;
-mod tail;
+mod takeover;
 mod transfers;
 
 pub(crate) use coordinated::CoordinatedTask;
 pub use faults::DROPPED_FROM_JOB;
-pub(crate) use faults::why_avoided;
+pub(crate) use faults::{traits_of, why_avoided};
 pub(crate) use live::{handle_live, progress};
 pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use reruns::were_failures_sandboxed;
 pub(crate) use settle::alert;
-pub(crate) use tail::{may_fall_behind, may_run_twice_on};
+pub use takeover::{DelayCause, WorkDelay};
+pub(crate) use takeover::{may_redo, may_run_twice_on};
 pub(crate) use transfers::{FETCH_MIN, is_job_with_data};
 
 use crate::device::DeviceRecord;
@@ -49,7 +50,7 @@ use jobs::JobLessons;
 use locality::{BlobSightings, KnownData};
 use siblings::SiblingOutcomes;
 use straggler::StragglerQueue;
-use tail::TailCopies;
+use takeover::TakeoverLedger;
 use transfers::PlannedTransfers;
 
 /// This device's state as a coordinator.
@@ -85,8 +86,8 @@ pub(crate) struct Coordinator {
     sightings: BlobSightings,
     /// Stragglers that wait for a device for a copy.
     copies: StragglerQueue,
-    /// Attempts on slow devices that a faster one may copy.
-    tail: TailCopies,
+    /// Work that an idle slot may take over.
+    takeovers: TakeoverLedger,
     /// Dependencies of waiting tasks.
     awaits: DependencyTracker,
 }
@@ -136,7 +137,7 @@ impl Coordinator {
     /// Something changed that may allow a copy of a straggler to start.
     pub(crate) const fn recheck_copies(&mut self) {
         self.copies.look_again();
-        self.tail.look_again();
+        self.takeovers.look_again();
     }
 
     /// The credits of a device end, because a session with it ends or begins.
@@ -147,6 +148,12 @@ impl Coordinator {
     /// The number and hash of this device's open leases to a device.
     pub(crate) fn counted_at(&self, device: DeviceId) -> (u32, u64) {
         self.account(device).counted()
+    }
+
+    /// The number of those leases that have a slot or wait for one. A result travels without its slot (rule 28f).
+    fn slots_used(&self, record: &DeviceRecord) -> u32 {
+        let delivering = self.takeovers.deliveries_from(record.device).min(record.capacity.max_concurrent_tasks);
+        self.counted_at(record.device).0.saturating_sub(delivering)
     }
 
     /// The number of open leases.

@@ -281,7 +281,7 @@ impl Scheduler {
             PeerMessage::BatchReply(reply) => commands.handle_batch_reply(peers, agenda, from, reply),
             PeerMessage::Live(live) => {
                 commands.add_live(from, &live);
-                coordinator::handle_live(env, peers, store, agenda, from, live);
+                coordinator::handle_live(env, peers, store, coordinator, agenda, from, live);
             }
             PeerMessage::Await(asked) => coordinator.awaits_mut().handle_await(env, store, replication, from, asked),
             PeerMessage::Awaited(told) => coordinator.awaits_mut().handle_awaited(peers, store, agenda, from, told),

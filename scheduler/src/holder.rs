@@ -23,8 +23,9 @@ use crate::device::{OVERLOAD_LOOKS, OVERLOAD_PPM};
 use crate::effect::{Effect, StopReason};
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
 use crate::invariant::{InvariantViolation, check};
-use crate::message::ProgressUpdate;
+use crate::message::{PeerMessage, ProgressUpdate};
 use crate::queue::TaskQueue;
+use crate::session::PeerSessions;
 use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -45,6 +46,8 @@ pub(crate) struct LeaseHolder {
     active: u32,
     /// Attempts that are suspended until it is clear that no other device has their task.
     suspended: BTreeSet<TaskId>,
+    /// Attempts whose commands have ended, and whose results travel.
+    delivering: BTreeSet<TaskId>,
     /// Whether an exclusive one is running.
     exclusive: bool,
     reserved: ReservationLedger,
@@ -69,8 +72,17 @@ impl LeaseHolder {
 
     /// The number of slots in use, of so many, and of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
-        let busy = if self.starts_nothing() { slots } else { self.active };
+        let busy = if self.starts_nothing() { slots } else { self.busy_slots(slots) };
         (busy, (self.runs.len() as u32).saturating_sub(self.active))
+    }
+
+    /// The number of slots, of so many, that attempts have left while their results travel (rule 28f).
+    pub(crate) fn lent_slots(&self, slots: u32) -> u32 {
+        (self.delivering.len() as u32).min(slots)
+    }
+
+    fn busy_slots(&self, slots: u32) -> u32 {
+        self.active - self.lent_slots(slots)
     }
 
     /// Whether no further lease could start, whatever the slots.
@@ -188,6 +200,14 @@ impl HeldLease {
     pub(crate) fn live(&self, task: TaskId) -> ProgressUpdate {
         let (epoch, started_wall_ms, percent) = (self.epoch, self.started_wall_ms, self.percent);
         ProgressUpdate { task, epoch, started_wall_ms, percent, text: self.text.clone() }
+    }
+
+    /// Sends that report to the coordinator now, instead of with the next heartbeat.
+    fn tell_granter(&mut self, task: TaskId, peers: &PeerSessions, agenda: &mut PendingWork) {
+        if peers.is_in_session(self.by) {
+            self.live_told.push(self.by);
+            agenda.send(self.by, PeerMessage::Live(self.live(task)));
+        }
     }
 }
 

@@ -166,11 +166,18 @@ pub struct CreditGrant {
     pub limit: u32,
 }
 
+impl ProgressUpdate {
+    /// Whether it reports a transfer after the start, which is that of the results (rule 31c).
+    pub(crate) const fn is_delivery(&self) -> bool {
+        self.started_wall_ms.is_some() && self.percent.is_none() && !self.text.is_empty()
+    }
+}
+
 /// The sender, a coordinator, has credits for an idle device: leases that it granted and that wait long at the receiver
 /// may be handed back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MoveOffer {
-    /// The most leases to hand back.
+    /// The most leases to hand back. With 0, the receiver gives up its copies of the attempts on `to` (rule 28e).
     pub count: u32,
     /// The idle device.
     pub to: DeviceId,

@@ -35,6 +35,27 @@ impl TimeSpan {
     pub const fn as_ms(self) -> u64 {
         self.0 / 1_000
     }
+
+    /// A share or a multiple of the span; saturates.
+    pub(crate) const fn percent(self, percent: u64) -> Self {
+        Self(self.0.saturating_mul(percent) / 100)
+    }
+}
+
+/// Saturates.
+impl Add for TimeSpan {
+    type Output = Self;
+    fn add(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+}
+
+/// Saturates at zero.
+impl Sub for TimeSpan {
+    type Output = Self;
+    fn sub(self, other: Self) -> Self {
+        Self(self.0.saturating_sub(other.0))
+    }
 }
 
 impl MonoTime {

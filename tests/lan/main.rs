@@ -37,6 +37,7 @@ mod paths;
 mod public_sources;
 mod readme;
 mod relay;
+mod rough;
 mod serve;
 mod setup;
 mod silence;

@@ -33,6 +33,10 @@ impl CoordinatedTask {
         self.size.unwrap_or_default()
     }
 
+    pub(super) fn wants_warm_process(&self) -> bool {
+        matches!(&self.data, KnownData::Large(data) if data.warm.is_some())
+    }
+
     /// How many of its leases are counted among this device's open ones.
     pub(crate) fn open_leases(&self) -> u32 {
         self.counted.iter().flatten().count() as u32

@@ -40,7 +40,7 @@ pub(super) struct JobLessons {
 }
 
 /// Identifies the job of a task: its batch, its `map`, or else its kind of work.
-fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
+pub(super) fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let spec = entry.spec();
     traits_of(env, entry)
         .job
@@ -114,6 +114,7 @@ impl Coordinator {
             |entry: &RecordEntry| entry.coordinated().size.is_some() || traits_of(env, entry).wants_second_try;
         if has_job(entry) && !self.leased.keys().any(|(_, task)| store.get(*task).is_some_and(has_job)) {
             let job = job_of(env, entry);
+            self.takeovers.forget_ended_jobs(env.now());
             self.siblings.begin_run(job, entry);
             if self.jobs.timed.replace(job) != Some(job) {
                 self.runs.forget(&entry.spec().task_type);

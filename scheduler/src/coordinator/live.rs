@@ -1,5 +1,6 @@
 //! Tracks the progress of leased attempts as their holders report it (rule 8). In memory only.
 
+use super::Coordinator;
 use crate::core::{LocalContext, PendingWork};
 use crate::effect::SchedulerEvent;
 use crate::holder::LeaseHolder;
@@ -22,6 +23,7 @@ pub(crate) fn handle_live(
     env: &LocalContext,
     peers: &PeerSessions,
     store: &mut RecordStore,
+    coordinator: &mut Coordinator,
     agenda: &mut PendingWork,
     from: DeviceId,
     live: ProgressUpdate,
@@ -35,6 +37,9 @@ pub(crate) fn handle_live(
     let copy = state.copy.is_some_and(is_of)
         && state.copy_closed.is_none()
         && (state.closed.is_some() || state.lease.is_some_and(|lease| lease.to != env.me() && !is_up(lease.to)));
+    if live.is_delivery() && (first || state.copy.is_some_and(is_of)) {
+        coordinator.note_delivery(env, entry, (from, live.task));
+    }
     if first && live.started_wall_ms.is_some() && entry.note_running(live.epoch, env.now()) {
         // From now on it may get a copy.
         agenda.recheck(live.task);

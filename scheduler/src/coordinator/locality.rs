@@ -23,6 +23,8 @@ use alloc::vec::Vec;
 const BELIEVED: TimeSpan = TimeSpan::from_secs(600);
 /// Most pairs of a blob and a device that are remembered.
 const SIGHTINGS_MAX: usize = 4_096;
+/// Each call in a task counts like so much input, because it lengthens the run in the same way (rule 22f).
+const BYTES_PER_CALL: u64 = 1 << 20;
 /// Most tasks of a batch that are searched for one whose data a device has.
 const LOOK_AHEAD: usize = 64;
 
@@ -101,7 +103,8 @@ pub(super) fn learn_data(env: &LocalContext, entry: &mut RecordEntry) {
 
         let submitted = entry.record().resolve().submitted.filter(|_| traits_of(env, entry).is_job_command);
         let bytes = submitted.map(|submitted| (env.data_reader().work)(entry.spec(), &submitted.payload));
-        entry.coordinated_mut().size = bytes.map(InputSize::of_bytes);
+        let calls = traits_of(env, entry).awaited.map_or(0, |place| place.calls).saturating_mul(BYTES_PER_CALL);
+        entry.coordinated_mut().size = bytes.map(|bytes| InputSize::of_bytes(bytes.saturating_add(calls)));
     }
 }
 

@@ -43,8 +43,8 @@ pub(crate) enum NextAction {
         /// When to look at the attempt itself again.
         until: MonoTime,
     },
-    /// The attempt runs on a slow device, and a faster one that is idle may copy it (rule 28e); look again at this time.
-    OfferCopy(MonoTime),
+    /// An idle slot may take the attempt over (rule 28e); look again at this time.
+    Watch(MonoTime),
     /// Decide how the task ended.
     Settle(TaskVerdict),
     /// Wait for another device to store the decision, but only until this time.
@@ -205,7 +205,7 @@ impl DecisionInputs<'_> {
             (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
             (AttemptState::NoLease, _) if is_hold(entry.spec()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
-            (AttemptState::Open(at), Some(lease)) => self.or_offer_copy(lease, self.straggler(lease, at)),
+            (AttemptState::Open(at), Some(lease)) => self.or_watch(lease, self.straggler(lease, at)),
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
                 (Some((closed, outcome)), _) => self.after_failure(lease, closed, outcome),
                 (None, Some(closed)) => self.after_release(lease, closed),
@@ -291,12 +291,16 @@ impl DecisionInputs<'_> {
         let (me, now) = (self.env.me(), self.env.now());
         let is_handed_back =
             |lease: &_| matches!(self.entry.record().close_of(lease), Some(LeaseEnd::Released(why)) if why.is_free());
-        let is_elsewhere = |lease: &LeasedFact| lease.by != me || lease.to != me && !is_handed_back(lease);
+        let is_awaited = traits_of(self.env, self.entry).awaited.is_some();
+        let backup = self.state.copy.filter(|copy| is_awaited && copy.to == me && Some(copy.epoch) == verdict.epoch());
+        let is_beaten = |lease: &LeasedFact| backup.is_some_and(|copy| copy.copy_of == Some(lease.epoch));
+        let is_elsewhere =
+            |lease: &LeasedFact| lease.by != me || lease.to != me && !is_handed_back(lease) && !is_beaten(lease);
         if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.entry.record().leases().any(is_elsewhere)
         {
             return Some(NextAction::Nothing);
         }
-        let is_brief = now < self.coordinator.copies_late_until || traits_of(self.env, self.entry).awaited.is_some();
+        let is_brief = now < self.coordinator.copies_late_until || is_awaited;
         let wait = if is_brief { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
         let due =
             Some(self.entry.coordinated().copy_due).filter(|due| *due > self.entry.seen().end()).unwrap_or(now + wait);

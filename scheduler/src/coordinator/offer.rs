@@ -133,7 +133,11 @@ impl<'a> DeviceChooser<'a> {
             let shown = record.active_tasks.saturating_add(record.queued_tasks);
             let candidate = PlacementCandidate {
                 record,
-                leased_unseen: account.leases.saturating_sub(shown),
+                leased_unseen: if account.leases > shown {
+                    self.coordinator.slots_used(record).saturating_sub(shown)
+                } else {
+                    0
+                },
                 reachable: device == me || peer.is_some_and(PeerSession::is_up),
                 refused: objections.past().is_refused_by(record)
                     || objections.bars(record)

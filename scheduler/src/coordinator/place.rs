@@ -165,8 +165,9 @@ impl Scheduler {
             match next {
                 PlacementDecision::Lease { task, device, score_ppm, fetch } => {
                     if fetch >= FETCH_MIN {
-                        let slots = self.devices.get(device).map_or(0, |record| record.capacity.max_concurrent_tasks);
-                        let has_slot = self.coordinator.counted_at(device).0 < slots;
+                        let has_slot = self.devices.get(device).is_some_and(|record| {
+                            self.coordinator.slots_used(record) < record.capacity.max_concurrent_tasks
+                        });
                         self.coordinator.transfers.add(self.env.now(), (device, task), fetch, has_slot);
                     }
                     self.lease(task, device, score_ppm);
@@ -193,11 +194,11 @@ impl Scheduler {
         }
 
         self.place_copies();
-        self.place_tail_copies();
+        self.take_over_late_work();
         if self.coordinator.queue.len() > 0 {
             watch_waiting(&self.env, &mut self.agenda);
         } else if self.coordinator.copies.is_empty()
-            && self.coordinator.tail.is_empty()
+            && self.coordinator.takeovers.watched().is_empty()
             && !self.coordinator.full.is_empty()
         {
             // Credits that they might offer now would be wasted.

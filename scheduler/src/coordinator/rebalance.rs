@@ -12,7 +12,7 @@ use crate::device::{Blocked, DeviceRecords};
 use crate::effect::SchedulerEvent;
 use crate::holder::is_blocked;
 use crate::id::DeviceId;
-use crate::message::{MoveOffer, PeerMessage};
+use crate::message::MoveOffer;
 use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::session::PeerSession;
 use crate::task::Priority;
@@ -33,8 +33,8 @@ pub(crate) fn watch_waiting(env: &LocalContext, agenda: &mut PendingWork) {
 impl Coordinator {
     /// At least how many of the leases that this device granted to a peer wait there, as far as it can tell.
     pub(crate) fn waiting_at(&self, devices: &DeviceRecords, device: DeviceId) -> u32 {
-        let counted = self.counted_at(device).0;
-        let Some(record) = devices.get(device).filter(|_| counted > 0) else { return 0 };
+        let Some(record) = devices.get(device) else { return 0 };
+        let counted = self.slots_used(record);
         counted.saturating_sub(record.capacity.max_concurrent_tasks).max(counted.min(record.queued_tasks))
     }
 }
@@ -42,9 +42,6 @@ impl Coordinator {
 impl Scheduler {
     /// Checks whether waiting leases can start elsewhere.
     pub(crate) fn rebalance(&mut self) {
-        if self.recall_transfers() {
-            watch_waiting(&self.env, &mut self.agenda);
-        }
         let here = self.holder.waiting_of(self.env.me());
         let peers = self.coordinator.accounts.keys().copied().filter(|device| *device != self.env.me());
         let mut crowded: Vec<_> =
@@ -78,12 +75,7 @@ impl Scheduler {
                     continue;
                 }
                 (free, *waits, moved) = (free - count, *waits - count, true);
-                let back = MoveOffer { count, to };
-                if *from == self.env.me() {
-                    self.handle_move(self.env.me(), back);
-                } else {
-                    self.agenda.send(*from, PeerMessage::Move(back));
-                }
+                self.send_move(*from, MoveOffer { count, to });
             }
         }
         if !moved || self.coordinator.moves.is_multiple_of(2) {
@@ -137,16 +129,14 @@ impl DeviceChooser<'_> {
 
     /// The idle slots of a device, as far as this one can tell.
     pub(super) fn idle_slots(&self, device: DeviceId) -> u32 {
-        let counted = self.coordinator.counted_at(device).0;
-        if device == self.env.me() {
-            let slots =
-                if is_blocked(self.peers, self.devices) { 0 } else { self.devices.own().capacity.max_concurrent_tasks };
-            return slots.saturating_sub((self.holder.runs().len() as u32).max(counted));
-        }
-        self.devices.get(device).map_or(0, |record| {
-            let shown = record.active_tasks.saturating_add(record.queued_tasks);
-            record.capacity.max_concurrent_tasks.saturating_sub(shown.max(counted))
-        })
+        let Some(record) = self.devices.get(device) else { return 0 };
+        let slots = record.capacity.max_concurrent_tasks;
+        let shown = match device == self.env.me() {
+            true if is_blocked(self.peers, self.devices) => slots,
+            true => self.holder.runs().len() as u32 - self.holder.lent_slots(slots),
+            false => record.active_tasks.saturating_add(record.queued_tasks),
+        };
+        slots.saturating_sub(shown.max(self.coordinator.slots_used(record)))
     }
 
     /// Tasks have waited for a while although devices fit them, because all of those are overloaded.

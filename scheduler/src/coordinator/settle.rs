@@ -42,10 +42,6 @@ impl Coordinator {
             return;
         }
 
-        if self.queue.len() == 0 && !self.transfers.is_empty() {
-            // This device may have run out of work.
-            agenda.set_earlier(TimerKind::Rebalance, env.now() + super::FETCH_MIN);
-        }
         let mut holders = now.into_iter().flatten().map(|(device, _)| device).filter(|device| *device != env.me());
         if holders.any(|device| self.waiting_at(devices, device) > 0) {
             watch_waiting(env, agenda);
@@ -65,20 +61,19 @@ impl Coordinator {
             return false;
         }
         if now.contains(&None) {
-            self.tail.parted(env.now(), &self.runs, task, entry);
+            self.end_backup(env.now(), task, entry);
         }
 
         let task_type = &entry.spec().task_type;
-        for (device, hash) in before.into_iter().flatten() {
+        for (device, hash) in before.into_iter().filter(|lease| !now.contains(lease)).flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
-            self.transfers.closed(env.now(), device, task);
             self.sightings.closed(env, entry, device);
-            self.tail.closed(&self.runs, entry, device);
+            self.note_arrival(env, entry, (device, task));
             self.changed_devices.insert(device);
         }
 
-        for (device, hash) in now.into_iter().flatten() {
+        for (device, hash) in now.into_iter().filter(|lease| !before.contains(lease)).flatten() {
             if !is_replica(entry.spec()) {
                 self.runs.begins(task_type, entry.coordinated().size(), device, env.now());
             }
@@ -95,7 +90,7 @@ impl Coordinator {
         self.awaits.stop(store, task);
         self.queue.remove(task);
         self.copies.remove(task);
-        self.tail.remove(task);
+        self.takeovers.unwatch(task);
         if let Some(entry) = store.get_mut(task) {
             self.recount(env, entry, task, [None; 2]);
         }
@@ -139,8 +134,8 @@ impl Scheduler {
         if !matches!(duty, NextAction::Copy { .. }) {
             self.coordinator.copies.remove(task);
         }
-        if !matches!(duty, NextAction::OfferCopy(_)) {
-            self.coordinator.tail.remove(task);
+        if !matches!(duty, NextAction::Watch(_)) {
+            self.coordinator.takeovers.unwatch(task);
         }
         if duty != NextAction::Lease {
             self.coordinator.queue.remove(task);
@@ -168,9 +163,9 @@ impl Scheduler {
                 self.agenda.set(TimerKind::Task(task), until);
                 self.coordinator.copies.insert(task, since);
             }
-            NextAction::OfferCopy(until) => {
+            NextAction::Watch(until) => {
                 self.agenda.set(TimerKind::Task(task), until);
-                self.coordinator.tail.insert(task);
+                self.coordinator.takeovers.watch(task);
             }
             NextAction::Settle(verdict) => self.settle(task, verdict),
             NextAction::AwaitCopy(until) => {

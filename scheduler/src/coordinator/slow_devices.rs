@@ -49,9 +49,10 @@ struct SlotGroup {
 }
 
 impl Coordinator {
-    /// The tasks with an open lease of this device to `device`.
+    /// The tasks with an open lease of this device to `device`, whose commands have not ended.
     pub(super) fn leased_to(&self, device: DeviceId) -> impl Iterator<Item = TaskId> {
-        self.leased.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16]))).map(|((_, task), _)| *task)
+        let open = self.leased.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16])));
+        open.map(|((_, task), _)| *task).filter(move |task| self.takeovers.delivers_since(device, *task).is_none())
     }
 
     /// The expected duration of all these leases.
@@ -78,7 +79,7 @@ impl DeviceChooser<'_> {
         let Some(entry) = self.store.get(task) else { return };
         let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
         let (spec, traits) = (entry.spec(), traits_of(self.env, entry));
-        self.keep_recalled(entry, class, offers);
+        self.skip_late_devices(entry, class, offers);
         // A single task that has just come takes any free core: somebody may be waiting for it.
         let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
         let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
@@ -211,7 +212,7 @@ impl DeviceChooser<'_> {
             let (device, slots) = (offer.candidate.record.device, slots_of(offer));
             let most = AHEAD.0 * u64::from(slots);
             if which(device)
-                && self.coordinator.counted_at(device).0 >= slots
+                && self.coordinator.slots_used(offer.candidate.record) >= slots
                 && (self.coordinator.work_at(device) > most || self.coordinator.transfers.go_to(device))
                 && self.coordinator.has_leases(self.store, device, slots, entry.spec().priority)
                 && !self.is_fetch_due(entry, offer, fetches.time(device))
@@ -233,7 +234,7 @@ impl DeviceChooser<'_> {
         let (now, device) = (self.env.now(), offer.candidate.record.device);
         let slots = Reservation::of(spec).slots_on(&offer.candidate.record.capacity);
         let takes = pace.takes(usual).0.max(1);
-        let counted = self.coordinator.counted_at(device).0;
+        let counted = self.coordinator.slots_used(offer.candidate.record);
         let room = match offer.room {
             LeaseRoom::Yes if device == self.env.me() => self.window.local_room(),
             LeaseRoom::Yes => self.coordinator.account(device).credit(now),

@@ -7,11 +7,12 @@ use super::crash::crashes;
 use super::next_action::{DecisionInputs, NextAction};
 use super::offer::LeaseRoom;
 use super::place::ASK_PATIENCE;
-use crate::core::Scheduler;
-use crate::holder::LeasePhase;
+use crate::core::{LocalContext, Scheduler};
+use crate::holder::{LeaseHolder, LeasePhase};
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{PickedDevice, fits, pick_adjusted};
-use crate::record::{ClosedFact, Fact, LeaseEnd, LeasedFact, ReleaseReason};
+use crate::record::{LeaseEnd, LeasedFact, ReleaseReason};
+use crate::session::PeerSessions;
 use crate::store::RecordEntry;
 use crate::task::Priority;
 use crate::time::{MonoTime, TimeSpan};
@@ -20,7 +21,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 /// Interval of the search for an idle device, unless news trigger one earlier.
-pub(super) const EVERY: TimeSpan = TimeSpan::from_ms(500);
+const EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Interval at which an attempt is checked while too few of its type have ended to define a threshold.
 const UNKNOWN_EVERY: TimeSpan = TimeSpan::from_secs(2);
 /// Most copies of one attempt, including those that were handed back before they started.
@@ -76,7 +77,8 @@ impl DecisionInputs<'_> {
     pub(super) fn straggler(&self, lease: &LeasedFact, until: MonoTime) -> NextAction {
         let (now, config) = (self.env.now(), self.env.config());
         let asks = self.entry.spec().may_be_copied();
-        let Some(running) = self.running_since(lease).filter(|_| asks && self.may_copy(lease)) else {
+        let running = running_since(self.env, self.holder, self.task, self.entry, lease);
+        let Some(running) = running.filter(|_| asks && may_copy(self.env, self.peers, self.entry)) else {
             return NextAction::Wait(until);
         };
         let Some(usual) = self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
@@ -87,36 +89,44 @@ impl DecisionInputs<'_> {
         let since = running + TimeSpan(long).max(config.straggler_floor);
         if now < since { NextAction::Wait(until.min(since)) } else { NextAction::Copy { since, until } }
     }
+}
 
-    /// Only the coordinator that granted the lease, in the same incarnation, makes a copy of it, and one per attempt
-    /// that starts: so there is never a second one, whoever else acts meanwhile. A coordinator that took the task over
-    /// makes none. A copy that was handed back before it started is replaced, but only a few times.
-    pub(super) fn may_copy(&self, lease: &LeasedFact) -> bool {
-        let (entry, state) = (self.entry, &self.state);
-        let copies = || {
-            entry.record().facts().filter_map(|fact| match fact {
-                Fact::Leased(copy) if copy.attempt == lease.attempt && copy.epoch > state.floor => {
-                    copy.copy_of.is_some().then_some(copy)
-                }
-                _ => None,
-            })
-        };
-        let had_one = || copies().count() >= COPIES_MAX || copies().any(|copy| !was_refused(entry, copy));
-        (lease.by, lease.by_inc) == (self.env.me(), self.env.inc())
-            && state.closed.is_none()
-            && !had_one()
-            // A task that may have crashed a device is not given to two at once.
-            && crashes(self.env, self.peers, entry.record()) == 0
-    }
+/// The copies of the current attempt.
+pub(super) fn copies_of(entry: &RecordEntry) -> impl Iterator<Item = &LeasedFact> {
+    let state = entry.record().resolve();
+    let (attempt, floor) = (state.lease.map(|lease| lease.attempt), state.floor);
+    entry.record().leases().filter(move |it| it.copy_of.is_some() && Some(it.attempt) == attempt && it.epoch > floor)
+}
 
-    /// Since when the attempt of a lease has run, as far as this device knows.
-    pub(super) fn running_since(&self, lease: &LeasedFact) -> Option<MonoTime> {
-        if lease.to == self.env.me() {
-            let run = self.holder.runs().get(self.task).filter(|run| run.epoch == lease.epoch)?;
-            return (run.phase == LeasePhase::Running && run.started_wall_ms.is_some()).then_some(run.started);
-        }
-        self.entry.seen().running(lease.epoch)
+/// Only the coordinator that granted the lease, in the same incarnation, makes a copy of it, and only one at a time: so
+/// there is never a second one, whoever else acts meanwhile. A copy that its holder has returned is replaced a few times.
+pub(super) fn may_copy(env: &LocalContext, peers: &PeerSessions, entry: &RecordEntry) -> bool {
+    let state = entry.record().resolve();
+    let is_returned = |copy| match entry.record().close_of(copy) {
+        Some(LeaseEnd::Released(why)) => matches!(why, ReleaseReason::Refused { .. }) || !entry.spec().speculative,
+        _ => false,
+    };
+    let had_one = || copies_of(entry).count() >= COPIES_MAX || !copies_of(entry).all(is_returned);
+    state.lease.is_some_and(|lease| (lease.by, lease.by_inc) == (env.me(), env.inc()))
+        && state.closed.is_none()
+        && !had_one()
+        // A task that may have crashed a device is not given to two at once.
+        && crashes(env, peers, entry.record()) == 0
+}
+
+/// Since when the attempt of a lease has run, as far as this device knows.
+pub(super) fn running_since(
+    env: &LocalContext,
+    holder: &LeaseHolder,
+    task: TaskId,
+    entry: &RecordEntry,
+    lease: &LeasedFact,
+) -> Option<MonoTime> {
+    if lease.to == env.me() {
+        let run = holder.runs().get(task).filter(|run| run.epoch == lease.epoch)?;
+        return (run.phase == LeasePhase::Running && run.started_wall_ms.is_some()).then_some(run.started);
     }
+    entry.seen().running(lease.epoch)
 }
 
 impl Scheduler {
@@ -181,14 +191,4 @@ impl DeviceChooser<'_> {
             (None, None) => StragglerDecision::Wait,
         }
     }
-}
-
-/// Whether the holder handed the lease back before it started.
-fn was_refused(entry: &RecordEntry, lease: &LeasedFact) -> bool {
-    entry.record().facts().any(|fact| match fact {
-        Fact::Closed(ClosedFact { epoch, by, by_inc, close: LeaseEnd::Released(ReleaseReason::Refused { .. }) }) => {
-            (*epoch, *by, *by_inc) == (lease.epoch, lease.to, lease.to_inc)
-        }
-        _ => false,
-    })
 }

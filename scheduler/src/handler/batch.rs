@@ -12,7 +12,7 @@ use crate::message::{BATCHES_MAX, BatchReply, PeerMessage, QuerySubject, RecordQ
 use crate::session::PeerSessions;
 use crate::store::{RecordStore, StatusByte, round, status};
 use crate::task::Status;
-use crate::time::MonoTime;
+use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -20,6 +20,8 @@ use alloc::vec::Vec;
 
 /// Most queries in progress; further ones are answered with what is known here.
 const QUERIES_MAX: usize = 64;
+/// The wait for other devices if this one has accepted the batch. It is sent every fact at once, so they know little more.
+const ACCEPTOR_PATIENCE: TimeSpan = TimeSpan::from_ms(100);
 
 #[derive(Clone, Debug)]
 struct PendingBatchQuery {
@@ -147,18 +149,35 @@ impl Scheduler {
         self.ask_about_batches(command, QuerySubject::Batches(limit));
     }
 
+    /// Whether this device has accepted the batch, and can keep up with its facts.
+    fn has_accepted(&self, about: &QuerySubject) -> bool {
+        let (QuerySubject::Batch(batch, _), me, cold) = (about, self.env.me(), self.store.cold()) else { return false };
+        let Some((_, task)) = self.store.batches().get(*batch).and_then(|known| known.tasks.first()) else {
+            return false;
+        };
+        let is_acceptor = match self.store.get(*task) {
+            Some(entry) => entry.acceptors().eq([me]),
+            None => cold.record(*task).is_some_and(|record| cold.acceptors(record).eq([me])),
+        };
+        is_acceptor && self.is_disk_healthy()
+    }
+
     fn ask_about_batches(&mut self, command: CommandId, about: QuerySubject) {
         let mut found = MergedBatchAnswers::default();
         found.add(&known_of_batches(&self.store, &self.holder, 0, &about));
         let full = self.commands.batch_queries.0.len() >= QUERIES_MAX;
-        let waiting: BTreeSet<_> =
+        let is_own = self.has_accepted(&about) && !found.status_bytes.contains(&0);
+        let mut waiting: BTreeSet<_> =
             self.peers.all().iter().filter(|(_, peer)| !full && peer.is_up()).map(|(id, _)| *id).collect();
+        waiting.retain(|device| !is_own || self.peers.unresponsive_since(&self.env, *device).is_none());
         let id = self.commands.queries.next_number();
         for device in &waiting {
             self.agenda.send(*device, PeerMessage::Query(RecordQuery { id, about: about.clone() }));
         }
-        let until = patience(&self.env);
-        let answered = BTreeSet::new();
+
+        let until = if is_own { self.env.now() + ACCEPTOR_PATIENCE } else { patience(&self.env) };
+        // A late answer then leaves no gap.
+        let answered = if is_own { waiting.clone() } else { BTreeSet::new() };
         self.commands.batch_queries.0.insert(id, PendingBatchQuery { command, about, waiting, answered, found, until });
         self.agenda.set_earlier(TimerKind::Query, until);
         self.commands.finish_batch_query(&self.peers, &mut self.agenda, id);

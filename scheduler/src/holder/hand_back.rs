@@ -29,6 +29,9 @@ impl Scheduler {
     /// Handles a coordinator's request to move leases to an idle device: hands back leases of its own that have waited
     /// long here, or will; those whose turn is next first.
     pub(crate) fn handle_move(&mut self, granter: DeviceId, back: MoveOffer) {
+        if back.count == 0 {
+            return self.end_trials(granter, back.to);
+        }
         let Some(record) = self.devices.get(back.to) else { return };
         let there = PlacementCandidate::new(record);
         let could_start = |entry: &RecordEntry| {
@@ -53,7 +56,7 @@ impl Scheduler {
             }
         }
 
-        // Rule 28f: the device with the data is at least as fast, and has run out of work.
+        // Rule 28e: the device with the data is at least as fast, and has run out of work.
         let speeds = self.coordinator.runs().speeds();
         if back.to == granter && speeds.class_of(granter) >= speeds.class_of(self.env.me()) {
             let is_from_there = |entry: &RecordEntry| {
@@ -81,6 +84,20 @@ impl Scheduler {
                 self.release(task, why);
             } else {
                 self.holder.stop(task, StopReason::Drained, &mut self.agenda);
+            }
+        }
+    }
+
+    /// Gives up the copies of a coordinator's attempts that go on at `holder` (rule 28e).
+    fn end_trials(&mut self, granter: DeviceId, holder: DeviceId) {
+        let goes_on = |entry: &RecordEntry| entry.record().resolve().lease_to(holder).is_some();
+        let copies = self.holder.runs.iter().filter(|(_, run)| run.is_copy && run.by == granter);
+        let trials = copies.filter(|(task, _)| self.store.get(*task).is_some_and(goes_on));
+        for (task, phase) in Vec::from_iter(trials.map(|(task, run)| (task, run.phase))) {
+            match phase {
+                LeasePhase::Waiting => self.release(task, ReleaseReason::Drained),
+                LeasePhase::Running => self.holder.stop(task, StopReason::Drained, &mut self.agenda),
+                LeasePhase::Stopping(_) => {}
             }
         }
     }

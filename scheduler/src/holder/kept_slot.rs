@@ -68,7 +68,7 @@ impl Scheduler {
         }
         let (now, slots) = (self.env.now(), self.devices.own().capacity.max_concurrent_tasks);
         self.holder.credits.kept.retain(|slot| now < slot.until);
-        if self.window().size() == 0 || self.holder.active + self.holder.credits.kept.len() as u32 >= slots {
+        if self.window().size() == 0 || self.holder.busy_slots(slots) + self.holder.credits.kept.len() as u32 >= slots {
             return;
         }
         let scale = scale(&self.env, &self.devices, &self.coordinator);
@@ -113,7 +113,8 @@ impl Scheduler {
         let (count, until) = kept.fold((0, None), |(count, until): (u32, Option<MonoTime>), slot| {
             (count + 1, Some(until.map_or(slot.until, |until| until.min(slot.until))))
         });
-        let are_kept = self.holder.active + count >= self.devices.own().capacity.max_concurrent_tasks;
+        let slots = self.devices.own().capacity.max_concurrent_tasks;
+        let are_kept = self.holder.busy_slots(slots) + count >= slots;
         if let Some(until) = until.filter(|_| are_kept) {
             self.agenda.set_earlier(TimerKind::Recall, until);
         }

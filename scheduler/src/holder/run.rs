@@ -4,7 +4,7 @@ use super::hand_back::{scale, too_busy};
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
-use crate::coordinator::{FETCH_MIN, is_job_with_data, may_fall_behind, may_run_twice_on, watch_waiting};
+use crate::coordinator::{FETCH_MIN, is_job_with_data, may_run_twice_on, traits_of, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
 use crate::id::{DeviceId, TaskId};
@@ -62,6 +62,7 @@ impl LeaseHolder {
     fn end(&mut self, task: TaskId, outcome: &AttemptOutcome) -> Option<(HeldLease, Option<StopReason>)> {
         let was_suspended = self.suspended.remove(&task);
         let run = self.runs.remove(task)?;
+        self.delivering.remove(&task);
         self.active -= 1;
         self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
         let stopped = match run.phase {
@@ -170,6 +171,7 @@ impl Scheduler {
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Stale));
         } else if lease.copy_of.is_some()
             && !entry.spec().may_be_copied()
+            && !self.coordinator.redoes(task, entry)
             && !may_run_twice_on(&self.env, entry, &self.devices.own().capacity)
         {
             // The task does not allow copies.
@@ -193,6 +195,7 @@ impl Scheduler {
         let capacity = &self.devices.own().capacity;
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
         let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
+        let is_copy = is_copy && !self.coordinator.redoes(task, &self.store.entries()[&task]);
         let is_taken = has_rival || self.is_volume_held(task);
         if is_taken || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
@@ -246,7 +249,11 @@ impl Scheduler {
         self.holder.lacks_room = false;
         self.holder.fetches_ahead &= self.holder.runs.len() > 0;
 
-        while self.holder.active < slots && !self.holder.exclusive && self.is_disk_healthy() && !self.is_blocked() {
+        while self.holder.busy_slots(slots) < slots
+            && !self.holder.exclusive
+            && self.is_disk_healthy()
+            && !self.is_blocked()
+        {
             let scale = scale(&self.env, &self.devices, &self.coordinator);
             let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
             if self.are_slots_kept_from(priority) {
@@ -337,12 +344,12 @@ impl Scheduler {
                 // Peers may have been told of a transfer.
                 run.text.clear();
                 run.live_told.clear();
-                if run.by != self.env.me() && self.env.now().since(run.started) >= FETCH_MIN {
-                    self.holder.fetches_ahead |=
-                        self.store.get(task).is_some_and(|entry| is_job_with_data(&self.env, entry));
+                let entry = self.store.get(task);
+                if run.by != self.env.me() && entry.is_some_and(|entry| is_job_with_data(&self.env, entry)) {
+                    self.holder.fetches_ahead |= self.env.now().since(run.started) >= FETCH_MIN;
+                    run.tell_granter(task, &self.peers, &mut self.agenda);
                 }
-                let is_slow = |entry| may_fall_behind(&self.env, self.coordinator.runs(), entry, self.env.me());
-                if self.store.get(task).is_some_and(|entry| entry.spec().speculative || is_slow(entry)) {
+                if entry.is_some_and(|entry| entry.spec().speculative) {
                     // From now on it may become a straggler.
                     self.agenda.recheck(task);
                 }
@@ -353,7 +360,16 @@ impl Scheduler {
                 run.text.clone_from(&text);
                 run.live_told.clear();
                 if let Some(entry) = self.store.get_mut(task) {
-                    entry.note_transfer(&run.live(task).into(), self.env.now());
+                    let live = run.live(task);
+                    if live.is_delivery()
+                        && traits_of(&self.env, entry).is_job_command
+                        && self.holder.delivering.insert(task)
+                    {
+                        run.tell_granter(task, &self.peers, &mut self.agenda);
+                        self.holder.reserved.remove(task, self.env.now());
+                        self.coordinator.note_delivery(&self.env, entry, (self.env.me(), task));
+                    }
+                    entry.note_transfer(&live.into(), self.env.now());
                 }
                 self.agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
             }
@@ -395,7 +411,12 @@ impl Scheduler {
         self.keep_slot();
 
         // A success counts even if the attempt was told to stop meanwhile (rule 27).
+        let has_data = self.store.get(task).is_some_and(|entry| is_job_with_data(&self.env, entry));
         let close = match stopped {
+            // Only the transfer of its input was broken off, so the next attempt is no repetition.
+            Some(StopReason::Drained) if !ok && has_data && run.started_wall_ms.is_none() => {
+                LeaseEnd::Released(too_busy(&self.devices))
+            }
             Some(why) if !ok => LeaseEnd::Released(released(why)),
             _ => LeaseEnd::Finished(outcome),
         };

@@ -159,6 +159,11 @@ impl RunTimes {
         self.advertised(task_type, self.paces[usize::from(type_computes(task_type))].of(device), device)
     }
 
+    /// The pace of a device by its advertised speed alone.
+    pub(crate) fn advertised_pace(&self, device: DeviceId) -> DevicePace {
+        DevicePace::USUAL.at_speed(self.speeds.class_of(device))
+    }
+
     /// Applies the advertised speed of a device to a pace, if it matters for the type.
     fn advertised(&self, task_type: &str, pace: DevicePace, device: DeviceId) -> DevicePace {
         if type_computes(task_type) { pace.at_speed(self.speeds.class_of(device)) } else { pace }

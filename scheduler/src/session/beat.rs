@@ -38,6 +38,13 @@ impl PeerSessions {
         led.filter_map(|(device, _)| Some((*device, agenda.deadline(TimerKind::Beat(*device))?))).collect()
     }
 
+    /// When a peer last answered, if it has missed a heartbeat since, or its echoes come very late.
+    pub(crate) fn unresponsive_since(&self, env: &LocalContext, device: DeviceId) -> Option<MonoTime> {
+        let (peer, config) = (self.get(device).filter(|peer| peer.beats)?, env.config());
+        let due = (peer.answered + config.beat.percent(175)).min(peer.heard + config.isolated);
+        (env.now() > due + self.slack()).then_some(peer.answered)
+    }
+
     /// Whether no peer has echoed for a while.
     pub(super) fn are_silent(&self, env: &LocalContext) -> bool {
         let (now, limit) = (env.now(), env.config().isolated);

@@ -41,6 +41,8 @@ pub struct JobPlace {
     pub following: u64,
     /// The bytes by which their inputs are smaller than that of this task, on average.
     pub smaller_by: u64,
+    /// The number of calls in the task, if its client can tell the output of a second run from the first; otherwise 0.
+    pub calls: u64,
     /// The job has no end that somebody waits for, as with `watch`.
     pub is_endless: bool,
     /// The client leaves second tries to the coordinator, even if the task is no bulk command (rule 24j).

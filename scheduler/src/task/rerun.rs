@@ -39,7 +39,7 @@ words! {
         SuspectedMemory = 12 "suspected_memory",
         /// It failed without a known cause, as one of the commands of a job (rule 24j).
         FailureInJob = 13 "failure_in_job",
-        /// It still runs, on a slow device (rule 28e).
+        /// Its device is slow, or does not answer (rule 28e).
         SlowDevice = 14 "slow_device",
         /// It succeeded, but running it again is faster than fetching its results.
         SlowResults = 15 "slow_results",

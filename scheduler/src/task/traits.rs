@@ -36,7 +36,7 @@ pub struct TaskTraits {
     pub(crate) awaited: Option<JobPlace>,
     /// It is one of many commands, of which only the last one's end counts (rule 22c).
     pub(crate) is_job_command: bool,
-    /// It is one of many commands whose output nobody follows, so nobody would see a copy of it (rule 28e).
+    /// It is one of many commands, and nobody would see the output of a copy (rule 28e).
     pub(crate) is_bulk: bool,
     /// Its client leaves second tries to the coordinator (rule 24j).
     pub(crate) wants_second_try: bool,
@@ -63,7 +63,7 @@ impl TaskTraits {
             job: batch.or(place.map(|place| place.job)),
             awaited,
             is_job_command: spec.task_type == "command" && (batch.is_some() || awaited.is_some() || is_bulk),
-            is_bulk,
+            is_bulk: is_bulk || awaited.is_some_and(|place| place.calls > 0),
             wants_second_try: is_bulk || place.is_some_and(|place| place.may_repeat),
             ..Self::of(spec)
         }

@@ -88,6 +88,7 @@ pub mod waiting_for_data_costs_nothing;
 pub mod what_a_revoked_device_held_ends_elsewhere;
 pub mod without_faults_every_due_time_runs;
 pub mod without_faults_every_task_starts_once;
+pub mod without_trouble_backups_waste_little;
 pub mod writes_set_aside_never_return;
 
 use self::batch_reports_are_true::BatchSnapshot;

@@ -182,6 +182,10 @@ pub struct FencedWrite {
 /// Everything recorded in a run.
 #[derive(Clone, Debug, Default)]
 pub struct RunOracle {
+    /// The time for which ended copies have run.
+    pub time_in_copies: TrueMicros,
+    /// The same for all other attempts.
+    pub time_in_others: TrueMicros,
     /// Accepted tasks.
     pub accepted: BTreeMap<TaskId, ObservedAcceptance>,
     /// The task to which an acceptor has given a number.

@@ -12,6 +12,7 @@ mod losses;
 mod order;
 mod owners;
 mod room;
+mod rough;
 mod schedules;
 mod services;
 mod slow;
@@ -158,6 +159,12 @@ pub const ALL: &[Scene] = &[
         about: "short commands wait for slow transfers",
         draw: jobs::short_commands_on_a_slow_link,
     },
+    Scene { name: "a-throttled-device", about: "one device of a job becomes very slow", draw: rough::throttled },
+    Scene { name: "late-inputs", about: "the inputs of a job no longer reach one device", draw: rough::late_inputs },
+    Scene { name: "late-results", about: "the results of one device do not get home", draw: rough::late_results },
+    Scene { name: "a-silent-worker", about: "one device of a job vanishes, or comes and goes", draw: rough::silent },
+    Scene { name: "late-effects", about: "late commands may not be repeated", draw: rough::with_effects },
+    Scene { name: "unequal-lengths", about: "long commands look like trouble", draw: rough::unequal_lengths },
     Scene { name: "an-early-recall", about: "recalled commands stay with their files", draw: jobs::early_recall },
     Scene {
         name: "a-recall-and-a-card",

@@ -93,6 +93,9 @@ pub struct TaskScript {
     /// The time that another device needs to fetch this data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfer: Option<TrueMicros>,
+    /// The trouble that one device has with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<DeviceTrouble>,
     /// The device to which the acceptor gives the record for its blobs, and how long after the reply to the submit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_with: Option<(usize, TrueMicros)>,
@@ -230,6 +233,17 @@ fn map_place(spec: &TaskSpec) -> Option<JobPlace> {
 #[must_use]
 pub fn warm_process(_: &TaskSpec, payload: &[u8]) -> Option<u32> {
     payload.ends_with(WARM.as_bytes()).then_some(WARM_KEY)
+}
+
+/// From some time on, the last device takes [`SLOWER`] times the length of a task for one step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum DeviceTrouble {
+    /// For its input.
+    Input(TrueMicros),
+    /// For its run.
+    Run(TrueMicros),
+    /// For its results.
+    Results(TrueMicros),
 }
 
 /// The interval at which an attempt reports the transfer of its data.

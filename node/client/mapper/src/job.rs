@@ -4,6 +4,7 @@ mod handover;
 mod hint;
 mod outcome;
 mod sending;
+mod slow_results;
 
 pub use outcome::{JobFailure, JobOutcome};
 
@@ -35,16 +36,12 @@ use std::ffi::OsString;
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::Path;
-use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// How often the command runs again, because its results were lost with their device or build on an older file.
 const AGAIN_MAX: u32 = 3;
 /// Lines of a failed command's standard error that are shown.
 const LINES: usize = 8;
-/// Time for the node on this device to be started again, and the pause between two looks.
-const BACK_TIME_MAX: Duration = Duration::from_secs(60);
-const BACK_PAUSE: Duration = Duration::from_millis(500);
 
 /// The file at `path`, which must be a regular one.
 pub(super) fn regular_file(path: &Path) -> Result<Metadata, String> {
@@ -172,12 +169,12 @@ impl MapContext {
         }
 
         let sent_stamps: Option<HashSet<_>> = sent.as_ref().map(|sent| sent.given.iter().map(|it| it.0).collect());
-        let (mut again, mut runs_here) = (0, false);
+        let mut again = 0;
         let mut finished = loop {
             job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
             let end = match sent.take() {
                 Some(sent) => Box::pin(job.adopt(*sent)).await,
-                None => job.run_once(runs_here).await,
+                None => job.run_once().await,
             };
             self.tasks.borrow_mut().remove(&number);
             self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
@@ -190,17 +187,12 @@ impl MapContext {
             };
             // With its key, `watch` would only get the same task again.
             let is_futile = again == AGAIN_MAX || command.watches && cause == RerunCause::LostDevice;
-            if cause == RerunCause::SlowResults {
-                runs_here = true;
-            } else if let Some(done) =
-                sent_stamps.as_ref().and_then(|sent| super::resume::done_since(self, typed, sent))
-            {
+            if let Some(done) = sent_stamps.as_ref().and_then(|sent| super::resume::done_since(self, typed, sent)) {
                 break done;
             } else if is_futile {
                 break JobOutcome::failed(why);
-            } else {
-                again += 1;
             }
+            again += 1;
             job.repeated.push(Repetition::new(cause, &std::mem::take(&mut job.device), &why));
         };
         finished.repeated = job.repeated;
@@ -211,17 +203,11 @@ impl MapContext {
     /// Waits for a node that is started again, which continues with its tasks; fails with `error` if none is.
     async fn wait_for_node(&self, client: &mut ApiClient, error: CliError) -> Result<(), CliError> {
         if !self.waits.replace(true) {
-            self.place.user.notice("rc-node: the node on this device has stopped; waiting for it to start again");
+            self.place.user.notice(ApiClient::RESTART_NOTICE);
         }
-        let began = Instant::now();
-        while began.elapsed() < BACK_TIME_MAX {
-            tokio::time::sleep(BACK_PAUSE).await;
-            if client.connect().await.is_ok() {
-                self.waits.set(false);
-                return Ok(());
-            }
-        }
-        Err(error)
+        let is_back = client.wait_for_restart().await;
+        self.waits.set(!is_back);
+        if is_back { Ok(()) } else { Err(error) }
     }
 }
 
@@ -252,13 +238,13 @@ impl MapJob<'_> {
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
 
-    async fn run_once(&mut self, runs_here: bool) -> Result<RunEnd, CliError> {
+    async fn run_once(&mut self) -> Result<RunEnd, CliError> {
         let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
         let is_detached = work.hand_over.has_begun();
         let files = match self.give_all(is_detached).await? {
             Ok(_) if is_detached != work.hand_over.has_begun() => return Ok(RunEnd::AgainDetached),
             Ok(files) if is_detached => JobFiles { is_detached, following: Default::default(), ..files },
-            Ok(files) => JobFiles { device: work.redo.device(runs_here), ..files },
+            Ok(files) => files,
             Err(why) => return failed(why),
         };
         let body = match work.command.request(&self.layout, &self.name, &files) {
@@ -334,7 +320,7 @@ impl MapJob<'_> {
     /// Tells the window for small files whether the link keeps up.
     fn note_copies(&self, view: &ResultView, left: &OutputFiles) {
         let mut window = self.work.inline.borrow_mut();
-        window.note_results(super::redo::result_bytes(left));
+        window.note_results(result_bytes(left));
         // A result with blobs counts as stored on one disk, however fast the link is.
         if left.stored_blobs().next().is_none() {
             window.note_end(self.inline_bytes, view.disks);
@@ -396,10 +382,10 @@ impl MapJob<'_> {
         let times = [view.started_at.as_ref(), view.finished_at.as_ref()];
         let run =
             view.device_id.as_ref().and_then(|device| TaskRun::new(&task, device, times, view.resource_usage.clone()));
-        let good_run = run.as_ref().filter(|_| failure.is_none());
-        let Some(fetched) = work.redo.fetch(work.client(), good_run, &left, commit.fetch(&left, &away)).await else {
-            work.unsynced.add([], left.stored_blobs().map(str::to_owned));
-            return Ok(RunEnd::Again(RerunCause::SlowResults, "that was faster than fetching its results".to_owned()));
+        let fetched = tokio::select! {
+            biased;
+            fetched = commit.fetch(&left, &away) => fetched,
+            never = Box::pin(work.notice_slow_results(&self.name, view)) => match never {},
         };
         match &fetched {
             Err(error) if error.exit == ExitKind::NotFound => {
@@ -477,12 +463,18 @@ impl MapJob<'_> {
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        let run = run.map(|run| (run, super::redo::result_bytes(&left)));
+        let run = run.map(|run| (run, result_bytes(&left)));
         let (device, sent) = (view.device.clone(), as_sent);
         let outcome =
             JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };
         Ok(RunEnd::Finished(Box::new(outcome)))
     }
+}
+
+/// The length of the files that a command has left.
+fn result_bytes(files: &OutputFiles) -> u64 {
+    let lengths = files.single().iter().filter_map(|file| file.bytes).chain(files.archive.iter().map(|it| it.bytes));
+    lengths.fold(0, u64::saturating_add)
 }
 
 /// Why a task did not complete.

@@ -11,7 +11,6 @@ mod inline_window;
 pub mod inputs;
 pub mod job;
 pub mod lineup;
-mod redo;
 pub mod resume;
 pub mod sent;
 pub mod subject;

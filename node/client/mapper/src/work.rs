@@ -7,7 +7,6 @@ use super::inputs::InputCache;
 use super::journal::{ChangedFiles, MapJournal, ShortHash};
 use super::layout::{FileFlags, JobLayout, ROOT};
 use super::lineup::FollowingWork;
-use super::redo::LocalRedo;
 use super::subject::ValueSorter;
 use super::submitter::TaskSubmitter;
 use super::sync::UnsyncedResults;
@@ -57,8 +56,6 @@ pub trait TaskSettings {
     fn set_trace(&self, client: &mut ApiClient);
     /// The message of a task's error, with advice.
     fn error_words(&self, view: &ResultView, message: &str) -> String;
-    /// Whether only certain devices may run it.
-    fn names_devices(&self) -> bool;
     /// Whether it sees files of its device.
     fn uses_granted_paths(&self) -> bool;
 }
@@ -133,8 +130,6 @@ pub(super) struct JobFiles {
     /// The paths at which the command must not find the file that a directory brings.
     pub(super) hidden: Vec<PathBuf>,
     pub(super) following: FollowingWork,
-    /// The id of the only device that may run it.
-    pub(super) device: Option<String>,
     /// The task goes into the batch of detached commands.
     pub(super) is_detached: bool,
 }
@@ -165,8 +160,8 @@ pub struct MapContext {
     pub(super) waits: Cell<bool>,
     /// The work behind each command under way, by its number.
     pub following: RefCell<BTreeMap<u64, FollowingWork>>,
-    /// Repeats commands whose results take long to arrive.
-    pub redo: LocalRedo,
+    /// The devices whose slow results were reported already.
+    pub(super) slow_senders: RefCell<BTreeSet<String>>,
     /// Begins when the job is detached.
     pub hand_over: HandOver,
     /// The tasks of an agent's earlier attempt.
@@ -205,7 +200,7 @@ impl MapContext {
             tasks: RefCell::default(),
             waits: Cell::new(false),
             following: RefCell::default(),
-            redo: LocalRedo::default(),
+            slow_senders: RefCell::default(),
             hand_over: HandOver::default(),
             earlier_tasks: EarlierTasks::default(),
             recovered: RefCell::default(),
@@ -340,14 +335,9 @@ impl FileCommand {
         self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
     }
 
-    /// Whether the command may run again for this cause.
-    pub fn may_rerun(&self, cause: RerunCause, sandboxes: RunSandboxes) -> bool {
-        self.traits.get().is_some_and(|traits| may_rerun(&traits, cause, sandboxes).is_ok())
-    }
-
-    /// The same if it is unknown where the command runs.
+    /// Whether the command may run again for this cause, on whichever devices.
     pub(super) fn may_rerun_anywhere(&self, cause: RerunCause) -> bool {
-        self.may_rerun(cause, RunSandboxes::NEITHER)
+        self.traits.get().is_some_and(|traits| may_rerun(&traits, cause, RunSandboxes::NEITHER).is_ok())
     }
 
     /// Makes the directories of a payload relative to `here`, in which the command starts.
@@ -393,7 +383,6 @@ impl FileCommand {
         task.name = task_name(name);
         // They are there twice, as blobs and in the work directory, and the results need room, too.
         task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
-        task.requirements.only_devices.extend(files.device.clone());
         // An attached `map` has the files, and fetches the results at once.
         task.keep_files = is_attended.then_some(false);
         // The tasks of `watch` have keys, and must stay the same in every version.

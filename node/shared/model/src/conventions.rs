@@ -160,6 +160,8 @@ pub const MAP_LABEL: &str = "map";
 pub(crate) const CLIENT_JOB_LABEL: &str = "rc-job";
 /// The same for a client that repeats failed work itself, as Python's executor does.
 pub(crate) const POOL_LABEL: &str = "rc-pool";
+/// The label with the number of calls in such a task. With it, the client allows backups of the task.
+pub(crate) const CALLS_LABEL: &str = "rc-calls";
 /// The label with the number of commands that such a job has after this one.
 #[doc(hidden)]
 pub const FOLLOWING_LABEL: &str = "map-following";

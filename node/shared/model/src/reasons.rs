@@ -2,6 +2,7 @@
 //! is printed, and `kind.rs` has the words for all of them. JSON carries both, so every client says the same.
 
 mod attempt_end;
+mod delay;
 mod job_remarks;
 mod kind;
 mod placement;
@@ -10,6 +11,7 @@ mod repetition;
 mod tests;
 
 pub use attempt_end::AttemptEnd;
+pub use delay::DelayedStep;
 pub use job_remarks::JobRemarks;
 pub use kind::{ReasonKind, failed_attempt};
 pub use repetition::Repetition;

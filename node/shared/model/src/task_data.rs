@@ -1,7 +1,9 @@
 //! The lengths of the blobs that a task reads, for its placement. A specification has those of the blobs that it names,
 //! and a payload may state some; the device that accepts the task notes the others in its metadata.
 
-use crate::conventions::{CLIENT_JOB_LABEL, FOLLOWING_LABEL, MAP_LABEL, POOL_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX};
+use crate::conventions::{
+    CALLS_LABEL, CLIENT_JOB_LABEL, FOLLOWING_LABEL, MAP_LABEL, POOL_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX,
+};
 use crate::task_metadata::TaskMetadata;
 use rc_node_base::text::mentions;
 use rc_scheduler::reservation::CORES_FIELD;
@@ -113,6 +115,7 @@ pub fn job_place(spec: &TaskSpec) -> Option<JobPlace> {
     place.job = u64::from_le_bytes(*blake3::hash(name.as_bytes()).as_bytes().first_chunk()?);
     place.following = number(FOLLOWING_LABEL);
     place.smaller_by = number(SMALLER_LABEL);
+    place.calls = number(CALLS_LABEL);
     place.may_repeat = labels.contains_key(CLIENT_JOB_LABEL);
     Some(place)
 }

@@ -18,6 +18,7 @@ mod fetchers;
 mod holdings;
 mod keepers;
 mod keeping;
+mod laggards;
 mod links;
 mod list;
 mod owed;

@@ -42,7 +42,8 @@ impl LeaseWindow<'_> {
         let least = if self.holder.fetches_ahead { slots.saturating_mul(2) } else { slots };
         let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
         // The held tasks may take longer than those completed recently.
-        if most > least && self.backlog() > self.env.config().window { least } else { most }
+        let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
+        size.saturating_add(self.holder.lent_slots(slots))
     }
 
     /// How long the last lease in the queue will wait, estimated by how long tasks of these types took.

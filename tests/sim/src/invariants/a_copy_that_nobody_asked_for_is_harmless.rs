@@ -1,10 +1,10 @@
-//! A task that did not ask for copies gets one only on a device that is at least twice as fast. It needs no GPU, and if
-//! it has side effects, a sandbox keeps it from them on both devices.
+//! A task that did not ask for copies gets one only if it needs no GPU and has no grant. If it has side effects, a sandbox
+//! keeps it from them on both devices, or on one if the first run has ended.
 
 use super::CheckResult;
 use crate::oracle::ObservedStart;
 use crate::world::SimWorld;
-use rc_scheduler::StartAttempt;
+use rc_scheduler::{StartAttempt, TaskTraits};
 
 /// Checks a start.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
@@ -13,12 +13,14 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
     let mut copied = starts.filter(|other| other.epoch == first && first != start.epoch && !start.spec.speculative);
     let Some(copied) = copied.next() else { return Ok(()) };
     let [there, here] = [copied.device, started.device].map(|device| &world.devices[device].capacity);
+    let unconfined = [there, here].iter().filter(|has| has.enforces.is_empty()).count();
+    let has_ended = world.devices[copied.device].executor.of(start.task).any(|(_, run)| run.is_delivering);
     let why = if start.spec.requirements.requires_gpu {
         "it uses a GPU"
-    } else if start.spec.side_effects && (there.enforces.is_empty() || here.enforces.is_empty()) {
-        "one of them has no sandbox"
-    } else if here.speed_permille < there.speed_permille.map(|speed| 2 * speed) {
-        "it is not much faster"
+    } else if TaskTraits::of(&start.spec).grant.is_some() && (start.spec.side_effects || !has_ended) {
+        "it has a grant"
+    } else if start.spec.side_effects && unconfined > usize::from(has_ended) {
+        "a sandbox is missing"
     } else {
         return Ok(());
     };

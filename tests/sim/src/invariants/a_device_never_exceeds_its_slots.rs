@@ -1,5 +1,5 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
-//! No two attempts share a GPU.
+//! As many again may be sending their results. No two attempts share a GPU.
 
 use super::CheckResult;
 use crate::world::SimWorld;
@@ -11,7 +11,7 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let slots = it.capacity.max_concurrent_tasks as usize;
     let names =
         || runs.keys().map(|(task, epoch)| format!("{}({epoch})", world.names.t(*task))).collect::<Vec<_>>().join(" ");
-    if runs.len() > slots {
+    if runs.len() > slots + runs.values().filter(|run| run.is_delivering).count().min(slots) {
         return Err(format!("d{device} has {slots} slots and runs {}", names()));
     }
     if runs.values().filter(|run| !world.is_asleep(device, run)).count() > 1 && runs.values().any(|run| run.exclusive) {

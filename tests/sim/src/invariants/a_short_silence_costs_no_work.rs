@@ -22,7 +22,9 @@ pub fn check(world: &SimWorld, device: usize, task: TaskId, epoch: Epoch, why: S
     let Some(lease) = state.lease.filter(|_| state.settled.is_none() && !is_keyed) else { return Ok(()) };
     let Some(next) = world.oracle.leases.get(&(task, lease.epoch)) else { return Ok(()) };
     let continues = world.oracle.began.contains_key(&(task, lease.epoch));
-    if !continues && next.silent.0 & (1 << device) != 0 {
+    // A copy has taken nothing over: it is a part of the attempt that continues.
+    if continues && world.oracle.copies.contains_key(&(task, epoch)) || !continues && next.silent.0 & (1 << device) != 0
+    {
         return Ok(());
     }
     Err(format!(

@@ -28,11 +28,12 @@ pub fn leased(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> C
     }
 }
 
-/// Whether its holder closed it before it started.
+/// Whether its holder closed it before it started. A backup may also have been given up later (rule 28e).
 fn was_handed_back(world: &SimWorld, task: TaskId, epoch: Epoch) -> bool {
     let open = world.oracle.open.values().any(|leases| leases.contains(&(task, epoch)));
     let began = world.oracle.starts.get(&task).is_some_and(|starts| starts.iter().any(|start| start.epoch == epoch));
-    !open && !began
+    let has_asked = world.names.script(task).is_some_and(|script| world.scripts[script].spec.speculative);
+    !(open || began && has_asked)
 }
 
 /// Checks a start.

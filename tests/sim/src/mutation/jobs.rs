@@ -69,20 +69,20 @@ mutations! {
         "coordinator/slow_devices.rs": "slots.wait.max(backlog.0 + fetch)" => "if MUTANT { slots.wait } else { slots.wait.max(backlog.0 + fetch) }";
     }
 
-    "a lease stays where its file has not arrived" breaks "28f" in Scene("a-very-slow-link") => {
+    "a lease stays where its file has not arrived" breaks "28e" in Scene("a-very-slow-link") => {
         "holder/hand_back.rs": "if back.to == granter &&" => "if !MUTANT && back.to == granter &&";
     }
 
-    "overdue files are recalled only for idle cores" breaks "28f" in Scene("late-files") => {
-        "coordinator/transfers.rs": "takes_all |= transfer" => "takes_all |= !MUTANT && transfer";
+    "overdue files are recalled only for idle cores" breaks "28e" in Scene("late-files") => {
+        "coordinator/takeover/plan.rs": "|| is_stalled && self" => "|| !MUTANT && is_stalled && self";
     }
 
-    "a recalled command leaves again" breaks "28f" in Scene("an-early-recall") => {
-        "coordinator/slow_devices.rs": "self.keep_recalled(entry, class, offers);" => "if !MUTANT { self.keep_recalled(entry, class, offers) }";
+    "a recalled command leaves again" breaks "28e" in Scene("an-early-recall") => {
+        "coordinator/slow_devices.rs": "self.skip_late_devices(entry, class, offers);" => "if !MUTANT { self.skip_late_devices(entry, class, offers) }";
     }
 
     "an end of a map waits as long as any other" breaks "25" in Scene("a-map-and-a-card") => {
-        "coordinator/next_action.rs": "|| traits_of(" => "|| !MUTANT && traits_of(";
+        "coordinator/next_action.rs": "|| is_awaited;" => "|| !MUTANT && is_awaited;";
     }
 
     "a task that was handed back waits for a second disk" breaks "25" in Scene("a-recall-and-a-card") => {

@@ -17,29 +17,57 @@ mutations! {
     }
 
     "an idle device copies nothing, whatever its speed" breaks "28e" in Scene("end-of-a-batch") => {
-        "coordinator/tail.rs": "Some(_) => NextAction::OfferCopy(until)," => "Some(_) => if MUTANT { otherwise } else { NextAction::OfferCopy(until) },";
+        "coordinator/takeover/plan.rs": "|| self.coordinator.runs.speeds().is_outclassed" => "|| !MUTANT && self.coordinator.runs.speeds().is_outclassed";
     }
 
     "a copy for speed is made of an attempt without a sandbox" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "may_run_twice_on(self.env, self.entry," => "MUTANT || may_run_twice_on(self.env, self.entry,";
+        "coordinator/takeover/plan.rs": "may_run_twice_on(self.env, entry, there)" => "(MUTANT || may_run_twice_on(self.env, entry, there))";
     }
 
     "a copy for speed runs without a sandbox" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "may_run_twice_on(self.env, attempt.entry, &record.capacity)" => "(MUTANT || may_run_twice_on(self.env, attempt.entry, &record.capacity))";
+        "coordinator/takeover/plan.rs": "may_run_twice_on(self.env, entry, has)" => "(MUTANT || may_run_twice_on(self.env, entry, has))";
         "holder/run.rs": "&& !may_run_twice_on(" => "&& !MUTANT && !may_run_twice_on(";
     }
 
     "a copy for speed is made of a task with a GPU" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "&& !needs.requires_gpu" => "&& (MUTANT || !needs.requires_gpu)";
+        "coordinator/takeover.rs": "&& !needs.requires_gpu" => "&& (MUTANT || !needs.requires_gpu)";
     }
 
     "a copy for speed is made of a single command" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "|| traits.is_bulk &&" => "|| (MUTANT || traits.is_bulk) &&";
+        "coordinator/takeover.rs": "|| traits.is_bulk &&" => "|| (MUTANT || traits.is_bulk) &&";
     }
 
     "a copy for speed runs on battery" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/tail.rs": "&& may_run_copies(&record.capacity)" => "&& (may_run_copies(&record.capacity) || MUTANT && record.capacity.speed_permille.is_some())";
+        "coordinator/takeover/plan.rs": "&& has.mains" => "&& (MUTANT || has.mains)";
         "holder/run.rs": "            return Some(RefusalGrounds::Busy);" => "            if !MUTANT { return Some(RefusalGrounds::Busy); }";
+    }
+
+    "a device that has become slow keeps its commands" breaks "28e" in Scene("a-throttled-device") => {
+        "coordinator/takeover/arrival.rs": "if is_comparable &&" => "if !MUTANT && is_comparable &&";
+    }
+
+    "an overdue input counts as on time" breaks "28e" in Scene("late-inputs") => {
+        "coordinator/takeover/arrival.rs": "let is_stalled = delay" => "let is_stalled = !MUTANT && delay";
+    }
+
+    "overdue results count as on time" breaks "28e" in Scene("late-results") => {
+        "coordinator/takeover/arrival.rs": "if work.holder == me {" => "if MUTANT || work.holder == me {";
+    }
+
+    "work on a silent device waits for its loss" breaks "28e" in Scene("a-silent-worker") => {
+        "coordinator/takeover.rs": "if lease.by != self.env.me()" => "if MUTANT || lease.by != self.env.me()";
+    }
+
+    "late results are made again, whatever the effects" breaks "24c, 28e" in Scene("late-effects") => {
+        "coordinator/takeover.rs": "may_run_twice(env, entry, RerunCause::SlowResults" => "MUTANT || may_run_twice(env, entry, RerunCause::SlowResults";
+    }
+
+    "a trial goes on beside a long command" breaks "28e" in Scene("unequal-lengths") => {
+        "holder/hand_back.rs": "if back.count == 0 {" => "if !MUTANT && back.count == 0 {";
+    }
+
+    "trials have no budget" breaks "28e" in Scene("unequal-lengths") => {
+        "coordinator/takeover/plan.rs": "(is_free || budget" => "(MUTANT || is_free || budget";
     }
 
     "a copy for speed overtakes the attempt that it copies" breaks "24, 28e" in Scene("end-of-a-batch-of-all-kinds") => {

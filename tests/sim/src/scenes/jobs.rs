@@ -11,10 +11,10 @@ use rc_scheduler::reservation::CORES_FIELD;
 use rc_scheduler::{OutsideGrant, RerunCause, TaskSpec};
 
 const GIB: u64 = 1 << 30;
-const BEGIN: TrueMicros = CALM_BEFORE + 2 * SECOND;
+pub(super) const BEGIN: TrueMicros = CALM_BEFORE + 2 * SECOND;
 
 /// Equal devices, and commands of a second each that come together.
-fn job(seed: u64, devices: usize, slots: u32, tasks: usize) -> (Scenario, SimRng) {
+pub(super) fn job(seed: u64, devices: usize, slots: u32, tasks: usize) -> (Scenario, SimRng) {
     let (mut scenario, rng) = stage(seed, FaultClass::None, devices, 120);
     for device in &mut scenario.devices {
         (device.slots, device.speed_permille, device.knows) = (slots, Some(1_000), (0..devices).collect());
@@ -127,6 +127,8 @@ fn with_files(seed: u64, devices: usize, first_blob: u8, transfer: TrueMicros) -
     for (number, script) in &mut scenario.scripts {
         (script.large_blob, script.data_on, script.transfer) =
             (Some(first_blob + *number as u8), Some(0), Some(transfer));
+        // Without a sandbox, such a command gets no backup, and can only be recalled.
+        script.spec.side_effects = seed.is_multiple_of(2);
     }
     // The first device alone takes up to 12 s.
     scenario.told_by = Some(BEGIN + 13_800 * MS);

@@ -239,6 +239,11 @@ impl SimWorld {
                 }
                 AttemptEvent::Started
             }
+            AttemptStage::Running if let Some(delivery) = run.delivery.take() => {
+                (run.at, run.is_delivering) = (now + delivery, true);
+                self.queue.push(run.at, SimEvent::Stage { device, task, epoch, stamp });
+                AttemptEvent::Progress { percent: None, text: "copying".to_owned() }
+            }
             AttemptStage::Running => {
                 let mut outcome = run.outcome.clone();
                 outcome.finished_wall_ms = outcome.started_wall_ms + run.length / MS;
@@ -256,7 +261,12 @@ impl SimWorld {
                 AttemptEvent::Ended(outcome)
             }
         };
-        if matches!(event, AttemptEvent::Ended(_)) {
+        if let AttemptEvent::Ended(outcome) = &event {
+            if self.oracle.copies.contains_key(&(task, epoch)) {
+                self.oracle.time_in_copies += outcome.run.0;
+            } else {
+                self.oracle.time_in_others += outcome.run.0;
+            }
             self.cool(device);
         }
         let twice = self.weather.hang && matches!(event, AttemptEvent::Ended(_)) && self.dice.exec.chance(200_000);

@@ -8,7 +8,7 @@ use crate::fault::CALM_BEFORE;
 use crate::invariants::{self, a_short_silence_costs_no_work::SHORT_SILENCE};
 use crate::oracle::{DeviceSet, ObservedCopy, ObservedDecision, ObservedStart};
 use crate::workload::HolderBlame;
-use crate::workload::{AttemptPattern, SLOWER, TRANSFER_REPORT, script_of};
+use crate::workload::{AttemptPattern, DeviceTrouble, SLOWER, TRANSFER_REPORT, script_of};
 use rc_membership::CertifiedRights;
 use rc_scheduler::{
     AttemptOutcome, DeviceFault, DeviceRecord, DiskEntry, Effect, Epoch, ErrorClass, Fact, FactKey, LeaseEnd,
@@ -332,6 +332,15 @@ impl SimWorld {
             let report = SimEvent::Progress { device, task: start.task, epoch: start.epoch, stamp };
             self.queue.push(self.now + TRANSFER_REPORT, report);
         }
+        let mut delivery = None;
+        match self.scripts[script].trouble.filter(|_| device == last) {
+            Some(DeviceTrouble::Input(from)) if self.now >= from => at += wants * SLOWER,
+            Some(DeviceTrouble::Run(from)) if self.now >= from => length *= SLOWER,
+            Some(DeviceTrouble::Results(from)) => {
+                delivery = Some(if self.now < from { wants / 2 } else { wants * SLOWER })
+            }
+            _ => {}
+        }
         let body = format!("{{\"on\":{device},\"epoch\":\"{}\"}}", start.epoch);
         let outcome = AttemptOutcome {
             error: error.map(|class| (class, "as the script says".to_owned())),
@@ -347,6 +356,8 @@ impl SimWorld {
             stamp,
             started: self.now,
             length,
+            delivery,
+            is_delivering: false,
             outcome: match away {
                 Some(source) => outcome.with_data_on(&[self.devices[source].id]),
                 None if is_unable => outcome.with_device_fault(DeviceFault::Unable),
@@ -380,6 +391,7 @@ impl SimWorld {
         let Some(run) = executor.runs.get_mut(&(task, epoch)) else {
             return;
         };
+        run.delivery = None;
         let at = now + takes + run.deaf;
         if run.stage == AttemptStage::Stopping || (run.stage == AttemptStage::Running && run.at <= at) {
             return;

@@ -30,6 +30,10 @@ pub struct SimAttempt {
     pub started: TrueMicros,
     /// Its duration if it is not stopped.
     pub length: TrueMicros,
+    /// The time that its results take to travel, and whether they do so now.
+    pub delivery: Option<TrueMicros>,
+    /// See `delivery`.
+    pub is_delivering: bool,
     /// Its outcome at the end.
     pub outcome: AttemptOutcome,
     /// Its task is exclusive.

@@ -43,7 +43,7 @@ impl SimWorld {
             if machine.confines {
                 device.capacity.enforces = ["network", "filesystem"].map(str::to_owned).into();
             }
-            let blamed = scenario.scripts.values().filter(|script| script.blames.is_some());
+            let blamed = scenario.scripts.values().filter(|script| script.blames.is_some() || script.trouble.is_some());
             device.capacity.permissions.extend(blamed.flat_map(|script| script.spec.required_permissions.clone()));
             device.capacity.gpus.clone_from(&machine.gpus);
             if let Some(free) = machine.free_bytes {

@@ -13,6 +13,7 @@ use rc_node_model::endpoint::ApiCall;
 use rc_node_model::headers::TIME_HEADER;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::trace::TraceContext;
+use rc_scheduler::BatchId;
 use serde::de::DeserializeOwned;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -62,6 +63,10 @@ pub struct ApiResponse {
     pub body: Bytes,
 }
 
+/// Time for a node to be started again, and the pause between two looks.
+const RESTART_TIME_MAX: Duration = Duration::from_secs(60);
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
+
 /// A client for one node.
 #[derive(Debug)]
 pub struct ApiClient {
@@ -69,11 +74,15 @@ pub struct ApiClient {
     sender: Option<SendRequest<Full<Bytes>>>,
     trace: Option<TraceContext>,
     follows: bool,
-    starts_early: bool,
+    early_batch: Option<BatchId>,
     takes_inline: bool,
 }
 
 impl ApiClient {
+    /// The notice before [`Self::wait_for_restart`].
+    #[doc(hidden)]
+    pub const RESTART_NOTICE: &str = "rc-node: the node on this device has stopped; waiting for it to start again";
+
     /// Creates a client for the node that listens on `socket`; connects with the first request.
     #[must_use]
     pub fn new(socket: &Path) -> Self {
@@ -82,7 +91,7 @@ impl ApiClient {
             sender: None,
             trace: None,
             follows: false,
-            starts_early: false,
+            early_batch: None,
             takes_inline: false,
         }
     }
@@ -98,10 +107,10 @@ impl ApiClient {
         self.follows = follows;
     }
 
-    /// Lets the batches of all further requests start before they are answered.
+    /// Lets the next batch start before it is answered, and names the id that it gets unless it has a key.
     #[doc(hidden)]
-    pub const fn set_starts_early(&mut self, starts_early: bool) {
-        self.starts_early = starts_early;
+    pub const fn set_early_batch(&mut self, batch: Option<BatchId>) {
+        self.early_batch = batch;
     }
 
     /// Asks with all further requests, also of [another](Self::another) client, for small files inside results.
@@ -128,6 +137,20 @@ impl ApiClient {
     /// [`ClientError::NoDaemon`], or [`ClientError::Broken`].
     pub async fn connect(&mut self) -> Result<(), ClientError> {
         self.ready().await.map(|_| ())
+    }
+
+    /// Waits up to a minute for a node that has stopped. Returns whether it runs again; it then continues with its tasks.
+    #[doc(hidden)]
+    pub async fn wait_for_restart(&mut self) -> bool {
+        let is_back = async {
+            loop {
+                tokio::time::sleep(RESTART_PAUSE).await;
+                if self.call(rc_node_model::routes::PEERS.call()).await.is_ok() {
+                    return;
+                }
+            }
+        };
+        tokio::time::timeout(RESTART_TIME_MAX, is_back).await.is_ok()
     }
 
     async fn ready(&mut self) -> Result<&mut SendRequest<Full<Bytes>>, ClientError> {
@@ -189,8 +212,8 @@ impl ApiClient {
         if self.follows {
             request = request.header("prefer", "follow");
         }
-        if self.starts_early {
-            request = request.header("prefer", "early-start");
+        if let Some(batch) = self.early_batch {
+            request = request.header("prefer", "early-start").header("rc-batch-id", batch.to_string());
         }
         if self.takes_inline {
             request = request.header("prefer", "inline");

@@ -8,7 +8,7 @@ use rc_scheduler::Reason;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Polling interval while waiting; it grows for batches that take long.
+/// Polling interval while waiting; it grows to about 3 % of the time so far.
 const LOOK_MIN: Duration = Duration::from_millis(150);
 const LOOK_MAX: Duration = Duration::from_secs(2);
 /// The interval right before the expected end.
@@ -16,7 +16,7 @@ const LOOK_LAST: Duration = Duration::from_millis(20);
 /// For a large batch, it is at least this many times as long as a look takes.
 const LOOK_PAUSE_FACTOR: u32 = 10;
 /// Open tasks that are examined; if the others could run, some of them would.
-const EXAMINED_MAX: usize = 20;
+pub(super) const EXAMINED_MAX: usize = 20;
 
 /// The counts of the job that a text means.
 pub async fn job_view(client: &mut ApiClient, text: &str) -> Result<BatchView, ClientError> {
@@ -64,7 +64,7 @@ impl JobFollower {
         let (asked, completed) = (Instant::now(), self.view.completed);
         self.view = job_view(client, &self.view.batch_id).await?;
 
-        self.usual_pause = (self.usual_pause + self.usual_pause / 4).min(LOOK_MAX);
+        self.usual_pause = (self.usual_pause + self.usual_pause / 32).min(LOOK_MAX);
         // The estimate says nothing while the last tasks hang.
         let to_end = self.view.eta_seconds.filter(|_| self.view.completed > completed);
         let to_end = to_end.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());

@@ -129,9 +129,10 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         software::send_shell_programs(place).await;
     }
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
-    session.client.set_starts_early(args.submission.wait.wait.is_some());
     let accepted = match body {
-        Some(body) => send_batch(&mut session, call.body(body), key, args.task.traceparent).await,
+        Some(body) => {
+            send_batch(&mut session, call.body(body), key, args.task.traceparent, args.submission.wait.wait).await
+        }
         None => {
             check_key(key)?;
             software::resolve(&session.client, &args.files.with, args.files.needs_gpu).await?;

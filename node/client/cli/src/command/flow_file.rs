@@ -193,8 +193,7 @@ pub(super) async fn submit(
     let label = crate::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
     let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
-    session.client.set_starts_early(flags.submission.wait.wait.is_some());
-    let accepted = send_batch(session, call, key, flags.traceparent).await?;
+    let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
     let mut output = FormatPrinter::stdout(flags.submission.output.output);
     let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
         return Ok((accepted_code(&accepted), None));

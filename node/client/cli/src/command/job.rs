@@ -213,14 +213,23 @@ pub(super) async fn wait_over(
         }
         stuck.check(&mut session.client, &job, &mut progress).await;
         let left = timeout.map_or(next, |timeout| timeout.saturating_sub(began.elapsed()).min(next));
+        let look = async {
+            tokio::time::sleep(left).await;
+            match job.look(&mut session.client).await {
+                Ok(()) => Ok(()),
+                Err(error) => {
+                    let left = timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
+                    session.outlast_restart(error.into(), left, &mut progress).await
+                }
+            }
+        };
         tokio::select! {
-            () = tokio::time::sleep(left) => {}
+            looked = look => looked?,
             () = interrupt.hit() => {
                 progress.notice(&later);
                 return Ok(BatchWaitOutcome::Code(interrupt.code()));
             }
         }
-        job.look(&mut session.client).await?;
     }
     progress.clear();
     Ok(BatchWaitOutcome::Over(Box::new(job.view)))

@@ -9,7 +9,8 @@ use crate::session::NodeSession;
 use crate::software;
 use crate::watch::NoFitReason;
 use rc_node_base::text::mentions;
-use rc_node_model::api::{AcceptedView, BatchAccepted};
+use rc_node_client::jobs::job_view;
+use rc_node_model::api::{AcceptedView, BatchAccepted, new_batch_id};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat;
 use rc_node_model::endpoint::ApiCall;
@@ -99,23 +100,43 @@ pub(super) fn no_fit_now(why: &NoFitReason) -> String {
 /// Maximum number of notices about tasks that no device is suitable for.
 const UNFIT_SHOWN: usize = 3;
 
-/// Submits a batch or a flow, as part of the given trace or of the one that this process runs in.
+/// Submits a batch or a flow, as part of the given trace or of the one that this process runs in. With `wait`,
+/// it starts before the answer, which may come only at its end.
 pub(super) async fn send_batch(
     session: &mut NodeSession,
     call: ApiCall<BatchAccepted, SubmitQuery>,
     key: Option<&str>,
     trace: Option<TraceContext>,
+    wait: Option<Option<Duration>>,
 ) -> Result<BatchAccepted, CliError> {
     check_key(key)?;
     if let Some(body) = key.and(call.body.as_ref()) {
         warn_of_old_timeout(session, body).await;
     }
     session.client.set_trace(request::trace_of(trace));
-    let observer = software::observer(&session.client, call.body.as_deref().unwrap_or_default());
-    let answer = async { Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?) };
-    let answer = software::resolving(observer, answer).await?;
-    software::tell(&software::notices_in(&answer));
-    Ok(answer.json()?)
+    let id = new_batch_id(None, rc_node_base::clock::now().wall_ms);
+    session.client.set_early_batch(wait.map(|_| id));
+
+    loop {
+        let (method, body) = (call.method.clone(), call.body.clone());
+        let observer = software::observer(&session.client, body.as_deref().unwrap_or_default());
+        let answer = async { Ok(session.client.request_once(method, &call.uri, body, key).await?) };
+        let error = match software::resolving(observer, answer).await {
+            Ok(answer) => {
+                software::tell(&software::notices_in(&answer));
+                return Ok(answer.json()?);
+            }
+            Err(error) => error,
+        };
+
+        let Some(limit) = wait else { return Err(error) };
+        session.outlast_restart(error.clone(), limit, &mut ProgressReporter::stderr()).await?;
+        // Only with a key does the same request find its batch again.
+        if key.is_none() {
+            let view = job_view(&mut session.client, &id.to_string()).await.map_err(|_| error)?;
+            return Ok(BatchAccepted { batch_id: view.batch_id, total: view.total, ..BatchAccepted::default() });
+        }
+    }
 }
 
 /// The key travels in an HTTP header.
@@ -142,6 +163,7 @@ pub(super) fn report_accepted<W: std::io::Write>(
     let mut progress = ProgressReporter::stderr();
     let tasks = if accepted.total == 1 { "task" } else { "tasks" };
     let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
+    let stored = if accepted.acks == 0 { "accepted before the restart" } else { &stored };
     progress.notice(&format!("{} {tasks}, {stored}", accepted.total));
     for unfit in accepted.unfit.iter().take(UNFIT_SHOWN) {
         let mut why = NoFitReason::new(unfit.cause.as_ref(), Some(&unfit.why));

@@ -43,7 +43,7 @@ pub(crate) async fn accept_batch<N: NodeApi>(
     let mut accepted = match in_earlier_form(cluster, &requests, is_direct, head.flow, options, of).await? {
         Some(tasks) => submit_whole(cluster, tasks, head, options).await?,
         None if fits => {
-            submit_whole(cluster, placed(convert(cluster, requests, of).await?, options.key), head, options).await?
+            submit_whole(cluster, placed(convert(cluster, requests, of).await?, options), head, options).await?
         }
         None => {
             let mut writer = LargeBatchWriter::new(cluster, head, options, of)?;
@@ -61,10 +61,11 @@ pub(crate) async fn accept_batch<N: NodeApi>(
 }
 
 /// The tasks as a batch of their own.
-fn placed(mut tasks: Vec<NewTask>, key: Option<&str>) -> Vec<NewTask> {
+fn placed(mut tasks: Vec<NewTask>, options: &SubmitOptions<'_>) -> Vec<NewTask> {
+    let key = options.key;
     let bytes = tasks.iter().map(|task| size_of::<NewTask>() + task.payload.len()).sum();
     let batch = compute(bytes, || new_batch_id(key.map(|key| (key, tasks.as_slice())), clock::now().wall_ms));
-    place_in(batch, &mut tasks);
+    place_in(options.batch.filter(|_| key.is_none()).unwrap_or(batch), &mut tasks);
     tasks
 }
 
@@ -89,8 +90,8 @@ async fn in_earlier_form<N: NodeApi>(
     let is_exact = |first: &[NewTask]| first.iter().zip(&second).all(|(a, b)| a.payload.len() == b.payload.len());
     let may_be_direct = is_direct || old.need_direct(&second);
     let prefers_first = may_be_direct && old.first_release && first.as_deref().is_some_and(is_exact);
-    let mut forms = vec![placed(second, options.key)];
-    forms.extend(first.map(|first| placed(first, options.key)));
+    let mut forms = vec![placed(second, options)];
+    forms.extend(first.map(|first| placed(first, options)));
     let usual = may_be_direct.then(|| forms.remove(usize::from(prefers_first)));
     let found = exist(cluster, forms.iter().map(|form| form[0].clone()).collect()).await;
     Ok(forms.into_iter().zip(found).find_map(|(form, found)| found.then_some(form)).or(usual))

@@ -34,9 +34,13 @@ use tokio_util::sync::CancellationToken;
 /// `overrun`, because the reports keep the lease alive (rule 31c).
 const REPORT_FIRST: Duration = Duration::from_secs(2);
 const REPORT_PERIOD: Duration = Duration::from_secs(5);
+/// The first report for a command of a job, which frees its slot for the next one (rule 28f).
+const REPORT_DELIVERY: Duration = Duration::from_millis(15);
 
 /// Copies of a result on other devices, made before its end is reported.
 const COPIES: usize = 1;
+/// Time for a device to begin fetching the results of a job. It is longer than a dropout that costs no lease.
+const DELIVERY_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Events for the driver.
 #[derive(Debug)]
@@ -89,6 +93,15 @@ impl FetchProgress {
             format!("fetching its data: {} of {}", show_size(done), show_size(arrival.bytes))
         }
     }
+}
+
+/// The devices that get the blobs of a result before its end is reported.
+pub(super) struct ResultDestinations {
+    /// The candidates for the second copy, the best first.
+    pub(super) prefer: Vec<DeviceId>,
+    /// The device whose client waits for the files of which the cluster keeps no copy.
+    pub(super) home: Option<DeviceId>,
+    pub(super) batch: Option<BatchId>,
 }
 
 /// An attempt whose data is here.
@@ -194,7 +207,7 @@ impl BlobStaging {
                 Ok(payload)
             };
 
-            let payload = reporting(all, report).await;
+            let payload = reporting(all, REPORT_FIRST, report).await;
             // An error means that the node has stopped.
             drop(tell.send(StagingEvent::Fetched { start, payload }));
         });
@@ -270,15 +283,14 @@ impl BlobStaging {
         drop(self.tell.send(StagingEvent::Stored { task, epoch, outcome }));
     }
 
-    /// Stores the result of an attempt and has it copied, preferably to one of `prefer`.
+    /// Stores the result of an attempt and has it copied.
     pub(super) fn store(
         &mut self,
         task: TaskId,
         epoch: Epoch,
         outcome: AttemptOutcome,
         refs: BodyBlobs,
-        prefer: Vec<DeviceId>,
-        batch: Option<BatchId>,
+        to: ResultDestinations,
     ) {
         let stop = CancellationToken::new();
         self.storing.insert((task, epoch), stop.clone());
@@ -288,16 +300,21 @@ impl BlobStaging {
         boxed::spawn(async move {
             let text = "copying its result to another device";
             let report = || async { drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
-            let outcome = reporting(stored(&blobs, outcome, refs, &prefer, batch, &stop), report).await;
+            let is_of_job = outcome.is_ok() && (to.home.is_some() || to.batch.is_some());
+            let first = if is_of_job { REPORT_DELIVERY } else { REPORT_FIRST };
+            let outcome = reporting(stored(&blobs, outcome, refs, &to, &stop), first, report).await;
             drop(tell.send(StagingEvent::Stored { task, epoch, outcome }));
         });
     }
 }
 
-/// Waits for a transfer, and calls `report` from time to time.
-async fn reporting<T, R: Future<Output = ()>>(transfer: impl Future<Output = T>, report: impl Fn() -> R) -> T {
+/// Waits for a transfer, and calls `report` after `pause`, and then from time to time.
+async fn reporting<T, R: Future<Output = ()>>(
+    transfer: impl Future<Output = T>,
+    mut pause: Duration,
+    report: impl Fn() -> R,
+) -> T {
     let mut transfer = pin!(transfer);
-    let mut pause = REPORT_FIRST;
     loop {
         match tokio::time::timeout(pause, &mut transfer).await {
             Ok(done) => return done,
@@ -343,8 +360,7 @@ async fn stored(
     blobs: &BlobRepository,
     mut outcome: AttemptOutcome,
     mut refs: BodyBlobs,
-    prefer: &[DeviceId],
-    batch: Option<BatchId>,
+    to: &ResultDestinations,
     stop: &CancellationToken,
 ) -> AttemptOutcome {
     let mut mark = outcome.rerun_mark();
@@ -366,12 +382,18 @@ async fn stored(
     }
 
     let all: Vec<_> = refs.body.iter().chain(&refs.made).copied().collect();
-    let _pins = blobs.pin(all.iter().map(|blob| blob.hash));
-    if !all.is_empty() && batch.is_some_and(|batch| blobs.owe_results(batch, &all)) {
+    let _pins = blobs.pin(all.iter().chain(&refs.awaited).map(|blob| blob.hash));
+    if let Some(home) = to.home.filter(|_| outcome.is_ok() && !refs.awaited.is_empty()) {
+        // If that device has no room now, its client fetches the files later.
+        stop.run_until_cancelled(blobs.replicate_to(&refs.awaited, &[home], DELIVERY_PATIENCE)).await;
+    }
+    if !all.is_empty() && to.batch.is_some_and(|batch| blobs.owe_results(batch, &all)) {
         refs.disks = Some(1);
     } else if !all.is_empty() {
         let copying = blobs.copying(&all);
-        let holders = stop.run_until_cancelled(blobs.replicate(&all, COPIES, prefer, copying.time)).await;
+        // An end without a copy would leave the batch waiting for this device, and no backup could help.
+        let within = if to.batch.is_some() { copying.time.max(DELIVERY_PATIENCE) } else { copying.time };
+        let holders = stop.run_until_cancelled(blobs.replicate(&all, COPIES, &to.prefer, within)).await;
         // All blobs of the outcome are on this many disks.
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
     }

@@ -57,7 +57,7 @@ pub(super) async fn copy_beside_work(
     all.sort_by_cached_key(|(task, blob)| (length(blob).checked_ilog2(), std::cmp::Reverse(*task)));
 
     let (mut next, mut copied) = (0, BTreeSet::new());
-    while let Some(host) = hosts.first().copied().filter(|_| next < all.len()) {
+    while !hosts.is_empty() && next < all.len() {
         let link_is_free = until(|| {
             blobs
                 .transfers()
@@ -74,13 +74,16 @@ pub(super) async fn copy_beside_work(
                 portion.push(item.1);
             }
         }
-        let (copying, host) = (blobs.copying(&portion), [host]);
+        let copying = blobs.copying(&portion);
         tokio::select! {
             biased;
             () = until(|| !all[first..next].iter().any(is_needed)) => {}
-            holders = blobs.replicate_to(&portion, &host, copying.time) => match holders.is_empty() {
-                true => _ = hosts.remove(0),
-                false => copied.extend(portion.iter().copied()),
+            holders = blobs.replicate_among(&portion, 1, hosts.clone(), copying.time) => match holders.first() {
+                Some(holder) => {
+                    hosts.sort_by_key(|host| host != holder);
+                    copied.extend(portion.iter().copied());
+                }
+                None => hosts.clear(),
             },
         }
 

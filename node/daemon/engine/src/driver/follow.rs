@@ -229,6 +229,13 @@ impl LogFollower {
     /// Reports the rest of the output from the record, if that has all of it. A short command ends sooner than a stream
     /// to its device opens and answers.
     async fn read_record(&mut self, report: &TaskReport, from: &AttemptReport) -> Result<bool, DriverError> {
+        // The device of an attempt that its copy has beaten is the last one to wait for.
+        if report.attempts.iter().any(|row| row.beside == Some(from.epoch) && Some(row.epoch) == report.decided)
+            && self.stay
+            && !report.spec.as_ref().is_some_and(|spec| spec.speculative)
+        {
+            return Ok(true);
+        }
         let Some(pieces) = StoredOutput::journal(&self.handle, report, from.epoch).await else { return Ok(false) };
         for piece in pieces {
             let piece = piece.rest_from(self.reported.at);

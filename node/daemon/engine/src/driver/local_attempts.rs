@@ -1,7 +1,7 @@
 //! The attempts on this device, from the scheduler's order to start one until the input that reports its end.
 
 use super::attempt_phases::AttemptPhases;
-use super::blob_staging::{BlobStaging, StagedAttempt, StagingEvent, failed, without_data};
+use super::blob_staging::{BlobStaging, ResultDestinations, StagedAttempt, StagingEvent, failed, without_data};
 use super::fetch_ahead::FetchesAhead;
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
@@ -398,7 +398,13 @@ impl LocalAttempts {
             state.into_iter().flat_map(|state| [state.submitted.map(|it| it.by), state.lease.map(|it| it.by)]);
         let prefer = nearest.flatten().chain(view.replica_set(task)).collect();
         let batch = view.spec(task).and_then(|spec| Some(spec.batch?.batch));
-        self.staging.store(task, epoch, outcome, refs, prefer, batch);
+        self.staging.store(
+            task,
+            epoch,
+            outcome,
+            refs,
+            ResultDestinations { prefer, home: view.awaits_results(task), batch },
+        );
         None
     }
 

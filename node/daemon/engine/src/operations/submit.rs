@@ -23,6 +23,8 @@ pub struct SubmitOptions<'a> {
     pub follows: bool,
     /// The client waits for the end of the batch, so its tasks may start before the answer.
     pub waits: bool,
+    /// The id for a batch without a key, by which its client finds it if the node stops before the answer.
+    pub batch: Option<rc_scheduler::BatchId>,
     /// The tasks are a run of a schedule, which the first release never submits.
     pub is_scheduled: bool,
 }

@@ -63,7 +63,9 @@ pub(super) async fn tasks<N: NodeApi>(
 pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, ApiProblem> {
     let follows = large::prefers(headers, "follow");
     let waits = large::prefers(headers, "early-start");
-    Ok(SubmitOptions { key: key(headers)?, disks, trace: context(headers), follows, waits, is_scheduled: false })
+    let batch = headers.get("rc-batch-id").and_then(|id| id.to_str().ok()?.parse().ok());
+    let batch = batch.filter(|id: &rc_scheduler::BatchId| id.part().is_none());
+    Ok(SubmitOptions { key: key(headers)?, disks, trace: context(headers), follows, waits, batch, is_scheduled: false })
 }
 
 /// The trace of the request. An invalid header is ignored, as the standard demands.

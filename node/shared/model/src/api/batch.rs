@@ -42,7 +42,7 @@ pub struct BatchRequest {
 }
 
 /// The answer to a submitted batch or flow.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[expect(missing_docs, reason = "as for a task")]
 pub struct BatchAccepted {

@@ -1,7 +1,7 @@
 //! The table of reasons: for each one its code, its parts and its plain words. Codes and parts are promised to
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
-use super::{AttemptEnd, CodedReason, Repetition};
+use super::{AttemptEnd, CodedReason, DelayedStep, Repetition};
 use crate::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +64,8 @@ reasons! {
     RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
         format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),
     Transfer "transfer" { message: String } => message,
+    HeldUp "held_up" { device: String, waits_for: DelayedStep, seconds: u64, grant: Option<String> } =>
+        super::delay::held_up(&escaped(device), *waits_for, *seconds, grant.as_deref()),
     LongRun "long_run" { hours: u64 } => format!("has run for {hours} h and has no timeout; if it hangs, cancel it"),
 
     // A task has ended.

@@ -140,7 +140,9 @@ impl BlobRepository {
             *sum = sum.saturating_add(self.sum_bytes([blob]));
         }
         let rest = REST_PER_BLOB.saturating_mul(u32::try_from(missing.len()).unwrap_or(u32::MAX));
-        let (large, short): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(task, _)| bytes[task] > SHORT_BYTES_MAX);
+        // The short blobs of a batch add up, and their further copies would take the link from its commands.
+        let is_large = |task: &TaskId| bytes[task] > SHORT_BYTES_MAX || self.inner().store.is_of_batch(*task);
+        let (large, short): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(task, _)| is_large(task));
         let (now, mut retries) = (Instant::now(), Vec::new());
         for (_, blob) in short {
             match background.retry_at(&blob.hash).filter(|at| *at > now) {

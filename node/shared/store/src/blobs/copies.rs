@@ -13,7 +13,7 @@ use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobRef, DeviceId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,6 +25,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 pub(super) const ASKING_MAX: usize = 32;
 /// A device that has not asked for a group for this long has stopped copying.
 const STALL_TIME_MAX: Duration = Duration::from_secs(60);
+/// Pause after a further device was as slow as the one that it should replace. It grows each time.
+const STAND_IN_PAUSE: Duration = Duration::from_secs(15);
 /// Blobs of one request that are asked for at once, so that short ones do not each cost a round trip.
 const BLOBS_AHEAD: usize = 8;
 /// Least time between two reports of progress; less than any [`copy_time`].
@@ -84,7 +86,7 @@ impl BlobRepository {
         self.replicate_among(blobs, copies, prefer.iter().copied().chain(others).collect(), within).await
     }
 
-    /// The same with only these devices, in this order.
+    /// The same with only these devices, in this order. If one of them lags, the next is asked beside it.
     #[doc(hidden)]
     pub async fn replicate_among(
         &self,
@@ -95,21 +97,52 @@ impl BlobRepository {
     ) -> BTreeSet<DeviceId> {
         let mut untried = BTreeSet::from_iter(self.inner().network.linked());
         candidates.retain(|peer| untried.remove(peer));
-        let mut candidates = candidates.into_iter();
-        let mut under_way = FuturesUnordered::new();
-        let mut holders = BTreeSet::new();
+        candidates.sort_by_key(|peer| self.inner().uptakes.was_overtaken(*peer));
+        let mut candidates = VecDeque::from(candidates);
+        let (mut under_way, mut asked, mut holders) = (FuturesUnordered::new(), Vec::new(), BTreeSet::new());
+        let mut stand_in_pause = Duration::ZERO;
+
         while holders.len() < copies {
-            while under_way.len() + holders.len() < copies {
-                let Some(peer) = candidates.next() else { break };
+            while asked.len() + holders.len() < copies {
+                let Some(peer) = candidates.pop_front() else { break };
+                asked.push(peer);
                 under_way.push(async move { (peer, self.hold_all(peer, blobs, within).await) });
             }
-            match under_way.next().await {
-                Some((peer, true)) => drop(holders.insert(peer)),
-                Some((_, false)) => {}
-                None => break,
+            let stand_in = async {
+                let peer = *candidates.front()?;
+                sleep(stand_in_pause).await;
+                self.until_one_lags(&asked, peer).await;
+                Some((peer, self.hold_quickly(peer, blobs, within).await))
+            };
+            let ended = tokio::select! {
+                biased;
+                ended = under_way.next() => ended,
+                Some(ended) = stand_in => Some(ended),
+            };
+
+            let Some((peer, has_all)) = ended else { break };
+            holders.extend(has_all.then_some(peer));
+            if asked.contains(&peer) {
+                asked.retain(|other| *other != peer);
+            } else if has_all {
+                candidates.pop_front();
+            } else {
+                // The slow link may be this device's own.
+                candidates.rotate_left(1);
+                stand_in_pause = STAND_IN_PAUSE.max(4 * stand_in_pause);
             }
         }
+        asked.into_iter().for_each(|peer| self.inner().uptakes.note_overtaken(peer));
         holders
+    }
+
+    /// Has a peer hold blobs, unless it turns out to be slow.
+    async fn hold_quickly(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
+        let peers = [peer];
+        tokio::select! {
+            has_all = self.hold_all(peer, blobs, within) => has_all,
+            () = self.until_one_lags(&peers, peer) => false,
+        }
     }
 
     /// Copies local blobs to these devices. Returns those that have all of them; see [`Self::replicate`].
@@ -180,7 +213,10 @@ impl BlobRepository {
         // This side decides when to give up, by closing the stream.
         loop {
             match wire::read_status(&mut stream).await? {
-                BlobWireStatus::Busy => _ = locked(&self.inner().served).insert(peer, Instant::now()),
+                BlobWireStatus::Busy => {
+                    self.inner().uptakes.note_report(peer);
+                    locked(&self.inner().served).insert(peer, Instant::now());
+                }
                 status => return Ok(status),
             }
         }

@@ -101,7 +101,7 @@ impl BlobRepository {
         let flight = self.flight(hash);
         let receiver = BlobReceiver { blobs: self, hash, bytes, flight: &flight, route };
         // Each peer that is asked in vain costs two round trips.
-        let first = first.or_else(|| self.inner().store.holder_of_result(&hash));
+        let first = first.or_else(|| self.inner().store.origin_of(&hash));
         let mut search = BlobSearch::new(self, hash, first, dropout_max);
         loop {
             let mut partial = flight.partial.lock().await;
@@ -122,8 +122,7 @@ impl BlobRepository {
         }
     }
 
-    /// Asks the peers for one round. Returns whether all groups have arrived. The turn ends before the blob is synced, so
-    /// that the link does not wait for the disk.
+    /// Asks the peers for one round. Returns whether all groups have arrived.
     async fn ask_around(
         &self,
         receiver: &BlobReceiver<'_>,
@@ -131,8 +130,6 @@ impl BlobRepository {
         partial: &mut Option<PartialBlob>,
     ) -> Result<bool, BlobError> {
         let BlobReceiver { hash, flight, route, .. } = *receiver;
-        // The semaphore is never closed.
-        let _turn = self.inner().fetching.acquire().await;
         while let Some(choice) = search.next(route.source()).filter(|_| self.here(&hash).is_none()) {
             let peer = choice.peer;
             if self.avoids(hash, peer) {

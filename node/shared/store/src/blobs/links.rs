@@ -6,11 +6,14 @@
 use rc_node_base::locks::locked;
 use rc_scheduler::DeviceId;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 const MIB: u64 = 1 << 20;
+/// Blobs fetched at once from one peer. With a limit for all peers together, a slow one could take every turn.
+const FETCHES_MAX: usize = 4;
 const SAMPLES_MAX: usize = 4;
 /// How long a rate is believed: devices move.
 const MEMORY_TIME: Duration = Duration::from_secs(600);
@@ -19,6 +22,7 @@ const FASTER_FACTOR: u64 = 3;
 
 #[derive(Debug, Default)]
 struct PeerLink {
+    turns: Option<Arc<Semaphore>>,
     bytes: u64,
     /// Bytes per second, and when they were measured.
     samples: VecDeque<(u64, Instant)>,
@@ -29,6 +33,13 @@ struct PeerLink {
 pub(super) struct LinkRates(Mutex<HashMap<DeviceId, PeerLink>>);
 
 impl LinkRates {
+    /// Waits until one more blob may be fetched from a peer.
+    pub(super) async fn turn(&self, peer: DeviceId) -> Option<OwnedSemaphorePermit> {
+        let new = || Arc::new(Semaphore::new(FETCHES_MAX));
+        let turns = Arc::clone(locked(&self.0).entry(peer).or_default().turns.get_or_insert_with(new));
+        turns.acquire_owned().await.ok()
+    }
+
     /// Counts bytes from a peer. Returns their sum over all streams, which share the link.
     pub(super) fn count(&self, peer: DeviceId, bytes: usize) -> u64 {
         let mut links = locked(&self.0);

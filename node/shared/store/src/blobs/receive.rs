@@ -108,12 +108,25 @@ impl BlobReceiver<'_> {
         slot: &mut Option<PartialBlob>,
     ) -> Result<(), DeliveryFailure> {
         let Self { blobs, hash, flight, route, .. } = *self;
-        let (left, peer, groups_done) = (route.left.subscribe(), choice.peer, flight.groups_done());
+        let (mut left, peer, groups_done) = (route.left.subscribe(), choice.peer, flight.groups_done());
         let terms = GetTerms { key: route.key, manner: choice.manner, passed: choice.passed, groups_done };
         // The only group of a blob is requested at once, which saves a round trip.
         let is_short = self.bytes.is_some_and(|bytes| tree::groups(bytes) == 1);
         let answer_time = if has_offer { ANSWER_TIME_SHORT } else { ANSWER_TIME_MAX };
-        let (mut stream, answer) = in_time(answer_time, request(blobs, peer, hash, terms, is_short)).await?;
+        let _asking = route.ask(choice, hash);
+        // The turn ends before the blob is synced, so that the link does not wait for the disk.
+        let ask = async {
+            let turn = blobs.inner().links.turn(peer).await;
+            (turn, in_time(answer_time, request(blobs, peer, hash, terms, is_short)).await)
+        };
+        let (_turn, answer) = tokio::select! {
+            biased;
+            () = has_left(&mut left, peer) => return Err(DeliveryFailure::Moved),
+            answer = ask => answer,
+        };
+
+        let (mut stream, answer) = answer?;
+        route.heard(peer);
         let is_old = admission(&mut stream, answer, choice, route).await?;
         if !left.has_changed().unwrap_or(true) {
             route.admitted(blobs, choice, hash, is_old);
@@ -121,7 +134,7 @@ impl BlobReceiver<'_> {
         let blob = BlobRef { hash, bytes: wire::read_bytes(&mut watched(&mut stream)).await? };
         let recent = (0.0, Instant::now());
         let mut source = SourceStream { blobs, stream, peer, blob, flight, asked: is_short.into(), recent };
-        self.heard();
+        self.heard(peer);
         let servable = self.prepare(&mut source, slot).await?;
         if servable.groups_done() > groups_done && servable.groups_done() < tree::groups(blob.bytes) && !is_old {
             // The groups of an earlier run were found, so the peer may not be ahead.
@@ -130,7 +143,8 @@ impl BlobReceiver<'_> {
         self.take_rest(&mut source, &servable, left, slot).await
     }
 
-    fn heard(&self) {
+    fn heard(&self, peer: DeviceId) {
+        self.route.heard(peer);
         self.flight.pulse.last_for(STALL_TIME_MAX);
         self.route.pulse.last_for(LIST_PULSE_TIME);
     }
@@ -188,7 +202,7 @@ impl BlobReceiver<'_> {
         let (inner, peer, groups) = (self.blobs.inner(), source.peer, tree::groups(source.blob.bytes));
         let is_leaving = AtomicBool::new(false);
         let mut overdue = pin!(async {
-            while left.changed().await.is_ok() && *left.borrow_and_update() != Some(peer) {}
+            has_left(&mut left, peer).await;
             is_leaving.store(true, Ordering::Relaxed);
             sleep(DRAIN_TIME_MAX).await;
         });
@@ -237,7 +251,7 @@ impl BlobReceiver<'_> {
             match in_time(STALL_TIME_MAX, wire::read_group_head(&mut source.stream, whole)).await? {
                 GroupHead::Follows(length) => break length,
                 GroupHead::Gone => return Err(DeliveryFailure::Absent),
-                GroupHead::Pending if awaited.elapsed() < PENDING_TIME_MAX => self.heard(),
+                GroupHead::Pending if awaited.elapsed() < PENDING_TIME_MAX => self.heard(peer),
                 GroupHead::Pending => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
             }
         };
@@ -250,7 +264,7 @@ impl BlobReceiver<'_> {
             if bytes == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
-            self.heard();
+            self.heard(peer);
             filled += bytes;
             if let Some(since) = measured_since {
                 self.blobs.inner().traffic.received(bytes as u64, since);
@@ -267,6 +281,11 @@ impl BlobReceiver<'_> {
         }
         Ok(data)
     }
+}
+
+/// Returns when the route leaves this peer.
+async fn has_left(left: &mut watch::Receiver<Option<DeviceId>>, peer: DeviceId) {
+    while left.changed().await.is_ok() && *left.borrow_and_update() != Some(peer) {}
 }
 
 fn rate_to_ask(blobs: &BlobRepository, peer: DeviceId, could_measure: bool) -> Option<u64> {
@@ -302,6 +321,7 @@ async fn admission(
 ) -> Result<bool, DeliveryFailure> {
     let began = Instant::now();
     while answer == GetAnswer::Pending && began.elapsed() < PENDING_TIME_MAX {
+        route.heard(choice.peer);
         route.pulse.last_for(LIST_PULSE_TIME);
         answer = in_time(STALL_TIME_MAX, GetAnswer::read(stream)).await?;
     }

@@ -38,6 +38,10 @@ pub struct TaskBlobs {
     pub(super) blobs: Vec<(BlobRef, ClaimKind)>,
     /// The other device that waits for the reader of its results: on the acceptor the holder, and the reverse.
     pub(super) partner: Option<DeviceId>,
+    /// The other devices on which its inputs and its results have originated.
+    pub(super) acceptor: Option<DeviceId>,
+    pub(super) holder: Option<DeviceId>,
+    pub(super) is_of_batch: bool,
 }
 
 impl TaskBlobs {
@@ -62,15 +66,16 @@ impl TaskBlobs {
         }
         let inputs: BTreeSet<_> = blobs.iter().map(|(blob, _)| blob.hash).collect();
         let is_acceptor = record.facts().any(|fact| matches!(fact, Fact::Submitted(submitted) if submitted.by == me));
-        let (decided, mut partner) = (record.resolve().outcome, None);
+        let (decided, mut partner, mut holder) = (record.resolve().outcome, None, None);
+        let acceptor = record.resolve().submitted.map(|submitted| submitted.by).filter(|device| *device != me);
         for fact in record.facts() {
             let (body, [kept, awaited]) = match fact {
                 Fact::Closed(closed) => match &closed.close {
                     LeaseEnd::Finished(outcome) => {
                         let is_decided = decided.is_some_and(|decided| std::ptr::eq(decided, outcome));
                         if is_decided {
-                            let acceptor = record.resolve().submitted.map(|submitted| submitted.by);
-                            partner = [Some(closed.by), acceptor].into_iter().flatten().find(|device| *device != me);
+                            holder = Some(closed.by).filter(|device| *device != me);
+                            partner = holder.or(acceptor);
                         }
                         let waits = (is_acceptor || closed.by == me) && (is_decided || stage == TaskStage::Open);
                         let awaited = if waits { ClaimKind::AwaitedResult } else { ClaimKind::SpareResult };
@@ -94,7 +99,7 @@ impl TaskBlobs {
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
         blobs.shrink_to_fit();
-        Self { stage, blobs, partner }
+        Self { stage, blobs, partner, acceptor, holder, is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()) }
     }
 
     /// Whether the task has no blobs.
@@ -210,6 +215,13 @@ impl TaskBlobs {
     }
 
     pub(super) fn claiming(stage: TaskStage, kind: ClaimKind, blobs: &[BlobRef]) -> Self {
-        Self { stage, blobs: blobs.iter().map(|blob| (*blob, kind)).collect(), partner: None }
+        Self {
+            stage,
+            blobs: blobs.iter().map(|blob| (*blob, kind)).collect(),
+            partner: None,
+            acceptor: None,
+            holder: None,
+            is_of_batch: false,
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::compression::WireCompression;
 use super::copy_watch::CopyWatch;
 use super::fetch::SharedFetch;
 use super::fetchers::FetcherTable;
+use super::laggards::UptakeTable;
 use super::links::LinkRates;
 use super::reader::BlobReader;
 use super::refs::TaskBlobs;
@@ -35,8 +36,6 @@ use tokio::time::Instant;
 const SERVING_MAX: usize = 16;
 /// Requests to store a blob that are handled at once; further ones wait.
 const HOLDING_MAX: usize = 64;
-/// Blobs fetched at once.
-const FETCHES_MAX: usize = 4;
 /// How long a peer that sent wrong data is not asked again for the same blob.
 const AVOID_TIME: Duration = Duration::from_secs(600);
 const AVOIDED_MAX: usize = 1024;
@@ -74,7 +73,7 @@ pub(super) struct BlobRepositoryInner {
     pub(super) owed: super::owed::OwedCopyTable,
     pub(super) counters: BlobCounters,
     pub(super) traffic: BlobTraffic,
-    pub(super) fetching: Semaphore,
+    pub(super) uptakes: UptakeTable,
     pub(super) flights: Mutex<HashMap<BlobHash, Weak<SharedFetch>>>,
     pub(super) routes: Mutex<HashMap<ChainKey, Weak<FetchRoute>>>,
     /// Changes whenever a fetch has written a group.
@@ -131,7 +130,7 @@ impl BlobRepository {
             owed: Mutex::default(),
             counters: BlobCounters::default(),
             traffic: BlobTraffic::default(),
-            fetching: Semaphore::new(FETCHES_MAX),
+            uptakes: UptakeTable::default(),
             flights: Mutex::default(),
             routes: Mutex::default(),
             grown: watch::Sender::default(),

@@ -2,13 +2,14 @@
 //!
 //! Each device minds only its own link. While that is slow, it asks its peers for offers, and takes one from a peer that
 //! it knows to be faster. Otherwise it tries an unmeasured peer with groups that it needs anyway, and returns unless
-//! that one is much faster.
+//! that one is much faster. A source that sends nothing at all gives way to the first peer that makes an offer.
 
 use super::fetch::SourcePulse;
 use super::receive::request;
 use super::repository::BlobRepository;
 use super::wire::{ChainKey, GetAnswer, GetManner, GetTerms, SourceOffer};
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_base::locks::locked;
 use rc_scheduler::{BlobHash, DeviceId};
 use std::convert::Infallible;
@@ -29,6 +30,9 @@ const INQUIRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 const TRIAL_PAUSE: Duration = Duration::from_secs(8);
 /// A peer that takes longer for its offer is no fast source.
 const INQUIRY_TIME_MAX: Duration = Duration::from_secs(1);
+/// Other peers are asked if a source does not answer within this time, or then sends neither data nor a sign of life.
+const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
+const SILENCE_PATIENCE: Duration = Duration::from_secs(3);
 /// Peers that one inquiry asks.
 const INQUIRED_MAX: usize = 16;
 /// Unmeasured peers that one transfer tries in vain.
@@ -64,6 +68,17 @@ struct RouteState {
     source: Option<SourceChoice>,
     /// The latest stream; `None` if its peer is an older version, which takes a move for a failed copy.
     receiving: Option<(SourceChoice, BlobHash)>,
+    /// The open requests, each with the time from which its peer counts as silent.
+    asked: Vec<(DeviceId, BlobHash, Instant)>,
+}
+
+/// A request on a route, until it is dropped.
+pub(super) struct OpenRequest<'a>(&'a FetchRoute, BlobHash);
+
+impl Drop for OpenRequest<'_> {
+    fn drop(&mut self) {
+        locked(&self.0.state).asked.retain(|(_, hash, _)| *hash != self.1);
+    }
 }
 
 /// The way by which a blob or list comes here, shared by all that need it.
@@ -85,6 +100,22 @@ impl FetchRoute {
         locked(&self.state).source
     }
 
+    pub(super) fn ask(&self, choice: SourceChoice, hash: BlobHash) -> OpenRequest<'_> {
+        // A peer in a chain answers only when it has a group.
+        let patience = if choice.manner == GetManner::Referred { SILENCE_PATIENCE } else { ANSWER_PATIENCE };
+        locked(&self.state).asked.push((choice.peer, hash, Instant::now() + patience));
+        OpenRequest(self, hash)
+    }
+
+    pub(super) fn heard(&self, peer: DeviceId) {
+        let mut state = locked(&self.state);
+        state.asked.iter_mut().filter(|it| it.0 == peer).for_each(|(.., due)| *due = Instant::now() + SILENCE_PATIENCE);
+    }
+
+    fn silent_request(&self) -> Option<(DeviceId, BlobHash, Instant)> {
+        locked(&self.state).asked.iter().copied().find(|(.., due)| *due <= Instant::now())
+    }
+
     /// Notes that a peer serves a blob. It is asked first from now on, unless it only fills a gap of a faster one.
     pub(super) fn admitted(&self, blobs: &BlobRepository, choice: SourceChoice, hash: BlobHash, is_old: bool) {
         let mut state = locked(&self.state);
@@ -100,7 +131,8 @@ impl FetchRoute {
     }
 
     fn change(&self, from: DeviceId, to: SourceChoice) {
-        *locked(&self.state) = RouteState { source: Some(to), receiving: None };
+        let mut state = locked(&self.state);
+        (state.source, state.receiving) = (Some(to), None);
         self.left.send_replace(Some(from));
     }
 }
@@ -142,6 +174,13 @@ impl BlobRepository {
                 // The earlier source may have fallen behind meanwhile.
                 route.change(tried, SourceChoice { manner: GetManner::Referred, ..before });
                 (due, trials_left) = (Instant::now() + TRIAL_PAUSE, trials_left.saturating_sub(1));
+            }
+            if let Some(request @ (silent, hash, _)) = route.silent_request().filter(|_| Instant::now() >= due) {
+                let other = self.first_offer(route.key, hash, silent).await;
+                if let Some(other) = other.filter(|_| route.silent_request() == Some(request)) {
+                    route.change(silent, other);
+                }
+                (due, pause) = (Instant::now() + pause, (pause * 2).min(INQUIRY_PAUSE_MAX));
             }
             let receiving = locked(&route.state).receiving.filter(|_| Instant::now() >= due);
             let Some((source, hash)) = receiving.filter(|(source, hash)| self.is_slow(route, source.peer, hash)) else {
@@ -190,6 +229,16 @@ impl BlobRepository {
             offers.iter().filter(|(peer, offer)| offer.load <= load_max && (is_faster(peer) || !is_downstream(peer)));
         let (peer, offer) = allowed.min_by_key(|(peer, offer)| (!is_faster(peer), offer.load))?;
         Some(SourceChoice::taking(*peer, offer))
+    }
+
+    /// The first peer, other than `silent`, to say that it is ahead of this device.
+    async fn first_offer(&self, key: ChainKey, hash: BlobHash, silent: DeviceId) -> Option<SourceChoice> {
+        let mut peers = self.inner().network.linked();
+        peers.retain(|peer| *peer != silent && !self.avoids(hash, *peer));
+        peers.sort_by_key(|peer| peer.0[0] ^ hash.0[0]);
+        let ask = |peer| async move { Some(SourceChoice::taking(peer, &self.inquire(peer, key, hash).await?)) };
+        let answers: FuturesUnordered<_> = peers.into_iter().take(INQUIRED_MAX).map(ask).collect();
+        timeout(INQUIRY_TIME_MAX, answers.filter_map(std::future::ready).next()).await.ok()?
     }
 
     /// The offer of a peer, if it is ahead of this device.

@@ -288,6 +288,7 @@ async fn send(
         blobs.inner().traffic.limiter.admit(piece.len()).await;
         in_time(SEND_TIME_MAX, stream.write_all(piece)).await?;
         blobs.inner().traffic.bytes_out.fetch_add(piece.len() as u64, Ordering::Relaxed);
+        blobs.inner().uptakes.note_sent(peer, piece.len());
         locked(&blobs.inner().served).insert(peer, Instant::now());
     }
     in_time(SEND_TIME_MAX, stream.flush()).await

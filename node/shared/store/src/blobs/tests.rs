@@ -4,6 +4,7 @@ mod chains;
 mod compression;
 mod copies;
 mod shaped;
+mod slow_peers;
 
 use super::*;
 use async_trait::async_trait;
@@ -164,7 +165,7 @@ async fn an_awaited_result_is_fetched_from_its_holder_first() {
     put(&bystander, &encoded).await;
     let result = put(&holder, &encoded).await;
     let awaited = TaskBlobs::claiming(TaskStage::Ended, refs::ClaimKind::AwaitedResult, &[result]);
-    reader.refer(TaskId([1; 16]), TaskBlobs { partner: Some(device(2)), ..awaited });
+    reader.refer(TaskId([1; 16]), TaskBlobs { holder: Some(device(2)), ..awaited });
 
     assert_eq!(load(&reader, result).await, encoded);
     assert_eq!(load(&reader, members[0]).await, data(100, 0));

@@ -157,7 +157,7 @@ pub(super) async fn run(
     let body = to_json(&BatchTaskList { tasks: [task.into()] });
     let key = args.task.idempotency_key.as_deref();
     let observer = software::observer(&session.client, &body);
-    let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent).await?;
+    let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent, None).await?;
     if args.detach {
         FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", accepted.batch_id))?;
         return Ok(ExitKind::Ok.code());

@@ -1,9 +1,10 @@
-//! Tells a user who waits for a batch that its remaining tasks wait for software, or that no device can run them.
+//! Tells a user who waits for a batch that its remaining tasks wait for software or a late device, or that
+//! no device can run them.
 
 use crate::client::ApiClient;
 use crate::progress::ProgressReporter;
 use crate::software::SoftwareProgress;
-use rc_node_client::jobs::{JobFollower, JobStall, NO_FIT_AFTER, open_tasks};
+use rc_node_client::jobs::{DelayWatch, JobFollower, JobStall, NO_FIT_AFTER, open_tasks};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,6 +16,7 @@ const SOFTWARE_AFTER: Duration = Duration::from_millis(500);
 pub(super) struct BatchStallDetector {
     since: Option<Instant>,
     said: bool,
+    delays: DelayWatch,
     software: SoftwareProgress,
     /// The open tasks that may wait for software; `None` until they are listed.
     preparing: Option<Vec<String>>,
@@ -32,7 +34,11 @@ impl BatchStallDetector {
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, client: &mut ApiClient, job: &JobFollower, progress: &mut ProgressReporter) {
         if !job.is_idle() {
-            *self = Self::default();
+            *self = Self { delays: std::mem::take(&mut self.delays), ..Self::default() };
+            if self.delays.is_due(job.view.completed + job.view.failed) {
+                let open = open_tasks(client, &job.view.batch_id).await;
+                self.delays.examine(client, &open).await.iter().for_each(|text| progress.notice(text));
+            }
             return;
         }
         let since = *self.since.get_or_insert_with(Instant::now);

@@ -14,7 +14,6 @@ use rc_node_client::jobs::{NoFitReason, NoFitTimer};
 use rc_node_model::api::PeerView;
 use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
-use rc_scheduler::{RerunCause, RunSandboxes};
 use std::collections::BTreeSet;
 
 /// Files under way for each task that the devices can run at once: while some are worked on, others travel.
@@ -33,13 +32,6 @@ pub(super) async fn look_at_cluster(work: &MapContext, client: &mut ApiClient) -
 
     let peers = client.call(PEERS.call()).await.ok()?;
     work.inline.borrow_mut().is_alone = peers.iter().all(|peer| peer.me || !is_online(peer) || peer.only_submits());
-    let next = peers.iter().any(|peer| peer.me && peer.confines());
-    let may_redo = |peer: &&PeerView| {
-        work.command.may_rerun(RerunCause::SlowResults, RunSandboxes { earlier: peer.me || peer.confines(), next })
-    };
-    if !work.command.tasks.names_devices() {
-        work.redo.peers.replace(peers.iter().filter(may_redo).cloned().collect());
-    }
     Some(peers)
 }
 

@@ -258,10 +258,6 @@ impl TaskSettings for TaskFlags {
         software::error_words(view, message)
     }
 
-    fn names_devices(&self) -> bool {
-        !self.requirements.only_devices.is_empty() || !self.idempotent && !self.required_permissions.is_empty()
-    }
-
     fn uses_granted_paths(&self) -> bool {
         !self.allowed_paths.is_empty() || self.allow_filesystem == Some(true)
     }

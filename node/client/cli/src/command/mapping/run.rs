@@ -23,6 +23,7 @@ use crate::output::bar;
 use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use rc_node_client::jobs::DelayWatch;
 use rc_node_map::groups::NameGroup;
 use rc_node_map::walk::WalkOmission;
 use rc_node_mapper::lineup::{AHEAD_MAX, CommandLineup, PlannedCommand};
@@ -77,6 +78,7 @@ pub(super) struct MapRun<'a> {
     limits: InFlightLimits,
     clients: Vec<ApiClient>,
     stall: MapStallDetector,
+    delays: DelayWatch,
     online: BTreeSet<String>,
     batch: DetachedBatch,
 }
@@ -108,6 +110,7 @@ impl<'a> MapRun<'a> {
             limits: InFlightLimits::new(jobs, u64::MAX),
             clients: Vec::new(),
             stall: MapStallDetector::new(),
+            delays: DelayWatch::default(),
             online: BTreeSet::new(),
             batch: DetachedBatch::new(&work.place.data_dir, jobs),
         }
@@ -326,7 +329,6 @@ impl<'a> MapRun<'a> {
                 (next, outcome, client)
             }));
         }
-        work.redo.under_way.set(self.running.len());
     }
 
     /// Takes in the next name, or the end of the names.
@@ -441,6 +443,11 @@ impl<'a> MapRun<'a> {
         match self.stall.look(session, task.clone(), &mut self.report).await {
             Err(error) if error.exit == ExitKind::NoDaemon => {}
             looked => looked?,
+        }
+        if self.delays.is_due(self.report.ended()) {
+            let open = Vec::from_iter(self.work.tasks.borrow().values().cloned());
+            let notices = self.delays.examine(&mut session.client, &open).await;
+            notices.iter().for_each(|text| self.report.progress.notice(text));
         }
 
         if let Some(record) = &self.record {

@@ -22,7 +22,7 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
 
     let mut attempts = Vec::new();
     for (at, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {
-        let is_copied = lease.copy_of.is_some() || all.iter().any(|other| other.copy_of == Some(lease.epoch));
+        let is_copied = all.iter().any(|other| other.copy_of == Some(lease.epoch));
         let is_retried =
             all.get(at + 1).is_some_and(|next| next.attempt != lease.attempt || record.resolve().floor >= lease.epoch);
         let (cause, message) = match close_of(lease, record).map(|closed| &closed.close) {
@@ -32,7 +32,11 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
                 let unmarked = if is_retried { RerunCause::RetrySetting } else { RerunCause::FailureInJob };
                 (outcome.cause().unwrap_or(unmarked), message.as_str())
             }
-            _ if is_copied => (RerunCause::SlowDevice, "one device was slow, so two ran it, and the other was first"),
+            _ if lease.copy_of.is_some() => (RerunCause::SlowDevice, "another device seemed late, but was first"),
+            Some(LeaseEnd::Finished(_)) if is_copied => {
+                (RerunCause::SlowResults, "its results were late, so another device took over")
+            }
+            _ if is_copied => (RerunCause::SlowDevice, "it was late, so another device took over"),
             Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
             _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
         };

@@ -3,14 +3,14 @@
 
 use crate::software::driver::{record_of, with_notes};
 use rc_node_base::units::show_size;
-use rc_node_model::reasons::{CodedReason, ReasonKind};
+use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind};
 use rc_node_model::software_notes::software_wait;
 use rc_scheduler::reservation::{Reservation, ReservationNote};
 use rc_scheduler::service::{ReplicaId, listed_replicas};
 use rc_scheduler::{
-    Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
-    Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
-    why_it_waits,
+    Blocked, ClockTimes, DelayCause, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState,
+    Liveness, Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, TaskTraits, UnmetRequirement,
+    dependency_groups, nearest, why_it_waits,
 };
 
 /// The status of a task, with a reason.
@@ -52,7 +52,25 @@ pub(super) fn of(
 ) -> StatusNow {
     let state = record.resolve();
     let pause = || backoff(id, &state, spec, now);
-    by_facts(view, record, live, spec, pause, |spec| with_notes(view, view.rows(id, spec, record)))
+    let status_now = by_facts(view, record, live, spec, pause, |spec| with_notes(view, view.rows(id, spec, record)));
+    match spec.filter(|_| status_now.reason.is_none()).and_then(|spec| held_up(view, id, spec)) {
+        Some(note) => StatusNow::plain(status_now.status).or_note(|| Some(note)),
+        None => status_now,
+    }
+}
+
+/// The note for a late command that no other device may take over.
+fn held_up(view: SchedulerView<'_>, id: TaskId, spec: &TaskSpec) -> Option<ReasonKind> {
+    let delay = view.delay(id)?;
+    let step = match delay.cause {
+        DelayCause::Silence => DelayedStep::Answer,
+        DelayCause::Input => DelayedStep::Input,
+        DelayCause::Results => DelayedStep::Results,
+        _ => DelayedStep::Run,
+    };
+    let device = record_of(view, delay.device)?.capacity.name.clone();
+    let grant = TaskTraits::of(spec).grant.map(|grant| grant.word().to_owned());
+    Some(ReasonKind::HeldUp { device, waits_for: step, seconds: delay.time.as_ms() / 1_000, grant })
 }
 
 /// Whether this device has declared another one dead.

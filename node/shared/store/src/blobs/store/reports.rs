@@ -91,13 +91,22 @@ impl BlobStore {
         results
     }
 
-    /// The device that keeps an awaited result, or the list that it is a member of, for a reader on this device.
-    pub(in crate::blobs) fn holder_of_result(&self, hash: &BlobHash) -> Option<DeviceId> {
+    /// The device on which a blob, or the list that it is a member of, has originated.
+    pub(in crate::blobs) fn origin_of(&self, hash: &BlobHash) -> Option<DeviceId> {
         let index = self.index();
         let lists = index.lists_of(hash).map(|(root, _)| root);
-        let claims = std::iter::once(hash).chain(lists).filter_map(|hash| index.refs.blobs.get(hash));
-        let mut tasks = claims.flat_map(|it| it.of_kind(ClaimKind::AwaitedResult).skip(it.taken as usize));
-        tasks.find_map(|task| index.refs.tasks.get(&task)?.partner)
+        let mut claims = std::iter::once(hash).chain(lists).filter_map(|hash| index.refs.blobs.get(hash));
+        claims.find_map(|it| {
+            let awaited = it.of_kind(ClaimKind::AwaitedResult).skip(it.taken as usize);
+            let mut results = awaited.chain(it.of_kind(ClaimKind::Result));
+            let mut inputs = it.of_kind(ClaimKind::OpenNamedInput).chain(it.of_kind(ClaimKind::OpenUnnamedInput));
+            let holder = results.find_map(|task| index.refs.tasks.get(&task)?.holder);
+            holder.or_else(|| inputs.find_map(|task| index.refs.tasks.get(&task)?.acceptor))
+        })
+    }
+
+    pub(in crate::blobs) fn is_of_batch(&self, task: TaskId) -> bool {
+        self.index().refs.tasks.get(&task).is_some_and(|blobs| blobs.is_of_batch)
     }
 
     pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {

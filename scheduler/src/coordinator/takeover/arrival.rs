@@ -1,0 +1,239 @@
+//! Estimates when the result of an open lease arrives, from the recent progress of its job (rule 28e). A step that is
+//! overdue is expected to take twice its delay once more.
+
+use super::ledger::job_key;
+use super::{may_redo, may_run_twice_on};
+use crate::coordinator::chooser::DeviceChooser;
+use crate::coordinator::faults::traits_of;
+use crate::coordinator::is_job_with_data;
+use crate::coordinator::straggler::running_since;
+use crate::device::DeviceRecord;
+use crate::id::{DeviceId, TaskId};
+use crate::queue::{ExpectedLength, RecentResults};
+use crate::record::LeasedFact;
+use crate::store::RecordEntry;
+use crate::time::{MonoTime, TimeSpan};
+
+/// Unless the command has large data, its holder may report the start this late, with a heartbeat.
+pub(super) const REPORT_LAG: TimeSpan = TimeSpan::from_ms(1_750);
+/// A healthy device may delay any transfer this much, and any command twice as much.
+const HICCUP: TimeSpan = TimeSpan::from_secs(1);
+
+/// The step that a command has reached.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum WorkStage {
+    AwaitsInput,
+    Runs,
+    Delivers,
+}
+
+/// The basis of an estimate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum WorkOutlook {
+    /// The work goes as its device's speed and link let expect.
+    OnTime,
+    /// The command runs longer than others of its job. Either it is long, or its device has become slow.
+    Overdue,
+    /// The device does not answer, a transfer is overdue, or a backup has beaten the device.
+    Stalled,
+}
+
+/// The expectation for an open lease.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ExpectedArrival {
+    pub(super) task: TaskId,
+    pub(super) job: u64,
+    pub(super) holder: DeviceId,
+    pub(super) stage: WorkStage,
+    /// The start of the stage. For an input, the time at which it should have arrived.
+    pub(super) since: MonoTime,
+    pub(super) outlook: WorkOutlook,
+    pub(super) length: ExpectedLength,
+    /// The time of the whole command on the holder, if that is healthy.
+    pub(super) takes: TimeSpan,
+    /// The time until the result arrives.
+    pub(super) left: TimeSpan,
+}
+
+/// The step at which a command is held up.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum DelayCause {
+    /// Its device does not answer.
+    Silence,
+    /// Its input has not arrived.
+    Input,
+    /// It runs longer than the other commands of its job.
+    Run,
+    /// Its results have not arrived.
+    Results,
+}
+
+/// A command that holds up its job, and that no other device may take over.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct WorkDelay {
+    /// The device that has it.
+    pub device: DeviceId,
+    /// The step that takes long.
+    pub cause: DelayCause,
+    /// The time that this step has taken so far.
+    pub time: TimeSpan,
+}
+
+impl DeviceChooser<'_> {
+    /// The expectation for the current lease of a task.
+    pub(super) fn expected_arrival(&self, task: TaskId) -> Option<ExpectedArrival> {
+        let (now, entry) = (self.env.now(), self.store.get(task)?);
+        let lease = entry.record().resolve().lease?;
+        let (holder, job) = (lease.to, job_key(self.env, entry));
+        let progress = self.coordinator.takeovers.job(job);
+        let no_results = RecentResults::default();
+        let results = progress.map_or(&no_results, |job| &job.results);
+        let length = results.expect(entry.coordinated().size(), holder).or_else(|| {
+            let usual = self.coordinator.usual_time(entry, now)?;
+            Some(ExpectedLength { usual, longest: usual, limit: TimeSpan(u64::MAX) })
+        })?;
+
+        let record = self.devices.get(holder)?;
+        let takes = self.pace_among(entry.spec(), record, self.coordinator.slots_used(record)).takes(length.usual);
+        let (stage, since) = self.stage_of(task, entry, lease, results);
+        let mut work = ExpectedArrival {
+            task,
+            job,
+            holder,
+            stage,
+            since,
+            outlook: WorkOutlook::OnTime,
+            length,
+            takes,
+            left: takes,
+        };
+        (work.outlook, work.left) = match stage {
+            WorkStage::AwaitsInput => self.expect_input(&work),
+            WorkStage::Runs => self.expect_run(&work, entry, results),
+            WorkStage::Delivers => self.expect_results(&work, results),
+        };
+
+        let is_beaten = progress.is_some_and(|job| job.avoids(holder, now)) && now >= since + takes.min(HICCUP);
+        if let Some(since) = self.peers.unresponsive_since(self.env, holder).or(is_beaten.then_some(since)) {
+            work.outlook = WorkOutlook::Stalled;
+            work.left = work.left.max((now.since(since) + takes).percent(200));
+        }
+        Some(work)
+    }
+
+    fn stage_of(
+        &self,
+        task: TaskId,
+        entry: &RecordEntry,
+        lease: &LeasedFact,
+        results: &RecentResults,
+    ) -> (WorkStage, MonoTime) {
+        if let Some(since) = self.coordinator.takeovers.delivers_since(lease.to, task) {
+            return (WorkStage::Delivers, since);
+        }
+        let leased = entry.seen().lease();
+        let is_prompt = lease.to == self.env.me() || is_job_with_data(self.env, entry);
+        match running_since(self.env, self.holder, task, entry, lease) {
+            Some(since) if is_prompt => (WorkStage::Runs, since),
+            Some(reported) => (WorkStage::Runs, leased.max(reported - REPORT_LAG)),
+            None if is_prompt => {
+                let transfer = self.coordinator.transfers.get(lease.to, task);
+                // A lease that waits for a slot cannot be overdue.
+                let due = transfer.map(|it| it.command_starts().unwrap_or(self.env.now() + it.takes));
+                (WorkStage::AwaitsInput, due.unwrap_or_else(|| leased.max(self.last_full(lease.to, results))))
+            }
+            None => (WorkStage::Runs, leased),
+        }
+    }
+
+    /// The last time at which commands may have filled all slots of a device.
+    fn last_full(&self, device: DeviceId, results: &RecentResults) -> MonoTime {
+        let slots = self.devices.get(device).map_or(0, |record| record.capacity.max_concurrent_tasks);
+        let started = self.coordinator.leased_to(device).filter_map(|task| {
+            let entry = self.store.get(task)?;
+            running_since(self.env, self.holder, task, entry, entry.record().resolve().lease_to(device)?)
+        });
+        if started.count() >= slots as usize {
+            return self.env.now();
+        }
+        results.of(device).next().map_or(MonoTime(0), |result| result.arrived)
+    }
+
+    fn expect_input(&self, work: &ExpectedArrival) -> (WorkOutlook, TimeSpan) {
+        let now = self.env.now();
+        let planned = self.coordinator.transfers.get(work.holder, work.task).map_or(TimeSpan::ZERO, |it| it.takes);
+        let delay = now.since(work.since);
+        let is_stalled = delay > planned.max(HICCUP) && work.holder != self.env.me();
+        let outlook = if is_stalled { WorkOutlook::Stalled } else { WorkOutlook::OnTime };
+        (outlook, work.since.since(now) + delay.percent(200) + work.takes)
+    }
+
+    fn expect_run(
+        &self,
+        work: &ExpectedArrival,
+        entry: &RecordEntry,
+        results: &RecentResults,
+    ) -> (WorkOutlook, TimeSpan) {
+        let now = self.env.now();
+        let ran = now.since(work.since);
+        let limit = self.coordinator.runs.advertised_pace(work.holder).takes(work.length.limit);
+        // The first call of a warm process may load a model.
+        let is_comparable = traits_of(self.env, entry).job.is_some() && !entry.coordinated().wants_warm_process();
+
+        if is_comparable && now.since(last_healthy(work, results).unwrap_or(work.since)) > limit.max(HICCUP + HICCUP) {
+            (WorkOutlook::Overdue, ran.percent(200))
+        } else if ran > work.takes {
+            // It is a long one, and is taken to be half done.
+            (WorkOutlook::OnTime, ran)
+        } else {
+            (WorkOutlook::OnTime, work.takes - ran)
+        }
+    }
+
+    fn expect_results(&self, work: &ExpectedArrival, results: &RecentResults) -> (WorkOutlook, TimeSpan) {
+        let (me, time) = (self.env.me(), self.env.now().since(work.since));
+        let usual = results.of(work.holder).next().map_or(TimeSpan::ZERO, |result| result.transit);
+        let elsewhere = results.without(work.holder).filter(|it| it.device != me).map(|it| it.transit).max();
+        let delay = time - usual - HICCUP.percent(50);
+
+        if work.holder == me {
+            (WorkOutlook::OnTime, TimeSpan::ZERO)
+        } else if elsewhere.is_some_and(|transit| time > transit.percent(300) + HICCUP) {
+            (WorkOutlook::Stalled, (time + work.takes).percent(200))
+        } else if delay > TimeSpan::ZERO {
+            (WorkOutlook::Stalled, delay.percent(200))
+        } else {
+            (WorkOutlook::OnTime, usual - time)
+        }
+    }
+
+    /// The delay of a task, if this device can only wait for it.
+    pub(crate) fn delay_of(&self, task: TaskId) -> Option<WorkDelay> {
+        let entry = self.store.get(task).filter(|_| self.coordinator.takeovers.watched().contains(&task))?;
+        let work = self.expected_arrival(task).filter(|work| work.outlook != WorkOutlook::OnTime)?;
+        let there = &self.devices.get(work.holder)?.capacity;
+        let may_repeat = |record: &DeviceRecord| match work.stage {
+            WorkStage::Delivers if record.device == self.env.me() => may_redo(self.env, entry, there, &record.capacity),
+            _ => [there, &record.capacity].iter().all(|has| may_run_twice_on(self.env, entry, has)),
+        };
+        if self.devices.all().filter(|record| record.device != work.holder).any(may_repeat) {
+            return None;
+        }
+
+        let (cause, since) = match (self.peers.unresponsive_since(self.env, work.holder), work.stage) {
+            (Some(since), _) => (DelayCause::Silence, since),
+            (None, WorkStage::AwaitsInput) => (DelayCause::Input, entry.seen().lease()),
+            (None, WorkStage::Runs) => (DelayCause::Run, work.since),
+            (None, WorkStage::Delivers) => (DelayCause::Results, work.since),
+        };
+        Some(WorkDelay { device: work.holder, cause, time: self.env.now().since(since) })
+    }
+}
+
+/// When the holder last proved its health, with a command that began after this one and took an ordinary time.
+pub(super) fn last_healthy(work: &ExpectedArrival, results: &RecentResults) -> Option<MonoTime> {
+    let mut later = results.of(work.holder).filter(|result| result.began >= work.since);
+    later.find(|result| result.length <= work.length.limit).map(|result| result.arrived)
+}

@@ -1,0 +1,247 @@
+//! Decides which idle slot takes over which work, and whether that is worth its waste (rule 28e). Only computes: it
+//! changes nothing.
+
+use super::arrival::{ExpectedArrival, REPORT_LAG, WorkOutlook, WorkStage, last_healthy};
+use super::ledger::{RunningBackup, job_key};
+use super::{RECALL_TIME, may_redo, may_run_twice_on};
+use crate::coordinator::chooser::DeviceChooser;
+use crate::coordinator::faults::traits_of;
+use crate::coordinator::offer::{DeviceOffer, LeaseRoom};
+use crate::coordinator::slow_devices::cores_of;
+use crate::coordinator::straggler::{copies_of, may_copy, running_since};
+use crate::device::DeviceRecord;
+use crate::id::{DeviceId, TaskId};
+use crate::placement::{PlacementCandidate, fits, score};
+use crate::record::{LeaseEnd, ReleaseReason};
+use crate::store::RecordEntry;
+use crate::time::TimeSpan;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+/// The share of a job's work that backups may waste while no device is known to be in trouble.
+const WASTE_PERCENT: u64 = 4;
+/// The same for overtaking a device that is known to be at most a third as fast. Only that device's work is lost.
+const SLOW_WASTE_PERCENT: u64 = 15;
+/// A trial gets this share of the expected length, and this time to start.
+const TRIAL_PERCENT: u64 = 125;
+const TRIAL_START: TimeSpan = TimeSpan::from_ms(100);
+/// Most trials of one attempt. Each gets twice the time of the one before.
+const TRIALS_MAX: usize = 2;
+/// Most leases examined in one search.
+const LOOKS_MAX: usize = 64;
+
+/// A backup that is worth making.
+pub(super) struct BackupPlan {
+    pub(super) backup: RunningBackup,
+    pub(super) room: LeaseRoom,
+    pub(super) score_ppm: u32,
+}
+
+/// A device that may run a backup.
+struct BackupTarget<'a> {
+    offer: DeviceOffer<'a>,
+    score_ppm: u32,
+    /// The time for the input and the result to travel.
+    transit: TimeSpan,
+    /// The time until the result arrives.
+    takes: TimeSpan,
+}
+
+impl<'a> DeviceChooser<'a> {
+    /// The work that another slot might bring in sooner, the latest first.
+    pub(super) fn latest_work(&self) -> Vec<ExpectedArrival> {
+        if self.coordinator.transfers.is_empty() && !self.devices.all().any(|record| self.is_spare(record)) {
+            return Vec::new();
+        }
+        let watched = self.coordinator.takeovers.watched().iter();
+        let mut all: Vec<_> = watched.filter_map(|task| self.expected_arrival(*task)).collect();
+        all.retain(|work| {
+            (work.stage, work.outlook) != (WorkStage::Runs, WorkOutlook::OnTime)
+                || self.coordinator.runs.speeds().is_outclassed(work.holder)
+        });
+        all.sort_by_key(|work| Reverse(work.left));
+        all.truncate(LOOKS_MAX);
+        all
+    }
+
+    /// Whether a device may have a slot that no waiting task can use.
+    fn is_spare(&self, record: &DeviceRecord) -> bool {
+        let (has, there) = (&record.capacity, PlacementCandidate::new(record));
+        let fits_there = |task: TaskId| self.store.get(task).is_some_and(|entry| fits(entry.spec(), &there));
+        // The record's count of running tasks lags behind; a credit shows that a slot has become free since.
+        self.coordinator.slots_used(record) < has.max_concurrent_tasks
+            && record.queued_tasks < has.max_concurrent_tasks
+            && !self.coordinator.queue.heads().any(fits_there)
+    }
+
+    /// Whether this device, which has the input, should ask for a lease back, beside so many others. That wastes nothing,
+    /// but the question has to cross the link that delays the input.
+    pub(super) fn should_recall(&self, work: &ExpectedArrival, recalled: u32) -> bool {
+        let (me, own) = (self.env.me(), self.devices.own());
+        let Some(entry) = self.store.get(work.task) else { return false };
+        let is_stalled = work.outlook == WorkOutlook::Stalled;
+        let idle = cores_of(own).saturating_sub(self.coordinator.slots_used(own)).min(self.idle_slots(me));
+        let question_takes = self.env.now().since(work.since).percent(200).min(RECALL_TIME);
+
+        work.stage == WorkStage::AwaitsInput
+            && work.holder != me
+            && entry.coordinated().open_leases() == 1
+            && (is_stalled || self.coordinator.transfers.get(work.holder, work.task).is_some())
+            && (recalled < idle || is_stalled && self.is_idle_within(work, question_takes))
+            && fits(entry.spec(), &PlacementCandidate::new(own))
+            && self.coordinator.objections(self.env, self.peers, self.devices, entry).against(own) == 0
+    }
+
+    /// Whether this device works on a job, and could do all that is left of it within this time.
+    fn is_idle_within(&self, work: &ExpectedArrival, time: TimeSpan) -> bool {
+        let (coordinator, own, usual) = (self.coordinator, self.devices.own(), work.length.usual);
+        let here = coordinator.leased_to(own.device).filter_map(|task| self.store.get(task));
+        let following = here.filter_map(|entry| Some(traits_of(self.env, entry).awaited?.following)).min();
+        let queued = coordinator.queue.worth(usual, &coordinator.runs, self.env.now());
+
+        let running = u64::from(coordinator.slots_used(own));
+        let left = following.unwrap_or(0).max(queued).saturating_add(running);
+        running > 0 && usual.0.saturating_mul(left) <= time.0 * u64::from(own.capacity.max_concurrent_tasks)
+    }
+
+    /// The backup on the idle device that would bring the result first, if it is likely to pay.
+    pub(super) fn plan_backup(&self, work: &ExpectedArrival) -> Option<BackupPlan> {
+        let (now, entry) = (self.env.now(), self.store.get(work.task)?);
+        // Until then, the command may have started, or its recall may succeed.
+        let may_still_start = work.outlook == WorkOutlook::OnTime || now < entry.seen().lease() + REPORT_LAG;
+        if work.stage == WorkStage::AwaitsInput && may_still_start || !may_copy(self.env, self.peers, entry) {
+            return None;
+        }
+
+        let targets = self.backup_targets(work, entry)?;
+        let idle = targets.iter().filter(|it| it.offer.room.may_be() && self.is_spare(it.offer.candidate.record));
+        let best =
+            idle.min_by_key(|it| (it.takes, it.offer.room != LeaseRoom::Yes)).filter(|it| it.takes < work.left)?;
+        // An attempt has one backup at a time, so it waits for a much faster device that will soon be free.
+        let is_better = |other: &BackupTarget<'_>| {
+            let device = other.offer.candidate.record.device;
+            let is_free_soon = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
+            other.takes < best.takes.percent(50) && { is_free_soon }
+                .any(|own| work.outlook == WorkOutlook::OnTime || own.left + other.takes < best.takes)
+        };
+        if targets.iter().any(is_better) {
+            return None;
+        }
+
+        let device = best.offer.candidate.record.device;
+        let ExpectedArrival { job, holder, outlook, .. } = *work;
+        let mut backup = RunningBackup { job, holder, device, outlook, waste: TimeSpan::ZERO, trial_ends: None };
+        if outlook == WorkOutlook::Stalled {
+            // The delay is a fact, so the budget does not apply.
+        } else if let Some(waste) = self.overtaking_waste(work, entry, best) {
+            (backup.outlook, backup.waste) = (WorkOutlook::OnTime, waste);
+        } else {
+            backup.waste = self.trial_length(work, entry)?;
+            let takes = self.coordinator.runs.advertised_pace(device).takes(backup.waste);
+            backup.trial_ends = Some(now + best.transit.percent(200) + takes);
+        }
+        Some(BackupPlan { backup, room: best.offer.room, score_ppm: best.score_ppm })
+    }
+
+    fn backup_targets(&self, work: &ExpectedArrival, entry: &RecordEntry) -> Option<Vec<BackupTarget<'a>>> {
+        let (now, spec, me) = (self.env.now(), entry.spec(), self.env.me());
+        let there = &self.devices.get(work.holder)?.capacity;
+        let job = self.coordinator.takeovers.job(work.job);
+        let mut offers = self.offers(work.task);
+        let fetches = self.fetches(entry, &offers);
+
+        offers.retain(|offer| {
+            let DeviceRecord { device, capacity: has, .. } = offer.candidate.record;
+            let is_allowed = if work.stage == WorkStage::Delivers && *device == me {
+                may_redo(self.env, entry, there, has)
+            } else {
+                // Only versions that advertise a speed know this rule.
+                may_run_twice_on(self.env, entry, there)
+                    && may_run_twice_on(self.env, entry, has)
+                    && has.mains
+                    && has.speed_permille.is_some()
+            };
+            let is_late = job.is_some_and(|job| job.avoids(*device, now))
+                || self.peers.unresponsive_since(self.env, *device).is_some();
+            let is_suitable = !offer.avoid && fits(spec, &offer.candidate) && !has_declined(entry, *device);
+            *device != work.holder && is_allowed && is_suitable && !is_late
+        });
+
+        // A command that is long on its holder is as long elsewhere.
+        let whole = match (work.stage, work.outlook) {
+            (WorkStage::Runs, WorkOutlook::OnTime) => now.since(work.since) + work.left,
+            _ => work.takes,
+        };
+        let length = work.length.usual.percent(whole.0.saturating_mul(100) / work.takes.0.max(1));
+        let target = |offer: DeviceOffer<'a>| {
+            let record = offer.candidate.record;
+            let measured = job.and_then(|job| Some(job.results.of(record.device).next()?.transit));
+            // The slow link may be this device's own, unless a transfer has shown otherwise.
+            let is_doubtful = work.stage != WorkStage::Runs && record.device != me;
+            let assumed = if is_doubtful { work.left } else { TimeSpan::ZERO };
+            let transit = measured.unwrap_or(assumed).max(fetches.time(record.device));
+            let takes = self.pace_among(spec, record, self.coordinator.slots_used(record) + 1).takes(length) + transit;
+            let score_ppm = self.adjustments(spec, &fetches).shown_total(record.device, score(spec, &offer.candidate));
+            BackupTarget { offer, score_ppm, transit, takes }
+        };
+        Some(offers.into_iter().map(target).collect())
+    }
+
+    /// The work that a slow device or one behind a slow link would do in vain, if the target is twice as fast.
+    fn overtaking_waste(&self, work: &ExpectedArrival, entry: &RecordEntry, to: &BackupTarget<'_>) -> Option<TimeSpan> {
+        let runs = &self.coordinator.runs;
+        let time = self.env.now().since(work.since);
+        let [here, there] = [to.offer.candidate.record.device, work.holder].map(|it| runs.speeds().class_of(it));
+        let waste = if work.stage == WorkStage::Delivers {
+            (to.takes + TRIAL_START <= work.left.percent(50)).then_some(work.length.usual)?
+        } else {
+            running_since(self.env, self.holder, work.task, entry, entry.record().resolve().lease?)?;
+            let is_faster = match work.outlook {
+                WorkOutlook::OnTime => here > there && to.takes <= (time + work.left).percent(50),
+                _ => here >= 2 * there,
+            };
+            let is_overtaken = is_faster && !entry.coordinated().wants_warm_process();
+            is_overtaken.then(|| runs.advertised_pace(work.holder).usual(time + to.takes))?
+        };
+
+        let percent = if here >= 3 * there { SLOW_WASTE_PERCENT } else { WASTE_PERCENT };
+        (waste <= self.budget(work, percent)).then_some(waste)
+    }
+
+    /// The work after which a backup of an overdue command gives up.
+    fn trial_length(&self, work: &ExpectedArrival, entry: &RecordEntry) -> Option<TimeSpan> {
+        let earlier = copies_of(entry).count();
+        let job = self.coordinator.takeovers.job(work.job)?;
+        if work.outlook != WorkOutlook::Overdue || earlier >= TRIALS_MAX {
+            return None;
+        }
+        let [least, most] = [work.length.usual, work.length.longest]
+            .map(|length| (length.percent(TRIAL_PERCENT) + TRIAL_START).percent(100 << earlier));
+        let budget = self.budget(work, WASTE_PERCENT);
+
+        // Even a job of few commands may find out once whether a device without any progress has become slow.
+        let is_first = self.coordinator.takeovers.waste_of(work.job) == TimeSpan::ZERO;
+        let is_free = is_first && last_healthy(work, &job.results).is_none();
+        (is_free || budget >= least).then(|| budget.clamp(least, most))
+    }
+
+    /// The work that further backups may waste. An open lease counts as a usual command, or with its work so far.
+    fn budget(&self, work: &ExpectedArrival, percent: u64) -> TimeSpan {
+        let (ledger, now) = (&self.coordinator.takeovers, self.env.now());
+        let so_far = |(device, task): &(DeviceId, TaskId)| {
+            let entry = self.store.get(*task).filter(|entry| job_key(self.env, entry) == work.job)?;
+            entry.record().resolve().lease.filter(|lease| lease.to == *device)?;
+            let done = self.coordinator.runs.advertised_pace(*device).usual(now.since(entry.seen().lease()));
+            Some(done.max(work.length.usual))
+        };
+        let done = ledger.job(work.job).map_or(TimeSpan::ZERO, |job| job.done);
+        let all = self.coordinator.leased.keys().filter_map(so_far).fold(done, |sum, work| sum + work);
+        all.percent(percent) - ledger.waste_of(work.job)
+    }
+}
+
+/// Whether a device has declined a copy of the task, as older versions do for the calls of an executor.
+fn has_declined(entry: &RecordEntry, device: DeviceId) -> bool {
+    let declined = LeaseEnd::Released(ReleaseReason::Superseded);
+    copies_of(entry).any(|copy| copy.to == device && entry.record().close_of(copy) == Some(&declined))
+}
