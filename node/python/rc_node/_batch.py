@@ -19,6 +19,7 @@ from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
 from ._rerun import may_rerun
 from ._results import Json, TaskOutcome
 from ._wire import finish
+from ._worker.main import LOOK_SECONDS
 
 if TYPE_CHECKING:
     from ._executor import Executor
@@ -112,6 +113,8 @@ class CallBatch:
         self._writes = 0
         self._seconds_in_calls = 0.0
         self._reader = ReportReader()
+        #: The run of the task that has first returned calls.
+        self._returned_in: int | None = None
         self._held: list[Report] = []
         self._is_cancelled = self._is_stopped = self._has_process = False
 
@@ -137,6 +140,13 @@ class CallBatch:
             # If the node is away, the result is ignored.
             with suppress(Error):
                 self._client.cancel(self._id)
+
+    def report_delay(self) -> None:
+        """Warns if the task holds up the job, and no other device may take it over."""
+        with suppress(Error):
+            cause = self._id and finish(self._client._api._wire.call(_calls.result(self._id))).get("cause")
+            if cause and cause["code"] == "held_up":
+                _notes.warn("held up", cause["device"], cause["text"])
 
     def _put_back(self, numbers: list[int]) -> None:
         self._executor._put_back([self.open.pop(number)[0] for number in numbers if number in self.open])
@@ -179,7 +189,7 @@ class CallBatch:
         reports.reverse()
         while reports:
             self._handle(reports.pop(), outcome)
-        if job.is_heavy and outcome.status == "completed":
+        if outcome.status == "completed" and not outcome.raw.get("cause"):
             began, ended = (datetime.fromisoformat(outcome.raw[at].rstrip("Z")) for at in ("started_at", "finished_at"))
             self._executor._start_seconds = (ended - began).total_seconds() - self._seconds_in_calls
         self._end(outcome, value.get("return_code"), is_lost)
@@ -193,7 +203,7 @@ class CallBatch:
             job = executor._packer.pack(calls, self._limits(), executor._uses_data, executor._heavy_max(self._mean))
             self._count = job.count
             self._put_back(list(self.open)[job.count :])
-            request = self._request(job.payload, executor._place_of(job))
+            request = self._request(job.payload, executor._place_of(job, self.futures()[0].kind))
             try:
                 outcome = TaskOutcome.read(finish(self._client._api._submit(request, _QUICK_SECONDS, "follow")))
                 break
@@ -252,12 +262,17 @@ class CallBatch:
     def _handle(self, report: Report, outcome: TaskOutcome | None) -> None:
         kind, number, *details = report
         if kind == "returns":
+            self._reader.returned_from = min(self._reader.returned_from, number)
+            self._returned_in = self._returned_in or self._reader.runs
             self._put_back([later for later in self.open if later >= number])
             return
         self._is_stopped |= kind in ("wants", "broken") or (kind == "unfit" and details[2])
         if number not in self.open:
             return
         future, call = self.open[number]
+        if kind in ("value", "error") and self._may_lack_files(details):
+            self._put_back([number])
+            return
         try:
             if kind in ("value", "error"):
                 self._executor._took(future.kind, details[0], number == 0)
@@ -283,6 +298,12 @@ class CallBatch:
         except Exception as error:
             self.open.pop(number, None)
             future.settle(error=error)
+
+    def _may_lack_files(self, details: list[Any]) -> bool:
+        """A process may report the files of a short call with a later one. That report is ignored if an earlier run of
+        the task has returned the later call."""
+        is_cut_short = self._returned_in not in (None, self._reader.runs)
+        return is_cut_short and details[0] <= LOOK_SECONDS and not CallEffects(*details[2]).changes
 
     def _check_restart(self, error: BaseException, has_begun: bool, has_effects: bool) -> None:
         """Raises the error unless the call may begin again. A grant counts only if the call may have used it."""

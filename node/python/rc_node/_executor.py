@@ -38,6 +38,9 @@ _SECONDS, _WARM_SECONDS = 5.0, 0.5
 _CALLS_MAX = 2_000
 # Calls with much data share a process for this many times as long as its start takes.
 _HEAVY_STARTS = 8
+# A task takes this part of a process's remaining work, but at least this many times as long as its start.
+_REST_PARTS, _STARTS_MIN = 4, 4
+_DELAY_SECONDS = 3.0
 # Up to this many calls for each process begin one by one as long as their length is unknown.
 _PROBED_MAX = 16
 _BYTES_MAX = 16 * 1024 * 1024
@@ -46,7 +49,8 @@ _LANES_MAX = 64
 _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
-_KINDS_MAX, _REMOVED_MAX = 1_000, 10_000
+_KINDS_MAX, _REMOVED_MAX, _SPENT_MAX = 1_000, 10_000, 64
+_REMOVAL_SECONDS = 0.2
 # Smaller results are only released, because sending the worker again costs about as much.
 _CACHED_BYTES_MAX = 256 * 1024
 _AT_WORK = ("idle", "working")
@@ -153,9 +157,12 @@ class Executor(BaseExecutor):
         self._queue: deque[CallFuture] = deque()
         self._turn = threading.Lock()
         self._lanes = 0
+        self._has_watcher = False
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
+        #: Those whose files are removed together, when no other task runs.
+        self._spent: list[str] = []
         self._second_tries = SecondTries(self._client, self._fields)
         self._width = (1, -math.inf)
         self._packer.reset()
@@ -264,8 +271,9 @@ class Executor(BaseExecutor):
         with self._lock:
             if not self._is_shut or self._lanes > 0:
                 return
-            own, self._own, kept, self._kept = self._own, None, self._kept, []
-            self._remove_files(kept)
+            own, self._own = self._own, None
+            ended, self._kept, self._spent = self._kept + self._spent, [], []
+            self._remove_files(ended)
             self._packer.close()
             if own is not None:
                 own.close()
@@ -284,15 +292,34 @@ class Executor(BaseExecutor):
             return
         if job.has_large_state or job.has_packages:
             self._kept.append(outcome.task_id)
-        else:
-            self._remove_files([outcome.task_id])
+            return
+        with self._lock:
+            self._spent.append(outcome.task_id)
+            # A removal costs a message to each device, and the tasks that follow would have to send the worker again.
+            if len(self._batches) > 1 and len(self._spent) < _SPENT_MAX and not job.has_own_blob:
+                return
+            spent, self._spent = self._spent, []
+        self._remove_files(spent)
 
     def _remove_files(self, tasks: list[str]) -> None:
-        # An older node drops them later.
-        with suppress(Error):
-            for start in range(0, len(tasks), _REMOVED_MAX):
-                self._client.remove_files(tasks[start : start + _REMOVED_MAX])
-                self._packer.forget_blobs()
+        """Waits only briefly, because the node answers when the device with the worst link has."""
+
+        def remove() -> None:
+            # An older node drops them later.
+            with suppress(Error):
+                for start in range(0, len(tasks), _REMOVED_MAX):
+                    self._client.remove_files(tasks[start : start + _REMOVED_MAX])
+                    self._packer.forget_blobs()
+
+        if not tasks:
+            return
+        remover = threading.Thread(target=remove, name="rc-node-remover", daemon=True)
+        try:
+            remover.start()
+        except RuntimeError:
+            # Python 3.12 starts no threads while it exits.
+            return remove()
+        remover.join(_REMOVAL_SECONDS)
 
     # Sending calls.
 
@@ -354,6 +381,8 @@ class Executor(BaseExecutor):
                 if batch is None:
                     self._lanes -= 1
                     self._lock.notify_all()
+                    is_watcher = self._lanes > 0 and not self._has_watcher
+                    self._has_watcher |= is_watcher
                     break
                 self._batches.add(batch)
                 self._start_lanes()
@@ -363,7 +392,22 @@ class Executor(BaseExecutor):
                 for call in batch.futures():
                     call.settle(error=error)
                 batch.cancel_if_unwanted(is_forced=True)
-        self._close()
+        if is_watcher:
+            self._report_delays()
+        else:
+            self._close()
+
+    def _report_delays(self) -> None:
+        """Tells the user what the last tasks wait for. The first lane that runs out of work does this."""
+        while True:
+            with self._lock:
+                before = set(self._batches)
+                if self._lock.wait_for(lambda: self._lanes == 0, _DELAY_SECONDS):
+                    self._has_watcher = False
+                    return
+                unchanged = before if before == self._batches else set()
+            for batch in unchanged:
+                batch.report_delay()
 
     def _measure(self) -> None:
         """Learns how many processes the cluster can run at once."""
@@ -390,8 +434,8 @@ class Executor(BaseExecutor):
         # Free lanes come first.
         share = 1 if len(self._queue) <= width - len(self._batches) else min(share, self._most_calls)
         calls: list[tuple[CallFuture, PreparedCall]] = []
-        size, seconds = 0, 0.0
-        while self._queue and len(calls) < share and size < _BYTES_MAX and seconds < self._seconds:
+        size, seconds, limit = 0, 0.0, self._task_seconds(share)
+        while self._queue and len(calls) < share and size < _BYTES_MAX and seconds < limit:
             future, call = self._queue[0], self._queue[0].prepared
             if call is None or future.done() or self._is_abandoned:
                 self._queue.popleft().cancel()
@@ -411,6 +455,13 @@ class Executor(BaseExecutor):
             future.batch = batch
         return batch
 
+    def _task_seconds(self, share: int) -> float:
+        """The work for the next task. Tasks get shorter towards the end, because a late one is repeated as a whole."""
+        if self._width[0] == 1 or not self._queue:
+            return self._seconds
+        rest = share * self._means.get(self._queue[0].kind, 0.0)
+        return min(max(rest / _REST_PARTS, _STARTS_MIN * self._start_seconds, _WARM_SECONDS), self._seconds)
+
     def _heavy_max(self, mean: float) -> int:
         """The calls with much data that one task takes: few, so that the node can choose which are worth sending."""
         if self._width[0] == 1:
@@ -419,11 +470,13 @@ class Executor(BaseExecutor):
         seconds = min(_HEAVY_STARTS * max(self._start_seconds, 0.05), self._seconds / 2)
         return max(round(seconds / mean), 1) if mean > 0 else 1
 
-    def _place_of(self, job: PackedJob) -> Json:
-        """The labels by which the node weighs the transfer of a task against the work that is left."""
-        if not job.is_heavy or self._fields.get("idempotency_key"):
+    def _place_of(self, job: PackedJob, kind: str) -> Json:
+        """The labels by which the node weighs a task against the work that is left, and notices that it is late."""
+        is_one_of_many = self._width[0] > 1 and self._second_tries.submitted[kind] > 1
+        if not (job.is_heavy or is_one_of_many) or self._fields.get("idempotency_key"):
             return {}
-        return {"rc-pool": self._job_id, "map-following": str(self._calls_left() // job.count)}
+        place = {"rc-pool": f"{self._job_id}-{hash(kind):x}", "map-following": str(self._calls_left() // job.count)}
+        return {**place, "rc-calls": str(job.count)} if is_one_of_many and self._traits.has_retries else place
 
     def _calls_left(self) -> int:
         return len(self._queue)

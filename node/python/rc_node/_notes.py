@@ -49,6 +49,7 @@ _TEXTS = {
     "file": "a call needs {0}, so it begins again with that file; to send it at once: Executor(data=[{0!r}])",
     "module": "a call has imported {0} on a device that lacks it, so the call begins again on another one",
     "rerun": "some calls ran again after an attempt on {0}",
+    "held up": "a call {1}",
     "second try": "a call of {0} has raised an exception on another device, so it is tried again on this one",
 }
 # Many programs restart calls for these reasons, and behave as with the standard pool.
@@ -71,9 +72,9 @@ def _matters(kind: str, subject: str) -> bool:
     return True
 
 
-def warn(kind: str, subject: str) -> None:
+def warn(kind: str, subject: str, detail: str = "") -> None:
     if (kind, subject) not in _warned and _matters(kind, subject):
         earlier = sum(each == kind for each, _ in list(_warned))
         if earlier < _WARNINGS_MAX:
             _warned.add((kind, subject))
-            (log.info if kind in _ROUTINE else log.warning)("%s", _TEXTS[kind].format(subject))
+            (log.info if kind in _ROUTINE else log.warning)("%s", _TEXTS[kind].format(subject, detail))

@@ -10,7 +10,7 @@ import os
 import pickle
 import re
 import sys
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Mapping
 from concurrent.futures import BrokenExecutor
 from contextlib import suppress
@@ -27,6 +27,7 @@ Report = tuple[Any, ...]
 
 _FRAME = re.compile(b"%s(.)([^\x1e\x1f]*)%s" % (output.FRAME_START, output.FRAME_END), re.DOTALL)
 _FRAME_BYTES_MAX = 4096
+_UNFRAMED = -1
 
 try:
     from concurrent.futures.process import BrokenProcessPool as BrokenProcessPool
@@ -104,10 +105,19 @@ def _long_reports(client: Client, result: Mapping[str, Any], has_some: bool) -> 
 
 
 class ReportReader:
-    """Reads one task. A report is held back until the output that came before it is shown."""
+    """Reads one task. A report is held back until the output that came before it is shown.
+
+    If the task runs again, the output of each call continues after the frames that an earlier run has shown.
+    """
 
     def __init__(self, is_shown: bool = True) -> None:
         self._is_shown = is_shown
+        #: How many frames of each call were shown, and how many bytes without a frame.
+        self._shown: Counter[int] = Counter()
+        #: The first call that has gone to another task.
+        self.returned_from = sys.maxsize
+        #: Grows with each run of the task.
+        self.runs = 0
         self._begin(None)
 
     def _begin(self, epoch: int | None) -> None:
@@ -116,6 +126,9 @@ class ReportReader:
         self._decoders = {name: codecs.getincrementaldecoder("utf-8")("surrogateescape") for name in self._ends}
         self._reports: deque[Report] = deque()
         self._record = b""
+        self.runs += 1
+        self._call = 0
+        self._read: Counter[int] = Counter()
         self.device: str | None = None
         #: The end of what was written to standard error without a frame, such as the message of a crash.
         self.last_words = b""
@@ -179,11 +192,22 @@ class ReportReader:
 
     def _unframed(self, data: bytes) -> None:
         self.last_words = (self.last_words + data)[-2000:]
-        self._show("stderr", data)
+        self._show("stderr", data[self._repeated(_UNFRAMED, len(data)) :])
+
+    def _repeated(self, source: int, count: int) -> int:
+        """Counts new output, and returns how much of it an earlier run has shown."""
+        repeated = min(self._shown[source] - self._read[source], count)
+        self._read[source] += count
+        self._shown[source] += count - repeated
+        return repeated
 
     def _frame(self, kind: bytes, data: bytes) -> None:
         self._frames += 1
-        if kind in (output.STDOUT, output.STDERR):
+        if kind == output.CALL:
+            self._call = int(data) if data.isdigit() else self._call
+        elif kind != output.NOTE and (self._call >= self.returned_from or self._repeated(self._call, 1)):
+            return
+        elif kind in (output.STDOUT, output.STDERR):
             self._show("stdout" if kind == output.STDOUT else "stderr", data)
         elif kind in (output.STDOUT_ENCODED, output.STDERR_ENCODED):
             self._show("stdout" if kind == output.STDOUT_ENCODED else "stderr", base64.b64decode(data))

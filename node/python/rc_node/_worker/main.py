@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 RAW = b"raw\n"
 # After a call of this length, a look for files that compiled code has written costs next to nothing. Shorter calls get
 # one if they are the first or the last of a job, or if the process has written before.
-_LOOK_SECONDS = 0.25
+LOOK_SECONDS = 0.25
 _LOG_ARGS_BYTES_MAX = 16 * 1024
 _THREAD_VARIABLES = [f"{name}_NUM_THREADS" for name in ("OMP", "OPENBLAS", "MKL", "BLIS", "NUMEXPR")]
 _NEVER = float("inf")
@@ -135,6 +135,8 @@ class CallRunner:
                 if number >= self._limit:
                     break
                 self._number = number
+            # Other versions may read a single task, which has only the call 0.
+            self.channel.new_call = number or None
             report = self._call(functions, *call)
             with self._lock:
                 # Imports and the initializer do not count: another process would have to repeat them.
@@ -296,7 +298,7 @@ class CallRunner:
         kind, details = report[0], report[1:]
         if kind in ("value", "error"):
             try:
-                is_due = is_last or self._number == 0 or self.files.was_changed or details[0] > _LOOK_SECONDS
+                is_due = is_last or self._number == 0 or self.files.was_changed or details[0] > LOOK_SECONDS
                 # Nobody writes the files of a task back to the caller.
                 changes = self.files.changes() if is_due and not self.job["is_task"] else []
                 is_mixed = self.files.has_unexplained and not self._has_looked

@@ -25,6 +25,8 @@ FRAME_START, FRAME_END = b"\x1erc", b"\x1f"
 STDOUT, STDERR, STDOUT_ENCODED, STDERR_ENCODED, RECORD_PART, RECORD = b"1", b"2", b"o", b"e", b"+", b"="
 #: The frame of a note, which the caller may turn into a warning.
 NOTE = b"!"
+#: The frame before the first output of a call, with its number.
+CALL = b"#"
 _NOTES_MAX = 200
 # A pipe does not mix writes of up to 4 KiB with those of other processes.
 _FRAME_BYTES_MAX = 3000
@@ -68,6 +70,8 @@ class CallerChannel:
         #: The amount of output of this call, and how much of it the caller has from an earlier try.
         self.printed = self.skipped = 0
         self.is_muted = False
+        #: The number of the call that runs, until the caller is told it.
+        self.new_call: int | None = None
         self._noted: dict[str, set[str]] = {}
         self._streams = [
             io.TextIOWrapper(io.BufferedWriter(FramedStream(self, number)), "utf-8", errors, line_buffering=True)
@@ -83,6 +87,9 @@ class CallerChannel:
         _write(self._line, b"\n")
 
     def _frame(self, kind: bytes, data: bytes) -> None:
+        number, self.new_call = self.new_call, None
+        if number is not None:
+            self._frame(CALL, b"%d" % number)
         self._frames += 1
         _write(self._frames_to, FRAME_START + kind + data + FRAME_END)
 

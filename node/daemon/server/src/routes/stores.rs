@@ -9,7 +9,7 @@ use axum::extract::{Query, State, rejection::QueryRejection};
 use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{RemoveRequest, RemovedView, StoresView, parse_json};
-use rc_node_model::problem::ApiProblem;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, PruneQuery, StoresQuery};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
@@ -38,5 +38,7 @@ async fn remove<N: NodeApi>(
     body: Body,
 ) -> Result<Json<RemovedView>, ApiProblem> {
     let request: RemoveRequest = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok(Json(app.remove_files(&request.ids).await?))
+    // It goes on if the client does not wait for a slow device.
+    let removal = tokio::spawn(async move { app.remove_files(&request.ids).await });
+    Ok(Json(removal.await.map_err(|error| ApiProblem::new(ErrorCode::Stopping, error.to_string()))??))
 }
