@@ -12,6 +12,8 @@ mod commands;
 mod cost;
 mod crowd;
 mod data;
+mod drawer;
+mod emulation;
 mod forward;
 mod here;
 mod idle;
@@ -21,6 +23,7 @@ mod nodes;
 mod peers;
 #[expect(dead_code, reason = "the tests use more of it")]
 mod rig;
+mod rough;
 mod round_trips;
 mod sandbox;
 mod shell;
@@ -30,6 +33,7 @@ mod swarm;
 mod sweep;
 mod volumes;
 mod watch;
+mod ways;
 mod workers;
 
 use rig::{host, lan, net};
@@ -57,6 +61,8 @@ fn main() -> ExitCode {
         "here" => here::run(args),
         "watch" => watch::run(args),
         "speedup" => speedup::run(args),
+        "rough" => rough::run(args),
+        "drawer" => drawer::run(args),
         "state" => state::run(args),
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
@@ -72,7 +78,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, drawer, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };

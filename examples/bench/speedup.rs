@@ -5,16 +5,11 @@
 //! and a link of 40 Mbit/s each way. `--quick` takes a tenth of the files. Without a [way](ways::WAYS), `ways`
 //! takes all that the machine has, and the other jobs take `map`.
 
-mod ways;
-
+use super::emulation::{CpuQuota, install_work, limit_link, output_of, share_link, time_job};
 use super::lan::{Lan, NAMES};
 use super::net::Family;
+use super::ways::{self, SubmitWay, WAYS};
 use super::{BenchArgs, BenchResult, figure};
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Instant;
-use ways::{SubmitWay, WAYS};
 
 const SLOWNESS: [f64; 3] = [1.0, 2.0, 6.0];
 const SLOTS: usize = 2;
@@ -22,7 +17,6 @@ const SLOTS: usize = 2;
 const KB_PER_S_PER_MBIT: f64 = 118.75;
 /// The share of a core that the first device gets under [`JobSetting::CpuQuotas`].
 const QUOTA: f64 = 0.9;
-const QUOTA_PERIOD_US: f64 = 20_000.0;
 
 #[derive(Clone, Copy, PartialEq)]
 enum JobSetting {
@@ -34,6 +28,8 @@ enum JobSetting {
     SharedLink,
     /// They sleep, and the link has 2 Mbit/s.
     SlowLink,
+    /// They sleep, and the link has 25 Mbit/s, so that sending a file never pays.
+    Home,
     /// They sleep, and the files are logs, which compress.
     Logs,
     /// They sleep in proportion to their files, and the last file is ten times as large as the others.
@@ -48,7 +44,11 @@ impl JobSetting {
     }
 
     fn mbit(self) -> f64 {
-        if self == Self::SlowLink { 2.0 } else { 40.0 }
+        match self {
+            Self::SlowLink => 2.0,
+            Self::Home => 25.0,
+            _ => 40.0,
+        }
     }
 }
 
@@ -71,7 +71,7 @@ const fn job(
     SpeedupJob { name, files, input_kb, seconds, result_kb, setting }
 }
 
-const JOBS: [SpeedupJob; 13] = [
+const JOBS: [SpeedupJob; 14] = [
     job("imagemagick", (40, 1_500, 1.0, 200), JobSetting::ImageMagick),
     job("ways", (50, 3_000, 0.3, 1), JobSetting::Plain),
     job("logs", (40, 6_000, 0.48, 1), JobSetting::Logs),
@@ -79,6 +79,7 @@ const JOBS: [SpeedupJob; 13] = [
     job("notes", (300, 20, 0.1, 1), JobSetting::Plain),
     job("photos", (80, 3_000, 0.3, 200), JobSetting::Plain),
     job("checksums", (24, 40_000, 0.4, 1), JobSetting::Plain),
+    job("home", (40, 20_000, 0.2, 1), JobSetting::Home),
     job("clips", (18, 8_000, 4.0, 2_000), JobSetting::Plain),
     job("unpack", (20, 100, 1.0, 20_000), JobSetting::Plain),
     job("cpu", (60, 200, 0.6, 20), JobSetting::CpuQuotas),
@@ -138,17 +139,7 @@ fn measure<'a>(job: SpeedupJob, ways: impl Iterator<Item = &'a SubmitWay>) -> Be
     let figure = |name: String, value| figure(&format!("{}_{name}", job.name), value);
     let time = |line: &str| -> BenchResult<(f64, String)> {
         laptop.run(&new_files(job));
-        let mut shell = laptop.shell(&format!("read -r _; cd w && ({line}) 2>&1"));
-        let begun = Instant::now();
-        let child = shell.stdin(std::process::Stdio::piped()).stdout(std::process::Stdio::piped()).spawn()?;
-        quotas.iter().take(1).try_for_each(|quota| quota.add(&child.id().to_string()))?;
-        let (output, seconds) = (child.wait_with_output()?, begun.elapsed().as_secs_f64());
-
-        let devices = laptop.say("tail -qn1 w/*.out").out;
-        if devices.lines().count() != job.files as usize {
-            return Err(format!("{line}: results are missing: {}", String::from_utf8_lossy(&output.stdout)).into());
-        }
-        Ok((seconds, devices))
+        time_job(laptop, quotas.first(), line, job.files)
     };
 
     let (alone, _) = time(&format!("ls *.in | xargs -P{SLOTS} -n1 work"))?;
@@ -192,16 +183,11 @@ fn cluster(job: SpeedupJob, quotas: &mut Vec<CpuQuota>) -> BenchResult<Lan> {
             _ => format!("sleep {}", job.seconds * slowness),
         };
         let result = format!("(test -e $1.out || head -c {}000 /dev/urandom > $1.out)", job.result_kb);
-        host.write("work", format!("#!/bin/sh\ntest -s $1 && {work} && {result} && printf '\\n{name}\\n' >> $1.out\n"));
-        host.run_as_root("install /home/user/work /usr/local/bin/work");
+        install_work(host, &format!("test -s $1 && {work} && {result} && printf '\\n{name}\\n' >> $1.out"));
     }
 
-    // A node measures its device when it starts, so the quota must hold and be visible from then on.
     for (host, slowness) in SLOWNESS.iter().enumerate().filter(|_| job.setting.has_quotas()) {
-        let quota = CpuQuota::new(&lan.net.host(host), QUOTA / slowness)?;
-        lan.hosts[host].run_as_root(quota.mount_line());
-        lan.devices[host].prefix.splice(..0, quota.prefix());
-        quotas.push(quota);
+        quotas.push(CpuQuota::of_host(&mut lan, host, QUOTA / slowness)?);
     }
     lan.start_cluster(|name| {
         if job.setting == JobSetting::ImageMagick {
@@ -214,31 +200,13 @@ fn cluster(job: SpeedupJob, quotas: &mut Vec<CpuQuota>) -> BenchResult<Lan> {
             .collect()
     });
 
-    let switch = lan.net.switch();
-    let limit = format!("root tbf rate {}mbit burst 64kb latency 50ms", job.setting.mbit());
+    let limit = format!("rate {}mbit burst 64kb latency 50ms", job.setting.mbit());
     if job.setting == JobSetting::SharedLink {
-        // Every packet crosses one limited wire before it reaches the switch.
-        output_of(&format!(
-            "ip -n {switch} link add name air up type ifb && tc -n {switch} qdisc add dev air {limit}"
-        ))?;
-        for port in 0..SLOWNESS.len() {
-            let redirect = "parent ffff: u32 match u32 0 0 action mirred egress redirect dev air";
-            output_of(&format!("tc -n {switch} qdisc add dev p{port} ingress"))?;
-            output_of(&format!("tc -n {switch} filter add dev p{port} {redirect}"))?;
-        }
+        share_link(&lan, &limit)?;
     } else {
-        output_of(&format!("tc -n {} qdisc add dev eth0 {limit}", lan.net.host(0)))?;
-        output_of(&format!("tc -n {switch} qdisc add dev p0 {limit}"))?;
+        limit_link(&lan, 0, &limit)?;
     }
     Ok(lan)
-}
-
-fn output_of(line: &str) -> BenchResult<String> {
-    let output = Command::new("sh").args(["-c", line]).output()?;
-    if !output.status.success() {
-        return Err(format!("{line}: {}", String::from_utf8_lossy(&output.stderr)).into());
-    }
-    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// The seconds of a schedule that gives each file to the slot that brings its result back first.
@@ -256,48 +224,4 @@ fn ideal(job: SpeedupJob) -> f64 {
         link += remote(best, there + if job.setting == JobSetting::SharedLink { back } else { 0.0 });
     }
     last
-}
-
-/// A control group with the processes of a host.
-struct CpuQuota(PathBuf);
-
-impl CpuQuota {
-    fn new(namespace: &str, cores: f64) -> BenchResult<Self> {
-        let (root, quota) = (Path::new("/sys/fs/cgroup"), (cores * QUOTA_PERIOD_US).round());
-        let is_version_1 = root.join("cpu/cpu.cfs_quota_us").exists();
-        let group = Self(root.join(if is_version_1 { "cpu" } else { "" }).join(namespace));
-        fs::create_dir(&group.0)?;
-        if is_version_1 {
-            fs::write(group.0.join("cpu.cfs_period_us"), QUOTA_PERIOD_US.to_string())?;
-            fs::write(group.0.join("cpu.cfs_quota_us"), quota.to_string())?;
-        } else {
-            fs::write(group.0.join("cpu.max"), format!("{quota} {QUOTA_PERIOD_US}"))?;
-        }
-        Ok(group)
-    }
-
-    /// Shows the groups to a host, whose own `/sys` has none.
-    fn mount_line(&self) -> &'static str {
-        if self.0.starts_with("/sys/fs/cgroup/cpu") {
-            "g=/sys/fs/cgroup; mount -t tmpfs none $g && mkdir $g/cpu &&
-            mount -t cgroup -o $(cut -d: -f2 /proc/self/cgroup | grep -w cpu) none $g/cpu"
-        } else {
-            "mount -t cgroup2 none /sys/fs/cgroup"
-        }
-    }
-
-    /// The words that start a program in this group.
-    fn prefix(&self) -> [String; 4] {
-        ["sh", "-c", "echo $$ > $0/cgroup.procs && exec \"$@\"", &self.0.to_string_lossy()].map(String::from)
-    }
-
-    fn add(&self, pid: &str) -> std::io::Result<()> {
-        fs::write(self.0.join("cgroup.procs"), pid)
-    }
-}
-
-impl Drop for CpuQuota {
-    fn drop(&mut self) {
-        drop(fs::remove_dir(&self.0));
-    }
 }

@@ -1,9 +1,9 @@
-//! The clients through which `speedup` runs `work` for each file `*.in`.
+//! The clients through which a benchmark runs `work` for each file `*.in`.
 //!
 //! joblib and Snakemake take part if the system's Python has them, or the directory in `RC_BENCH_PACKAGES`.
 
-use super::output_of;
 use crate::BenchResult;
+use crate::emulation::output_of;
 use crate::host::Host;
 use serde_json::json;
 

@@ -1,0 +1,107 @@
+//! Measures how a job of real computing scales with the number of devices, beside GNU parallel over SSH. Needs root and
+//! FFmpeg; the peer also needs `sshd` and `rsync`.
+//!
+//! `drawer [--quick] [1|2|4|8…] [map|parallel] [calm|lost]`: FFmpeg encodes 96 clips with x264. Each device has a fifth of a
+//! core for its node, its client and its commands, and all traffic shares 40 Mbit/s. The nodes have their default settings.
+//! With `lost`, the last device is unplugged when a third of the results are there. `--quick` takes 6 clips on 2 devices.
+
+use super::emulation::{CpuQuota, install_work, output_of, share_link, time_job};
+use super::lan::{Lan, NAMES};
+use super::net::Family;
+use super::{BenchArgs, BenchResult, figure};
+use rc_rig::wait::{PATIENCE, until};
+use std::fs;
+use std::thread;
+use std::time::Duration;
+
+/// Eight devices fit on two cores.
+const CORES: f64 = 0.2;
+const CHOICES: [&[&str]; 3] = [&["1", "2", "4", "8"], &["map", "parallel"], &["calm", "lost"]];
+const CLIP: &str = "ffmpeg -v error -f lavfi -i testsrc2=s=480x270:d=1.2 -c:v mpeg4 -q:v 3 -f mp4 clip";
+const ENCODE: &str = "ffmpeg -nostdin -v error -y -i $1 -threads 1 -c:v libx264 -f nut $1.out";
+/// Connections are reused, and a dead one is noticed as quickly as by a node.
+const SSH_CONFIG: &str = "Port 2222\nStrictHostKeyChecking no\nLogLevel ERROR\nControlMaster auto\nControlPath /tmp/%h\n\
+    ControlPersist 900\nServerAliveInterval 2\nServerAliveCountMax 2\nConnectTimeout 3\n";
+
+pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
+    let (quick, mut words): (Vec<_>, Vec<_>) = args.partition(|arg| arg == "--quick");
+    if let Some(other) = words.iter().find(|word| !CHOICES.concat().contains(&word.as_str())) {
+        return Err(format!("{other}: unknown; --quick; {}", CHOICES.map(|all| all.join(", ")).join("; ")).into());
+    }
+    if words.is_empty() && !quick.is_empty() {
+        words = ["2", "calm"].map(String::from).into();
+    }
+    let is_named = |name: &&str| words.iter().any(|word| word == name);
+    let [counts, mut tools, events] =
+        CHOICES.map(|all| Vec::from_iter(all.iter().copied().filter(|it| is_named(it) || !all.iter().any(is_named))));
+    if output_of("test -x /usr/sbin/sshd && rsync --version && parallel --version").is_err() {
+        eprintln!("bench: left out: the peer needs GNU parallel, sshd and rsync");
+        tools.retain(|tool| *tool == "map");
+    }
+
+    let clips = if quick.is_empty() { 96 } else { 6 };
+    for count in counts {
+        for event in events.iter().filter(|event| (count, **event) != ("1", "lost")) {
+            for tool in &tools {
+                figure(&format!("{tool}_on_{count}_{event}_s"), measure(count.parse()?, tool, event, clips)?);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f64> {
+    // The groups can be removed only after the hosts.
+    let mut quotas = Vec::new();
+    let mut lan = Lan::new(devices, Family::Both);
+    for (host, name) in NAMES.iter().enumerate().take(devices) {
+        install_work(&lan.hosts[host], &format!("{ENCODE} && printf '\\n{name}\\n' >> $1.out"));
+        quotas.push(CpuQuota::of_host(&mut lan, host, CORES)?);
+    }
+    let line = if tool == "map" {
+        lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
+        "rc-node map 'work {}' *.in".to_owned()
+    } else {
+        format!("parallel --will-cite --retries 3 -S 2/:{} --trc {{}}.out work ::: *.in", start_ssh(&lan, &quotas)?)
+    };
+    share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
+    let laptop = &lan.hosts[0];
+    // An empty box of MP4 makes the files differ.
+    let copy = r"(cat clip; printf '\0\0\0\020free%08d' $n) > w/$n.in";
+    laptop.run(&format!("{CLIP} && mkdir w && for n in $(seq {clips}); do {copy}; done"));
+
+    thread::scope(|scope| {
+        let job = scope.spawn(|| time_job(laptop, quotas.first(), &line, clips).map_err(|error| error.to_string()));
+        if event == "lost" {
+            while !job.is_finished() && fs::read_dir(laptop.path("w"))?.count() < clips as usize * 4 / 3 {
+                thread::sleep(Duration::from_millis(200));
+            }
+            lan.net.link_down(devices - 1);
+        }
+        Ok(job.join().map_err(|_| "the job's thread failed")??.0)
+    })
+}
+
+/// Connects the first host to all others. Returns their logins, with two jobs each.
+fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<String> {
+    let laptop = &lan.hosts[0];
+    let key = laptop.run("ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub");
+    laptop.write(".ssh/config", SSH_CONFIG);
+
+    let mut logins = String::new();
+    for (number, host) in lan.hosts.iter().enumerate().skip(1) {
+        let address = lan.net.address(number);
+        host.run(&format!(
+            "mkdir .ssh; echo '{key}' > .ssh/authorized_keys; ssh-keygen -q -N '' -t ed25519 -f host
+            /usr/sbin/sshd -f /dev/null -h ~/host -o ListenAddress={address}:2222 -o PidFile=$HOME/pid"
+        ));
+        until("sshd starts", PATIENCE, || {
+            let pid = fs::read_to_string(host.path("pid")).ok().filter(|pid| !pid.is_empty()).ok_or("no process id")?;
+            quotas[number].add(pid.trim()).map_err(|error| error.to_string())
+        });
+        let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
+        quotas[0].add(master.trim_matches(|c: char| !c.is_ascii_digit()))?;
+        logins += &format!(",2/{address}");
+    }
+    Ok(logins)
+}
