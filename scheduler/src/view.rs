@@ -330,15 +330,14 @@ impl<'a> SchedulerView<'a> {
         self.0.chooser().delay_of(task)
     }
 
-    /// The device to which this one should bring a command's results before it reports the end. The lease stays open
-    /// meanwhile, so that another slot can take over results that do not arrive (rule 28f).
+    /// The acceptor of a job's command, if it may make the results again that do not arrive from here (rule 28f).
     #[must_use]
     #[doc(hidden)]
     pub fn awaits_results(&self, task: TaskId) -> Option<DeviceId> {
         let (env, entry) = (&self.0.env, self.0.store.get(task)?);
         let home = self.0.devices.get(entry.record().resolve().submitted?.by).filter(|home| home.device != env.me())?;
         let may_redo = crate::coordinator::may_redo(env, entry, &self.own().capacity, &home.capacity);
-        (may_redo && crate::coordinator::traits_of(env, entry).awaited.is_some()).then_some(home.device)
+        (may_redo && crate::coordinator::traits_of(env, entry).is_job_command).then_some(home.device)
     }
 
     /// Whether this device holds a lease of the task.

@@ -39,7 +39,7 @@ const REPORT_DELIVERY: Duration = Duration::from_millis(15);
 
 /// Copies of a result on other devices, made before its end is reported.
 const COPIES: usize = 1;
-/// Time for a device to begin fetching the results of a job. It is longer than a dropout that costs no lease.
+/// Time for a device to begin fetching the results of a batch. It is longer than a dropout that costs no lease.
 const DELIVERY_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Events for the driver.
@@ -99,9 +99,16 @@ impl FetchProgress {
 pub(super) struct ResultDestinations {
     /// The candidates for the second copy, the best first.
     pub(super) prefer: Vec<DeviceId>,
-    /// The device whose client waits for the files of which the cluster keeps no copy.
+    /// The device of the job, if it may make the result again. It gets the files of which the cluster keeps no copy.
     pub(super) home: Option<DeviceId>,
     pub(super) batch: Option<BatchId>,
+}
+
+/// Ends the copying of a result. `superseded` implies `stop`.
+#[derive(Debug)]
+struct CopyStops {
+    stop: CancellationToken,
+    superseded: CancellationToken,
 }
 
 /// An attempt whose data is here.
@@ -124,7 +131,7 @@ pub(crate) struct BlobStaging {
     pub(super) checkpoints: CheckpointRepository,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
-    storing: HashMap<(TaskId, Epoch), CancellationToken>,
+    storing: HashMap<(TaskId, Epoch), CopyStops>,
     /// Each attempt that runs here sends at most one event in some seconds.
     tell: mpsc::UnboundedSender<StagingEvent>,
 }
@@ -228,7 +235,7 @@ impl BlobStaging {
         if why != StopReason::Drained
             && let Some(copying) = self.storing.get(&(task, epoch))
         {
-            copying.cancel();
+            if why == StopReason::Superseded { &copying.superseded } else { &copying.stop }.cancel();
         }
 
         let Some(fetching) = self.fetching.remove(&(task, epoch)) else { return false };
@@ -292,8 +299,9 @@ impl BlobStaging {
         refs: BodyBlobs,
         to: ResultDestinations,
     ) {
-        let stop = CancellationToken::new();
-        self.storing.insert((task, epoch), stop.clone());
+        let superseded = CancellationToken::new();
+        let stop = superseded.child_token();
+        self.storing.insert((task, epoch), CopyStops { stop: stop.clone(), superseded: superseded.clone() });
 
         let blobs = self.blobs.clone();
         let tell = self.tell.clone();
@@ -302,7 +310,11 @@ impl BlobStaging {
             let report = || async { drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
             let is_of_job = outcome.is_ok() && (to.home.is_some() || to.batch.is_some());
             let first = if is_of_job { REPORT_DELIVERY } else { REPORT_FIRST };
-            let outcome = reporting(stored(&blobs, outcome, refs, &to, &stop), first, report).await;
+            let mut outcome = reporting(stored(&blobs, outcome, refs, &to, &stop), first, report).await;
+            if to.home.is_some() && superseded.is_cancelled() {
+                // A success would end the later attempt, and leave the job waiting for this device's link.
+                outcome = failed(ErrorClass::Preempted, "its results were late".to_owned());
+            }
             drop(tell.send(StagingEvent::Stored { task, epoch, outcome }));
         });
     }
@@ -385,7 +397,7 @@ async fn stored(
     let _pins = blobs.pin(all.iter().chain(&refs.awaited).map(|blob| blob.hash));
     if let Some(home) = to.home.filter(|_| outcome.is_ok() && !refs.awaited.is_empty()) {
         // If that device has no room now, its client fetches the files later.
-        stop.run_until_cancelled(blobs.replicate_to(&refs.awaited, &[home], DELIVERY_PATIENCE)).await;
+        stop.run_until_cancelled(blobs.deliver(&refs.awaited, home)).await;
     }
     if !all.is_empty() && to.batch.is_some_and(|batch| blobs.owe_results(batch, &all)) {
         refs.disks = Some(1);

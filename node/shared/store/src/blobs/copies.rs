@@ -7,7 +7,7 @@
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
 use super::repository::BlobRepository;
-use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError};
+use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::locks::locked;
@@ -150,6 +150,24 @@ impl BlobRepository {
         let ask = |peer| async move { self.hold_all(peer, blobs, within).await.then_some(peer) };
         let held = futures_util::future::join_all(to.iter().copied().map(ask)).await;
         held.into_iter().flatten().collect()
+    }
+
+    /// Copies local blobs to the device whose user waits for them, through dropouts as long as a reader would wait.
+    #[doc(hidden)]
+    pub async fn deliver(&self, blobs: &[BlobRef], to: DeviceId) {
+        let began = Instant::now();
+        loop {
+            let answer = self.hold(to, blobs, READER_DROPOUT_MAX).await;
+            let may_return = match locked(&self.inner().down).get(&to) {
+                Some(DisconnectReason::Since(since)) => since.elapsed() < READER_DROPOUT_MAX,
+                Some(DisconnectReason::Stopped) => false,
+                None => began.elapsed() < READER_DROPOUT_MAX,
+            };
+            if matches!(answer, Ok(BlobWireStatus::Here | BlobWireStatus::Full)) || !may_return {
+                return;
+            }
+            sleep(ASK_PAUSE).await;
+        }
     }
 
     async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {

@@ -1,7 +1,7 @@
 //! One device has a bad link, and no other one waits for it. All times are simulated.
 
-use super::device;
 use super::shaped::{Health, ShapedLan, ShapedLink};
+use super::{Fault, data, device, put, stores};
 use crate::blobs::TaskBlobs;
 use rc_scheduler::TaskId;
 use std::time::Duration;
@@ -66,4 +66,21 @@ async fn a_device_whose_own_link_is_slow_sends_about_one_copy() {
     }
     assert_eq!(lan.stores[0].replicate(&blobs, 1, &[], Duration::from_secs(60)).await.len(), 1);
     assert!(lan.copies(4_000_000)[0] < 1.15, "{:?}", lan.copies(4_000_000));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delivery_outlasts_a_dropout_but_not_a_loss() {
+    let (lan, [worker, home], _dir) = stores();
+    let blob = put(&worker, &data(150_000, 0)).await;
+    lan.leave(1);
+    worker.deliver(&[blob], device(1)).await;
+    assert_eq!(home.here(&blob.hash), None);
+
+    let comes_back = async {
+        sleep(Duration::from_secs(30)).await;
+        lan.0.lock().unwrap().insert(device(1), (home.clone(), Fault::None));
+    };
+    let blobs = [blob];
+    tokio::join!(worker.deliver(&blobs, device(1)), comes_back);
+    assert_eq!(home.here(&blob.hash), Some(blob));
 }
