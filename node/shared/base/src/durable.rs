@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// From this many paths on, it is faster to write out their whole file system first.
 const MANY_PATHS: usize = 8;
+/// Writing this much takes longer than the sync of one more file.
+const KB_PER_SYNC: usize = 2_000;
 
 /// Waits until a file, or the list of a directory, is on the disk. Passes over one that is gone or closed to this
 /// process, and over a file system that cannot sync.
@@ -52,9 +54,17 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
     if cfg!(unix) { sync_file(&File::open(dir)?) } else { Ok(()) }
 }
 
+/// Whether a sync of the file system would write much more than these files. That stalls all writers, and wears the
+/// flash with data that is about to be removed, such as the inputs of `map`.
+fn is_much_unwritten(meminfo: &str, files: usize) -> bool {
+    let dirty = meminfo.lines().find_map(|line| line.strip_prefix("Dirty:")?.split_whitespace().next());
+    dirty.and_then(|kb| kb.parse::<usize>().ok()).is_some_and(|kb| kb / KB_PER_SYNC > files)
+}
+
 /// Syncs files and directories as a group.
 pub fn sync_group(paths: &BTreeSet<PathBuf>) -> io::Result<()> {
-    if paths.len() >= MANY_PATHS {
+    let meminfo = || fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    if paths.len() >= MANY_PATHS && !is_much_unwritten(&meminfo(), paths.len()) {
         // One commit of the file system's journal, instead of one for each file. The calls below then have nothing to
         // write, but report errors and reach the servers of shares.
         #[cfg(target_os = "linux")]
@@ -120,5 +130,17 @@ pub fn replace_with(
     match survives {
         Survives::Crash => Ok(()),
         Survives::PowerCut => sync_names([path]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_files_do_not_force_much_other_data_to_the_disk() {
+        let meminfo = "SwapFree:    0 kB\nDirty:    300000 kB\nWriteback:    0 kB\n";
+        assert!(is_much_unwritten(meminfo, 10));
+        assert!(!is_much_unwritten(meminfo, 1_000) && !is_much_unwritten("", 10));
     }
 }
