@@ -26,7 +26,7 @@ pub(super) const ASKING_MAX: usize = 32;
 /// A device that has not asked for a group for this long has stopped copying.
 const STALL_TIME_MAX: Duration = Duration::from_secs(60);
 /// Pause after a further device was as slow as the one that it should replace. It grows each time.
-const STAND_IN_PAUSE: Duration = Duration::from_secs(15);
+const STAND_IN_PAUSE: Duration = Duration::from_secs(30);
 /// Blobs of one request that are asked for at once, so that short ones do not each cost a round trip.
 const BLOBS_AHEAD: usize = 8;
 /// Least time between two reports of progress; less than any [`copy_time`].
@@ -139,8 +139,13 @@ impl BlobRepository {
     /// Has a peer hold blobs, unless it turns out to be slow.
     async fn hold_quickly(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
         let peers = [peer];
+        // Streams buffer much, so a try in vain should open only one.
+        let hold = async {
+            (blobs.len() < 2 || self.hold_all(peer, &blobs[..1], within).await)
+                && self.hold_all(peer, blobs, within).await
+        };
         tokio::select! {
-            has_all = self.hold_all(peer, blobs, within) => has_all,
+            has_all = hold => has_all,
             () = self.until_one_lags(&peers, peer) => false,
         }
     }

@@ -20,6 +20,7 @@ struct ServedFetcher {
     /// Its place in the order of arrival, from 1.
     number: u8,
     streams: usize,
+    lags: bool,
     /// It has received enough to be a source for others.
     remembered_until: Option<Instant>,
 }
@@ -42,7 +43,8 @@ impl ChainFetchers {
     /// The caller adds the groups that are here.
     fn offer(&mut self, peer: DeviceId) -> SourceOffer {
         self.forget_gone();
-        let before: Vec<_> = self.fetchers.iter().take_while(|fetcher| fetcher.peer != peer).collect();
+        let before: Vec<_> =
+            self.fetchers.iter().take_while(|fetcher| fetcher.peer != peer).filter(|it| !it.lags).collect();
         SourceOffer {
             load: u8::try_from(before.len()).unwrap_or(u8::MAX),
             groups_done: 0,
@@ -62,6 +64,13 @@ impl FetcherTable {
         locked(&self.0).get_mut(&key).map(|chain| chain.offer(peer)).unwrap_or_default()
     }
 
+    /// Refers nobody to a peer for the blobs that it has begun to fetch.
+    pub(super) fn pass_over(&self, peer: DeviceId) {
+        let mut chains = locked(&self.0);
+        let all = chains.values_mut().flat_map(|chain| &mut chain.fetchers);
+        all.filter(|fetcher| fetcher.peer == peer).for_each(|fetcher| fetcher.lags = true);
+    }
+
     /// Admits a stream of a peer, unless there is an earlier fetcher with a number above `passed`.
     pub(super) fn admit(&self, key: ChainKey, peer: DeviceId, passed: u8) -> Result<AdmittedStream<'_>, SourceOffer> {
         let mut chains = locked(&self.0);
@@ -77,7 +86,13 @@ impl FetcherTable {
             fetcher.streams += 1;
         } else {
             chain.numbered = (chain.numbered + 1).min(FETCHER_NUMBER_MAX);
-            chain.fetchers.push(ServedFetcher { peer, number: chain.numbered, streams: 1, remembered_until: None });
+            chain.fetchers.push(ServedFetcher {
+                peer,
+                number: chain.numbered,
+                streams: 1,
+                lags: false,
+                remembered_until: None,
+            });
         }
         Ok(AdmittedStream { table: self, key, peer, is_remembered: false })
     }

@@ -52,7 +52,8 @@ impl UptakeTable {
 }
 
 impl BlobRepository {
-    /// Returns when one of these peers takes data at a fraction of the rate that `other` promises.
+    /// Returns when one of these peers takes data at a fraction of the rate that `other` promises. Others then no
+    /// longer fetch through that peer.
     pub(super) async fn until_one_lags(&self, peers: &[DeviceId], other: DeviceId) {
         let table = &self.inner().uptakes;
         let least = self.inner().links.rate(other).unwrap_or(RATE_ASSUMED) / LAG_FACTOR;
@@ -66,8 +67,8 @@ impl BlobRepository {
                 now if now.bytes == before => now.reported.is_none_or(|at| at.elapsed() > 2 * WINDOW),
                 now => now.bytes - before < least,
             };
-            if peers.iter().zip(before).any(lags) {
-                return;
+            if let Some((peer, _)) = peers.iter().zip(before).find(|it| lags(*it)) {
+                return self.inner().fetchers.pass_over(*peer);
             }
         }
     }

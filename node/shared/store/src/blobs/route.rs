@@ -164,6 +164,7 @@ impl BlobRepository {
         let _steering = route.steering.lock().await;
         let links = &self.inner().links;
         let (mut due, mut pause, mut trials_left) = (Instant::now(), INQUIRY_PAUSE_FIRST, TRIALS_MAX);
+        let (mut silence_due, mut silence_pause) = (due, pause);
         // The peer that is on trial, and the source before it.
         let mut trial: Option<(DeviceId, SourceChoice)> = None;
         loop {
@@ -175,12 +176,15 @@ impl BlobRepository {
                 route.change(tried, SourceChoice { manner: GetManner::Referred, ..before });
                 (due, trials_left) = (Instant::now() + TRIAL_PAUSE, trials_left.saturating_sub(1));
             }
-            if let Some(request @ (silent, hash, _)) = route.silent_request().filter(|_| Instant::now() >= due) {
+            if let Some(request @ (silent, hash, _)) = route.silent_request().filter(|_| Instant::now() >= silence_due)
+            {
                 let other = self.first_offer(route.key, hash, silent).await;
                 if let Some(other) = other.filter(|_| route.silent_request() == Some(request)) {
                     route.change(silent, other);
+                    trial = None;
                 }
-                (due, pause) = (Instant::now() + pause, (pause * 2).min(INQUIRY_PAUSE_MAX));
+                (silence_due, silence_pause) =
+                    (Instant::now() + silence_pause, (silence_pause * 2).min(INQUIRY_PAUSE_MAX));
             }
             let receiving = locked(&route.state).receiving.filter(|_| Instant::now() >= due);
             let Some((source, hash)) = receiving.filter(|(source, hash)| self.is_slow(route, source.peer, hash)) else {
