@@ -59,7 +59,8 @@ impl<'a> DeviceChooser<'a> {
             (work.stage, work.outlook) != (WorkStage::Runs, WorkOutlook::OnTime)
                 || self.coordinator.runs.speeds().is_outclassed(work.holder)
         });
-        all.sort_by_key(|work| Reverse(work.left));
+        // A command that turns out to be long delays the job most on the slowest device.
+        all.sort_by_key(|work| Reverse(self.coordinator.runs.advertised_pace(work.holder).takes(work.left)));
         all.truncate(LOOKS_MAX);
         all
     }
@@ -120,9 +121,9 @@ impl<'a> DeviceChooser<'a> {
         // An attempt has one backup at a time, so it waits for a much faster device that will soon be free.
         let is_better = |other: &BackupTarget<'_>| {
             let device = other.offer.candidate.record.device;
-            let is_free_soon = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
-            other.takes < best.takes.percent(50) && { is_free_soon }
-                .any(|own| work.outlook == WorkOutlook::OnTime || own.left + other.takes < best.takes)
+            let mut its_work = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
+            other.takes < best.takes.percent(50)
+                && its_work.any(|own| work.outlook != WorkOutlook::Stalled || own.left + other.takes < best.takes)
         };
         if targets.iter().any(is_better) {
             return None;
@@ -230,8 +231,9 @@ impl<'a> DeviceChooser<'a> {
         let (ledger, now) = (&self.coordinator.takeovers, self.env.now());
         let so_far = |(device, task): &(DeviceId, TaskId)| {
             let entry = self.store.get(*task).filter(|entry| job_key(self.env, entry) == work.job)?;
-            entry.record().resolve().lease.filter(|lease| lease.to == *device)?;
-            let done = self.coordinator.runs.advertised_pace(*device).usual(now.since(entry.seen().lease()));
+            let is_first = entry.record().resolve().lease?.to == *device;
+            let leased = if is_first { entry.seen().lease() } else { entry.seen().copy() };
+            let done = self.coordinator.runs.advertised_pace(*device).usual(now.since(leased));
             Some(done.max(work.length.usual))
         };
         let done = ledger.job(work.job).map_or(TimeSpan::ZERO, |job| job.done);
