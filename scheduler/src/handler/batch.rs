@@ -176,7 +176,7 @@ impl Scheduler {
         }
 
         let until = if is_own { self.env.now() + ACCEPTOR_PATIENCE } else { patience(&self.env) };
-        // A late answer then leaves no gap.
+        // A late answer then leaves no gap, so only a device that misses heartbeats counts as silent.
         let answered = if is_own { waiting.clone() } else { BTreeSet::new() };
         self.commands.batch_queries.0.insert(id, PendingBatchQuery { command, about, waiting, answered, found, until });
         self.agenda.set_earlier(TimerKind::Query, until);
@@ -214,7 +214,11 @@ impl PendingCommands {
         let mut due = Vec::new();
         for (id, pending) in &mut self.batch_queries.0 {
             if now >= pending.until {
-                pending.waiting.clear();
+                for device in core::mem::take(&mut pending.waiting) {
+                    if peers.unresponsive_since(env, device).is_some() {
+                        pending.answered.remove(&device);
+                    }
+                }
                 due.push(*id);
             }
         }
