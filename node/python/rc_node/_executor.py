@@ -49,7 +49,7 @@ _LANES_MAX = 64
 _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
-_KINDS_MAX, _REMOVED_MAX, _SPENT_MAX = 1_000, 10_000, 64
+_KINDS_MAX, _REMOVED_MAX = 1_000, 10_000
 _REMOVAL_SECONDS = 0.2
 # Smaller results are only released, because sending the worker again costs about as much.
 _CACHED_BYTES_MAX = 256 * 1024
@@ -161,8 +161,9 @@ class Executor(BaseExecutor):
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
-        #: Those whose files are removed together, when no other task runs.
-        self._spent: list[str] = []
+        #: Those whose files are removed when no task runs, which would lose its shared blobs.
+        self._spent: deque[str] = deque(maxlen=_REMOVED_MAX)
+        self._remover: threading.Thread | None = None
         self._second_tries = SecondTries(self._client, self._fields)
         self._width = (1, -math.inf)
         self._packer.reset()
@@ -267,13 +268,16 @@ class Executor(BaseExecutor):
             batch.cancel_if_unwanted(is_forced=True)
 
     def _close(self) -> None:
-        """Frees what belongs to this executor, after the last call."""
+        """Frees files when no task runs, and all that belongs to this executor after the last call."""
         with self._lock:
-            if not self._is_shut or self._lanes > 0:
+            if self._lanes > 0:
                 return
-            own, self._own = self._own, None
-            ended, self._kept, self._spent = self._kept + self._spent, [], []
-            self._remove_files(ended)
+            spent, self._spent = list(self._spent), deque(maxlen=_REMOVED_MAX)
+            if not self._is_shut:
+                self._remove_files(spent)
+                return
+            own, self._own, kept, self._kept = self._own, None, self._kept, []
+            self._remove_files(kept + spent)
             self._packer.close()
             if own is not None:
                 own.close()
@@ -290,16 +294,7 @@ class Executor(BaseExecutor):
         is_long = outcome.truncated or sum(file["bytes"] for file in files) > _CACHED_BYTES_MAX
         if job.has_large_files or not (job.has_large_state or job.has_own_blob or is_long):
             return
-        if job.has_large_state or job.has_packages:
-            self._kept.append(outcome.task_id)
-            return
-        with self._lock:
-            self._spent.append(outcome.task_id)
-            # A removal costs a message to each device, and the tasks that follow would have to send the worker again.
-            if len(self._batches) > 1 and len(self._spent) < _SPENT_MAX and not job.has_own_blob:
-                return
-            spent, self._spent = self._spent, []
-        self._remove_files(spent)
+        (self._kept if job.has_large_state or job.has_packages else self._spent).append(outcome.task_id)
 
     def _remove_files(self, tasks: list[str]) -> None:
         """Waits only briefly, because the node answers when the device with the worst link has."""
@@ -313,13 +308,14 @@ class Executor(BaseExecutor):
 
         if not tasks:
             return
-        remover = threading.Thread(target=remove, name="rc-node-remover", daemon=True)
+        self._remover = remover = threading.Thread(target=remove, name="rc-node-remover", daemon=True)
         try:
             remover.start()
         except RuntimeError:
             # Python 3.12 starts no threads while it exits.
-            return remove()
-        remover.join(_REMOVAL_SECONDS)
+            remove()
+        else:
+            remover.join(_REMOVAL_SECONDS)
 
     # Sending calls.
 
@@ -386,6 +382,8 @@ class Executor(BaseExecutor):
                     break
                 self._batches.add(batch)
                 self._start_lanes()
+            if self._remover and self._remover.is_alive():
+                self._packer.forget_blobs()
             try:
                 batch.run()
             except BaseException as error:
