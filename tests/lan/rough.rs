@@ -49,7 +49,7 @@ fn all_clients_take_over(lan: &Lan) {
         let said = run_job(&lan.hosts[0], line);
         assert!(said.contains("barn") && said.contains("late, so another device took over"), "{line}: {said}");
         if line.starts_with("python") {
-            assert_eq!(said.matches(".in\n").count(), 12, "each call prints once: {said}");
+            assert_eq!(said.matches(".in").count(), 12, "each call prints once: {said}");
         }
     }
 }

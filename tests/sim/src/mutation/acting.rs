@@ -78,7 +78,7 @@ mutations! {
     }
 
     "a device runs one attempt more than it has slots" breaks "28" in Class(None) => {
-        "holder/run.rs": "while self.holder.active < slots" => "while self.holder.active < slots + u32::from(MUTANT)";
+        "holder/run.rs": "while self.holder.busy_slots(slots) < slots" => "while self.holder.busy_slots(slots) < slots + u32::from(MUTANT)";
     }
 
     "an exclusive task does not wait until it is alone" breaks "28" in Class(None) => {

@@ -15,7 +15,7 @@ mutations! {
 
     "a reclaimed device accepts leases" breaks "26, 27a" in Scene("a-busy-device-is-reclaimed") => {
         "holder/run.rs": "None => (!self.is_disk_healthy() || self.is_blocked())" => "None => (!self.is_disk_healthy() || !MUTANT && self.is_blocked())";
-        "holder/run.rs": "&& self.is_disk_healthy() && !self.is_blocked() {" => "&& self.is_disk_healthy() && (MUTANT || !self.is_blocked()) {";
+        "holder/run.rs": "&& !self.is_blocked()" => "&& (MUTANT || !self.is_blocked())";
     }
 
     "a lease of a reclaimed device counts as a loss" breaks "24, 27a" in Scene("reclaimed-again-and-again") => {

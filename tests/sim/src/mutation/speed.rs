@@ -35,6 +35,7 @@ mutations! {
 
     "a copy for speed is made of a single command" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
         "coordinator/takeover.rs": "|| traits.is_bulk &&" => "|| (MUTANT || traits.is_bulk) &&";
+        "coordinator/takeover.rs": "|| entry.spec().may_be_copied() &&" => "|| (MUTANT || entry.spec().may_be_copied()) &&";
     }
 
     "a copy for speed runs on battery" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
