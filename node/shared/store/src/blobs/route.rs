@@ -28,6 +28,8 @@ const INQUIRY_PAUSE_FIRST: Duration = Duration::from_secs(1);
 const INQUIRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Pause after a trial in vain, which has disturbed the chain.
 const TRIAL_PAUSE: Duration = Duration::from_secs(8);
+/// Both pauses end when the rate falls to this fraction of its best.
+const COLLAPSE_FACTOR: u64 = 8;
 /// A peer that takes longer for its offer is no fast source.
 const INQUIRY_TIME_MAX: Duration = Duration::from_secs(1);
 /// Other peers are asked if a source does not answer within this time, or then sends neither data nor a sign of life.
@@ -164,7 +166,7 @@ impl BlobRepository {
         let _steering = route.steering.lock().await;
         let links = &self.inner().links;
         let (mut due, mut pause, mut trials_left) = (Instant::now(), INQUIRY_PAUSE_FIRST, TRIALS_MAX);
-        let (mut silence_due, mut silence_pause) = (due, pause);
+        let (mut silence_due, mut silence_pause, mut best) = (due, pause, 0);
         // The peer that is on trial, and the source before it.
         let mut trial: Option<(DeviceId, SourceChoice)> = None;
         loop {
@@ -186,7 +188,12 @@ impl BlobRepository {
                 (silence_due, silence_pause) =
                     (Instant::now() + silence_pause, (silence_pause * 2).min(INQUIRY_PAUSE_MAX));
             }
-            let receiving = locked(&route.state).receiving.filter(|_| Instant::now() >= due);
+            let receiving = locked(&route.state).receiving;
+            if let Some(rate) = receiving.and_then(|(source, _)| links.rate(source.peer)) {
+                (due, best) =
+                    if rate < best / COLLAPSE_FACTOR { (Instant::now(), rate) } else { (due, best.max(rate)) };
+            }
+            let receiving = receiving.filter(|_| Instant::now() >= due);
             let Some((source, hash)) = receiving.filter(|(source, hash)| self.is_slow(route, source.peer, hash)) else {
                 continue;
             };
