@@ -222,7 +222,7 @@ pub(crate) struct TaskFlags {
     #[arg(long, value_name = "CLASS", value_delimiter = ',', help_heading = "Retries")]
     pub(crate) retry_on: Vec<String>,
     /// Start a copy on another device if an attempt takes far longer than others of its type; the first result counts.
-    /// Only for tasks that may run twice at once
+    /// Only for tasks that may run twice at once. Sandboxed commands of `map` and of batches get copies without it
     #[arg(long, help_heading = "Retries")]
     pub(crate) speculative: bool,
     /// Declare that the task may run twice at once without harm, whatever its type

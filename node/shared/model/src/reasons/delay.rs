@@ -37,7 +37,7 @@ pub(super) fn held_up(device: &str, step: DelayedStep, seconds: u64, grant: Opti
         _ => "Check that device's connection",
     };
     format!(
-        "waits for {device}, which {what}. No other device takes it over, because {why}. {advice}, or stop the node on \
-         {device} to run the command again elsewhere"
+        "waits for {device}, which {what}. Unless {device} is lost, no other device takes it over, because {why}. \
+         {advice}, or stop the node on {device} to run the command again elsewhere"
     )
 }
