@@ -139,9 +139,9 @@ impl BlobRepository {
     /// Has a peer hold blobs, unless it turns out to be slow.
     async fn hold_quickly(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
         let peers = [peer];
-        // Streams buffer much, so a try in vain should open only one.
+        // Streams buffer much, so a try in vain should open only one. No other device has the last blob yet.
         let hold = async {
-            (blobs.len() < 2 || self.hold_all(peer, &blobs[..1], within).await)
+            (blobs.len() < 2 || self.hold_all(peer, &blobs[blobs.len() - 1..], within).await)
                 && self.hold_all(peer, blobs, within).await
         };
         tokio::select! {

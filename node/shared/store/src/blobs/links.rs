@@ -15,6 +15,8 @@ const MIB: u64 = 1 << 20;
 /// Blobs fetched at once from one peer. With a limit for all peers together, a slow one could take every turn.
 const FETCHES_MAX: usize = 4;
 const SAMPLES_MAX: usize = 4;
+/// A busy CPU does not spoil so long a measurement, which therefore overrules better ones.
+const CONCLUSIVE_TIME: Duration = Duration::from_secs(2);
 /// How long a rate is believed: devices move.
 const MEMORY_TIME: Duration = Duration::from_secs(600);
 /// A link that is this many times as fast as another one is faster beyond doubt.
@@ -53,7 +55,11 @@ impl LinkRates {
         let mut links = locked(&self.0);
         let samples = &mut links.entry(peer).or_default().samples;
         samples.truncate(SAMPLES_MAX - 1);
-        samples.push_front(((bytes as f64 / time.as_secs_f64().max(1e-3)) as u64, Instant::now()));
+        let rate = (bytes as f64 / time.as_secs_f64().max(1e-3)) as u64;
+        if time >= CONCLUSIVE_TIME {
+            samples.iter_mut().for_each(|(earlier, _)| *earlier = rate.min(*earlier));
+        }
+        samples.push_front((rate, Instant::now()));
     }
 
     /// The rate of a peer and the number of its measurements.
