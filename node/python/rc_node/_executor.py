@@ -40,6 +40,7 @@ _CALLS_MAX = 2_000
 _HEAVY_STARTS = 8
 # A task takes this part of a process's remaining work, but at least this many times as long as its start.
 _REST_PARTS, _STARTS_MIN = 4, 4
+# If no task ends for this long, the node is asked what the open ones wait for.
 _DELAY_SECONDS = 3.0
 # Up to this many calls for each process begin one by one as long as their length is unknown.
 _PROBED_MAX = 16
@@ -161,7 +162,7 @@ class Executor(BaseExecutor):
         self._batches: set[CallBatch] = set()
         #: The ended tasks whose files are removed at the end.
         self._kept: list[str] = []
-        #: Those whose files are removed when no task runs, which would lose its shared blobs.
+        #: Those whose files are removed once no task runs. A running task could lose a blob that they share.
         self._spent: deque[str] = deque(maxlen=_REMOVED_MAX)
         self._remover: threading.Thread | None = None
         self._second_tries = SecondTries(self._client, self._fields)
@@ -272,7 +273,8 @@ class Executor(BaseExecutor):
         with self._lock:
             if self._lanes > 0:
                 return
-            spent, self._spent = list(self._spent), deque(maxlen=_REMOVED_MAX)
+            spent = list(self._spent)
+            self._spent.clear()
             if not self._is_shut:
                 self._remove_files(spent)
                 return
@@ -383,6 +385,7 @@ class Executor(BaseExecutor):
                 self._batches.add(batch)
                 self._start_lanes()
             if self._remover and self._remover.is_alive():
+                # The removal may already have taken the worker's blob from this node.
                 self._packer.forget_blobs()
             try:
                 batch.run()
