@@ -3,6 +3,7 @@
 //! There are two questions: which of some names a device has, and its whole list together with that of its user's shell.
 //! Older versions close the stream.
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::shell::needs::{SHARED_TMP, is_program_name};
@@ -30,7 +31,25 @@ const FRESH: Duration = Duration::from_secs(10);
 const RECHECK_TIME_MAX: Duration = Duration::from_secs(2);
 /// The same while a job runs, whose commands must not wait for a device with a bad link.
 const RECHECK_IN_JOB_TIME_MAX: Duration = Duration::from_millis(200);
+/// Time for the other devices to answer, once one has given a useful answer.
+const FURTHER_ANSWERS_TIME: Duration = Duration::from_millis(500);
 const ANSWERS_MAX: usize = 4_096;
+
+/// Waits for all answers, but only briefly once one is useful: a slow device must not delay what another can serve.
+pub(crate) async fn useful_answers<T>(
+    questions: Vec<impl Future<Output = T>>,
+    is_useful: impl Fn(&T) -> bool,
+) -> Vec<T> {
+    let mut open: FuturesUnordered<_> = questions.into_iter().collect();
+    let mut answers = Vec::new();
+    while !answers.last().is_some_and(&is_useful)
+        && let Some(answer) = open.next().await
+    {
+        answers.push(answer);
+    }
+    answers.extend(open.take_until(tokio::time::sleep(FURTHER_ANSWERS_TIME)).collect::<Vec<_>>().await);
+    answers
+}
 
 /// The places where the commands of this device find programs.
 pub(crate) struct ProgramPlaces {
@@ -123,7 +142,8 @@ impl ProgramSurvey {
     }
 
     /// The list of any device; empty if it has never answered. Each job asks anew, because its user may have another `PATH`.
-    pub(crate) async fn list_of(&self, device: DeviceId, job: u64) -> Arc<ProgramList> {
+    /// `is_optional`: another device's list can serve instead.
+    pub(crate) async fn list_of(&self, device: DeviceId, job: u64, is_optional: bool) -> Arc<ProgramList> {
         if self.device() == Some(device) {
             return self.own_list();
         }
@@ -135,7 +155,8 @@ impl ProgramSurvey {
         let Some(network) = self.network_to(device).filter(|_| !is_fresh) else { return known };
 
         let patience = match asked {
-            _ if known.version == 0 => LIST_PROTOCOL.time_max,
+            None if is_optional => FURTHER_ANSWERS_TIME,
+            _ if known.version == 0 && !is_optional => LIST_PROTOCOL.time_max,
             Some(_) => RECHECK_IN_JOB_TIME_MAX,
             None => RECHECK_TIME_MAX,
         };
@@ -183,5 +204,21 @@ impl ProgramSurvey {
             Ok(changed)
         };
         LIST_PROTOCOL.serve(peer, stream, answer).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_device_is_awaited_only_if_no_other_can_serve() {
+        let answer_after = async |ms| {
+            tokio::time::sleep(Duration::from_millis(ms)).await;
+            ms
+        };
+        let questions = || [20_000, 10, 100].map(answer_after).into();
+        assert_eq!(useful_answers(questions(), |_| true).await, [10, 100]);
+        assert_eq!(useful_answers(questions(), |_| false).await, [10, 100, 20_000]);
     }
 }

@@ -152,11 +152,12 @@ impl CommandHandler {
         }
 
         let own = self.programs.own_list();
-        let wanted = self.programs.list_of(submitter, reruns.job).await;
+        let wanted = self.programs.list_of(submitter, reruns.job, false).await;
         let is_helping =
             !wanted.of_commands.is_empty() && (wanted.version == own.version || others.contains(&submitter));
         let asked = others.iter().filter(|_| !is_helping || !has_fallback);
-        let offered = join_all(asked.map(|device| self.programs.list_of(*device, reruns.job))).await;
+        let is_optional = has_fallback && !wanted.of_shell.is_empty();
+        let offered = join_all(asked.map(|device| self.programs.list_of(*device, reruns.job, is_optional))).await;
 
         // The start of a missing main program fails anyway.
         let mut left_out = BTreeSet::from_iter(command.argv.first().filter(|it| !self.programs.has(it)).cloned());

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use rc_node_base::shell::needs::{SHARED_TMP, ShellNeeds};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::TaskError;
@@ -15,7 +14,7 @@ use rc_scheduler::{DeviceId, RerunCause, RerunMark};
 
 use super::files::WorkDirSnapshot;
 use super::{CommandHandler, EnvironmentGuard, missing, surroundings};
-use crate::programs::{ProgramPlaces, ProgramSurvey};
+use crate::programs::{ProgramPlaces, ProgramSurvey, useful_answers};
 
 /// Most scripts that start each other, one below the other.
 const DEPTH_MAX: usize = 4;
@@ -35,9 +34,10 @@ impl CommandHandler {
 
     /// The devices among these that have answered that they have a program.
     pub(super) async fn devices_with(&self, name: &str, devices: &[DeviceId]) -> Vec<DeviceId> {
-        let names = [name];
-        let answers = join_all(devices.iter().map(|device| self.programs.found_on(*device, &names))).await;
-        devices.iter().zip(answers).filter(|(_, found)| !found.is_empty()).map(|(device, _)| *device).collect()
+        let names = &[name];
+        let ask = |device: DeviceId| async move { self.programs.found_on(device, names).await.first().map(|_| device) };
+        let found = useful_answers(Vec::from_iter(devices.iter().copied().map(ask)), Option::is_some).await;
+        devices.iter().copied().filter(|device| found.contains(&Some(*device))).collect()
     }
 
     /// Fails if another device has all of the command's programs that this one has, and more. So one device always remains.
@@ -72,14 +72,18 @@ impl CommandHandler {
             return Ok(());
         }
 
-        let asked = join_all(reruns.others.iter().map(|device| self.programs.found_on(device.id, &names)));
+        let (names, own) = (&names, &own);
+        let ask = |device: DeviceId| async move {
+            let theirs = self.programs.found_on(device, names).await;
+            (theirs.len() > own.len() && own.iter().all(|name| theirs.contains(name))).then_some((device, theirs))
+        };
+        let asked = useful_answers(Vec::from_iter(reruns.others.iter().map(|device| ask(device.id))), Option::is_some);
         let answers = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
-        let is_better = |theirs: &[&str]| theirs.len() > own.len() && own.iter().all(|name| theirs.contains(name));
-        let better = Vec::from_iter(reruns.others.iter().zip(&answers).filter(|(_, theirs)| is_better(theirs)));
+        let better = Vec::from_iter(answers.into_iter().flatten());
 
         // It is no guess that the command needs a program if another command of its job has failed here for lack of it.
         let missed = self.placeholders.missed_by(reruns.job);
-        let lacked = better.iter().flat_map(|(_, theirs)| *theirs).filter(|name| !own.contains(name));
+        let lacked = better.iter().flat_map(|(_, theirs)| theirs).filter(|name| !own.contains(name));
         let Some(lacked) = lacked.max_by_key(|name| missed.contains(**name)) else { return Ok(()) };
         if reruns.is_repeated {
             let hint = format!("rc-node: this device lacks `{lacked}`, and the command hides its errors\n");
@@ -87,7 +91,7 @@ impl CommandHandler {
             return Ok(());
         }
         let cause = if missed.contains(*lacked) { RerunCause::NotStarted } else { RerunCause::PassedOn };
-        ctx.set_rerun(RerunMark::new(cause, better.iter().map(|(device, _)| device.id).collect()));
+        ctx.set_rerun(RerunMark::new(cause, better.iter().map(|(device, _)| *device).collect()));
         Err(TaskError::task(match *lacked {
             SHARED_TMP => surroundings::NO_TMP.to_owned(),
             program => format!("the shell cannot find `{program}`, which another device has"),
