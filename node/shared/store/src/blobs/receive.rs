@@ -9,7 +9,7 @@ use super::repository::BlobRepository;
 use super::route::{FetchRoute, SourceChoice};
 use super::search::DeliveryFailure;
 use super::serve::{SOURCELESS_TIME_MAX, in_time};
-use super::store::PartialBlob;
+use super::store::{OpenBlob, PartialBlob};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, BlobWireRequest, ChainKey, GetAnswer, GetTerms, GroupHead};
@@ -43,6 +43,8 @@ const WINDOW_TIME: Duration = Duration::from_millis(250);
 const WINDOW_BYTES_MAX: f64 = (7 * GROUP_BYTES) as f64;
 /// Time for the requested groups after a move to another source. Later ones are overdue, and are requested there.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
+/// Most groups that are copied from a similar blob between two requests.
+const REUSED_IN_A_ROW_MAX: usize = 512;
 /// A group that takes longer is measured while it arrives.
 const SAMPLE_TIME: Duration = Duration::from_millis(200);
 /// A shorter group or blob says little about its link.
@@ -69,6 +71,9 @@ struct SourceStream<'a> {
     asked: u64,
     /// The bytes that have arrived, each weighted down by its age, and the time of the last one.
     recent: (f64, Instant),
+    /// A similar blob of this device, and which of the first groups it has. Those are not requested.
+    similar: Option<OpenBlob>,
+    is_here: Vec<bool>,
 }
 
 impl Drop for SourceStream<'_> {
@@ -78,6 +83,19 @@ impl Drop for SourceStream<'_> {
 }
 
 impl SourceStream<'_> {
+    fn has_here(&self, group: u64) -> bool {
+        usize::try_from(group).is_ok_and(|at| self.is_here.get(at) == Some(&true))
+    }
+
+    async fn read_here(&mut self, group: u64) -> Result<Vec<u8>, DeliveryFailure> {
+        let mut similar = self.similar.take().ok_or_else(lost_partial)?;
+        let read = self.blobs.blocking(move || similar.group(group).map(|data| (similar, data))).await;
+        // A damaged blob is removed, so the next try goes without it.
+        let (similar, data) = read.map_err(io::Error::other)?;
+        self.similar = Some(similar);
+        Ok(data)
+    }
+
     /// Requests further groups, when `bytes` more have arrived and the blob is here up to `offset`.
     async fn ask_ahead(&mut self, bytes: u64, offset: u64) -> io::Result<()> {
         let weight = (-self.recent.1.elapsed().as_secs_f64() / WINDOW_TIME.as_secs_f64()).exp();
@@ -87,7 +105,9 @@ impl SourceStream<'_> {
             && (self.asked * GROUP_BYTES as u64).saturating_sub(offset) as f64 <= self.recent.0.min(WINDOW_BYTES_MAX)
         {
             let could_measure = self.asked == 0 && self.blob.bytes >= SAMPLE_BYTES_MIN as u64;
-            wire::ask_group(&mut asks, self.asked, rate_to_ask(self.blobs, self.peer, could_measure)).await?;
+            if !self.has_here(self.asked) {
+                wire::ask_group(&mut asks, self.asked, rate_to_ask(self.blobs, self.peer, could_measure)).await?;
+            }
             self.asked += 1;
         }
         if !asks.is_empty() {
@@ -133,7 +153,17 @@ impl BlobReceiver<'_> {
         }
         let blob = BlobRef { hash, bytes: wire::read_bytes(&mut watched(&mut stream)).await? };
         let recent = (0.0, Instant::now());
-        let mut source = SourceStream { blobs, stream, peer, blob, flight, asked: is_short.into(), recent };
+        let mut source = SourceStream {
+            blobs,
+            stream,
+            peer,
+            blob,
+            flight,
+            asked: is_short.into(),
+            recent,
+            similar: None,
+            is_here: Vec::new(),
+        };
         self.heard(peer);
         let servable = self.prepare(&mut source, slot).await?;
         if servable.groups_done() > groups_done && servable.groups_done() < tree::groups(blob.bytes) && !is_old {
@@ -166,6 +196,15 @@ impl BlobReceiver<'_> {
             return Err(full.into());
         }
         let list = wire::read_list(&mut watched(&mut source.stream), blob.bytes).await?;
+        if !list.is_empty() {
+            let (store, list) = (store.clone(), list.clone());
+            if let Some(similar) = self.blobs.blocking(move || Ok(store.similar(blob, &list))).await? {
+                source.similar = Some(similar.opened);
+                source.is_here = similar.has;
+                // The peer hangs up if it is not asked for long.
+                source.is_here.iter_mut().step_by(REUSED_IN_A_ROW_MAX).skip(1).for_each(|is_here| *is_here = false);
+            }
+        }
         if slot.as_ref().is_some_and(|partial| partial.blob() == blob)
             && let Some(servable) = self.flight.servable()
         {
@@ -206,7 +245,9 @@ impl BlobReceiver<'_> {
             is_leaving.store(true, Ordering::Relaxed);
             sleep(DRAIN_TIME_MAX).await;
         });
-        let measured_since = if self.route.key == ChainKey::of(&self.hash) {
+        let measured_since = if source.similar.is_some() {
+            None
+        } else if self.route.key == ChainKey::of(&self.hash) {
             (source.blob.bytes >= SAMPLE_BYTES_MIN as u64).then(Instant::now)
         } else {
             Some(inner.traffic.member_awaited_since())
@@ -221,12 +262,17 @@ impl BlobReceiver<'_> {
                 }
                 source.ask_ahead(0, group * GROUP_BYTES as u64).await?;
             }
-            let data = tokio::select! {
-                biased;
-                () = &mut overdue => return Err(DeliveryFailure::Moved),
-                data = self.read_group(source, group, measured_since, &is_leaving) => data?,
+            let data = if source.has_here(group) {
+                self.heard(peer);
+                source.read_here(group).await?
+            } else {
+                tokio::select! {
+                    biased;
+                    () = &mut overdue => return Err(DeliveryFailure::Moved),
+                    data = self.read_group(source, group, measured_since, &is_leaving) => data?,
+                }
             };
-            let length = data.len() as u64;
+            let length = if source.has_here(group) { 0 } else { data.len() as u64 };
             if !write_group(slot, data, tree::group_bytes(source.blob.bytes, group)).await? {
                 return Err(DeliveryFailure::WrongData);
             }

@@ -14,6 +14,7 @@ mod partial;
 mod reports;
 mod room;
 mod scan;
+mod similar;
 mod spare;
 mod unsynced;
 mod writer;

@@ -1,4 +1,4 @@
-//! Blobs that compress, on simulated links.
+//! Blobs that compress or resemble a stored one, on simulated links.
 
 use super::shaped::ShapedLan;
 use super::{device, put};
@@ -54,4 +54,19 @@ async fn the_estimate_covers_the_members_of_a_list() {
     assert!((photo.bytes..photo.bytes + text.bytes / 4).contains(&store.compressed_bytes(list.hash).await.unwrap()));
     store.set_compresses(device(1), false);
     assert_eq!(store.compressed_bytes(text.hash).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_changed_groups_of_a_new_version_travel() {
+    let lan = pair(0, false);
+    let mut content = log();
+    put(&lan.stores[1], &content).await;
+    content[0] ^= 1;
+    content[2_000_000] ^= 1;
+    content.extend(b"a new row");
+
+    let blob = put(&lan.stores[0], &content).await;
+    lan.fetch([1], blob).await;
+    assert!((0.1..0.2).contains(&lan.copies(blob.bytes)[0]), "{:?}", lan.copies(blob.bytes));
+    assert!(lan.stores[1].load(blob, u64::MAX).await.unwrap() == content);
 }
