@@ -113,9 +113,9 @@ pub use message::*;
 pub use placement::fits_soon;
 pub use placement::{
     ContentionTerms, ExplanationRow, FetchEstimate, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate,
-    PlacementRemedy, QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply, ScoreTerms,
-    UnmetRequirement, contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet,
-    view_hash,
+    PlacementRemedy, PreferredDevices, QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply,
+    ScoreTerms, UnmetRequirement, contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal,
+    score, unmet, view_hash,
 };
 pub use queue::WaitingTasks;
 #[doc(hidden)]

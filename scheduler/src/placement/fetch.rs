@@ -18,6 +18,33 @@ const BYTES_COST: (u32, u64) = (250_000, 25_000_000);
 /// The cost of starting a process that another device has warm. That one looks busy right after it has loaded a model.
 const COLD_COST: u32 = 500_000;
 
+/// Devices that a task prefers as if they had its warm process. Older coordinators know no device with such a key.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum PreferredDevices<'a> {
+    /// One device.
+    Device(DeviceId),
+    /// The devices with this platform and this architecture.
+    Platform(&'a str, &'a str),
+}
+
+impl PreferredDevices<'_> {
+    /// The key in place of that of a warm process.
+    #[must_use]
+    pub fn key(self) -> u32 {
+        let mut hasher = blake3::Hasher::new();
+        match self {
+            Self::Device(device) => hasher.update(&device.0),
+            Self::Platform(platform, arch) => hasher.update(platform.as_bytes()).update(b"/").update(arch.as_bytes()),
+        };
+        crate::BlobHash(*hasher.finalize().as_bytes()).short()
+    }
+
+    fn keys_of(DeviceRecord { device, capacity, .. }: &DeviceRecord) -> [u32; 2] {
+        [Self::Device(*device).key(), PreferredDevices::Platform(&capacity.platform, &capacity.arch).key()]
+    }
+}
+
 /// The data that a device would have to fetch before it can start a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
@@ -53,6 +80,7 @@ impl FetchEstimates {
         has: impl Fn(&DeviceRecord, u32) -> bool,
     ) -> Self {
         let mut all = Self::of_blobs(&data.blobs, devices, &has);
+        let has = |record: &DeviceRecord, key| has(record, key) || PreferredDevices::keys_of(record).contains(&key);
         if let Some(warm) = data.warm.filter(|warm| devices.iter().any(|record| has(record, *warm))) {
             for record in devices.iter().filter(|record| !has(record, warm)) {
                 all.0.entry(record.device).or_default().is_cold = true;
@@ -122,6 +150,23 @@ mod tests {
         let has = |record: &DeviceRecord, _| record.device == DeviceId([0; 16]);
         let all = FetchEstimates::of_blobs(&[(7, 1_000 * MB)].into(), &Vec::from_iter(&records), has);
         records.iter().map(|record| all.of(record.device).unwrap_or_default().time.as_ms() / 1_000).collect()
+    }
+
+    #[test]
+    fn a_device_or_a_platform_is_preferred_while_it_is_there() {
+        let records = [(0, "linux"), (1, "linux"), (2, "macos")].map(|(n, platform)| DeviceRecord {
+            device: DeviceId([n; 16]),
+            capacity: Capacity { platform: platform.into(), arch: "aarch64".into(), ..Capacity::default() },
+            ..DeviceRecord::default()
+        });
+        let avoided = |preferred: PreferredDevices<'_>| {
+            let data = TaskData { warm: Some(preferred.key()), blobs: BlobSizes::new(), results: Default::default() };
+            let all = FetchEstimates::of_task(&data, &records.each_ref(), |_, _| false);
+            records.each_ref().map(|record| all.cost(record.device) > 0)
+        };
+        assert_eq!(avoided(PreferredDevices::Device(DeviceId([1; 16]))), [true, false, true]);
+        assert_eq!(avoided(PreferredDevices::Platform("linux", "aarch64")), [false, false, true]);
+        assert_eq!(avoided(PreferredDevices::Platform("linux", "x86_64")), [false; 3]);
     }
 
     #[test]
