@@ -102,7 +102,9 @@ impl CacheDirs {
     /// Has each cache listed from now on.
     pub fn list_with(&self, list: impl Fn(u32) -> CacheListing + Send + Sync + 'static) {
         for (_, mut slot) in self.idle() {
-            slot.iter_mut().for_each(|stored| stored._listing = Some(list(stored.note.affinity)));
+            slot.iter_mut()
+                .filter(|stored| stored.note.affinity != 0)
+                .for_each(|stored| stored._listing = Some(list(stored.note.affinity)));
         }
         self.list.get_or_init(|| Box::new(list));
     }
@@ -113,6 +115,13 @@ impl CacheDirs {
         let slot = Arc::clone(self.slots().entry(key.to_owned()).or_default());
         let listing = self.list.get().map(|list| list(affinity));
         Some(CacheTurn { dir: self.root.join(key), affinity, listing, stored: slot.lock_owned().await })
+    }
+
+    /// The same without waiting, for a cache that placement does not know. `None` if another command has it.
+    pub fn free_turn(&self, key: &str) -> Option<CacheTurn> {
+        self.root.parent()?;
+        let stored = Arc::clone(self.slots().entry(key.to_owned()).or_default()).try_lock_owned().ok()?;
+        Some(CacheTurn { dir: self.root.join(key), affinity: 0, listing: None, stored })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -177,7 +186,12 @@ impl CacheTurn {
         self.dir.join("inputs")
     }
 
-    /// Puts the cache in place of the empty directory at `path` below `top`. Returns `false` if there was none.
+    /// Lets the command begin without the stored files.
+    pub fn discard(&mut self) {
+        *self.stored = None;
+    }
+
+    /// Puts the cache at `path` below `top`, which is free or an empty directory. Returns `false` if there was none.
     pub fn move_in(&mut self, top: &Path, path: &Path) -> io::Result<bool> {
         let (parent, name) = walk::open_parent(top, path)?;
         let is_stored = self.stored.take().is_some() && forget(&self.dir).is_ok();

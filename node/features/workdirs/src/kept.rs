@@ -6,6 +6,7 @@ use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 #[cfg(unix)]
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
+use rc_node_undo::UndoStore;
 use rc_scheduler::TaskId;
 use std::collections::VecDeque;
 use std::fs;
@@ -88,7 +89,14 @@ struct KeptDirsInner {
 /// The kept directories, one for each task at most; a cheap clone. The default keeps none. Functions that change them
 /// block.
 #[derive(Debug, Clone, Default)]
-pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>);
+pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>, Arc<KeptOriginals>);
+
+/// The originals for `rc-node undo`, which expire and give way with the directories.
+#[derive(Debug, Default)]
+struct KeptOriginals {
+    stores: OnceLock<Vec<UndoStore>>,
+    bytes: AtomicU64,
+}
 
 impl KeptDirs {
     /// Finds the directories that earlier runs have kept beside the work directories in `work_root`.
@@ -121,6 +129,25 @@ impl KeptDirs {
             ..KeptDirsInner::default()
         });
         self.make_room(0);
+    }
+
+    /// Also looks after the originals in these data directories.
+    pub fn add_originals(&self, data_dirs: &[PathBuf]) {
+        self.1.stores.get_or_init(|| data_dirs.iter().map(|dir| UndoStore::new(dir)).collect());
+    }
+
+    fn undo_stores(&self) -> impl Iterator<Item = &UndoStore> {
+        self.1.stores.get().into_iter().flatten()
+    }
+
+    /// Removes the originals that have expired.
+    pub fn expire_originals(&self) {
+        self.1.bytes.store(self.undo_stores().map(UndoStore::expire).sum(), Ordering::Relaxed);
+    }
+
+    /// About how many bytes the remaining ones take.
+    pub fn original_bytes(&self) -> u64 {
+        self.1.bytes.load(Ordering::Relaxed)
     }
 
     fn inner(&self) -> &KeptDirsInner {
@@ -193,9 +220,14 @@ impl KeptDirs {
         false
     }
 
-    /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Does not touch the
-    /// disk if there are none.
+    /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Originals go last,
+    /// because nothing can make them again.
     pub fn make_room(&self, needed: u64) {
+        self.remove_oldest(needed);
+        self.undo_stores().for_each(|store| store.give_way(None, needed));
+    }
+
+    fn remove_oldest(&self, needed: u64) {
         #[cfg(unix)]
         self.inner().caches.make_room(needed);
 
@@ -224,8 +256,9 @@ impl KeptDirs {
         let is_empty = self.entries().is_empty();
         #[cfg(unix)]
         let is_empty = is_empty && self.inner().caches.is_empty();
-        if !is_empty {
-            let (dirs, needed) = (self.clone(), bytes.saturating_add(BLOB_SPARE_BYTES));
+        let needed = bytes.saturating_add(BLOB_SPARE_BYTES);
+        if !is_empty || self.undo_stores().any(|store| store.is_short_of(needed)) {
+            let dirs = self.clone();
             // An error means that the runtime is shutting down.
             let _ = tokio::task::spawn_blocking(move || dirs.make_room(needed)).await;
         }

@@ -2,7 +2,7 @@
 //! command and the device that runs it share these types. Readers ignore fields that they do not know.
 
 use serde::{Deserialize, Serialize};
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// The variable in a payload's `env` that holds [`InputDetails`] as JSON. Older versions refuse a payload with a field
@@ -12,6 +12,11 @@ pub const DETAILS_VARIABLE: &str = "RCNODE_FILES";
 pub const MODE_BITS: u32 = 0o777;
 /// Most files in `in`, and most that a result lists one by one. A task can have few blobs.
 pub const SINGLE_FILES_MAX: usize = 48;
+/// The directory beside a file that has its versions which would otherwise be lost.
+pub const BACKUP_DIR: &str = ".rc-node-backup";
+/// The sandbox puts this entry into the temporary directory of a command that has looked for a file in `/tmp`, which it
+/// lacks at level 1.
+pub const NO_TMP_MARK: &str = ".rc-node-no-tmp";
 
 /// A path as bytes. In JSON it is a string if it is UTF-8, otherwise a list of numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +42,21 @@ impl From<PathJson> for BytePath {
 impl From<BytePath> for PathJson {
     fn from(path: BytePath) -> Self {
         String::from_utf8(path.0).map_or_else(|error| Self::Bytes(error.into_bytes()), Self::Text)
+    }
+}
+
+impl BytePath {
+    /// A path of this device, as this device spells it.
+    pub fn of(path: &Path) -> Self {
+        Self(path.as_os_str().as_encoded_bytes().to_vec())
+    }
+
+    /// The inverse of [`Self::of`].
+    pub fn to_path(&self) -> PathBuf {
+        #[cfg(unix)]
+        return <std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(&self.0).into();
+        #[cfg(windows)]
+        return self.to_string().into();
     }
 }
 
@@ -107,6 +127,62 @@ pub struct InputDetails {
     /// Symbolic links to create, which come from the result of another command.
     #[serde(skip_serializing_if = "is_default")]
     pub links: Vec<FileLink>,
+    /// For a command with `here`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub folder: FolderHints,
+}
+
+/// Details of the folder of `--here`. A device that ignores them still runs the command as 0.4.0 does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct FolderHints {
+    /// The links that go along as copies of their targets, by their paths below the folder.
+    #[serde(skip_serializing_if = "is_default")]
+    pub links: Vec<FileLink>,
+    /// Further commands are likely to follow, so the device keeps the folder's path and caches under this name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub returns_as: Option<String>,
+    /// The key of the [devices](rc_scheduler::PreferredDevices) that the folder prefers.
+    #[serde(skip_serializing_if = "is_default")]
+    pub prefers: Option<u32>,
+    /// The clock of the device that has had the folder last, if it is behind.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lag: Option<ClockLag>,
+}
+
+/// The time by which the clock of a device is behind the submitter's. Build tools there would take their own results for
+/// older than the sources, so the device moves the dates of the folder back.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ClockLag {
+    /// The device's id.
+    pub device: String,
+    /// The lag.
+    pub behind_ns: i64,
+    /// The start of the first command with this lag, by the submitter's clock.
+    pub since_ns: i64,
+}
+
+const MINUTE_NS: i128 = 60_000_000_000;
+
+impl ClockLag {
+    /// A date of the submitter by the device's clock. Dates keep their order, and those that were in the device's past at
+    /// the first command stay as they are. The dates between those and that command share one minute.
+    pub fn device_date(&self, date_ns: i64) -> i64 {
+        let [date, since, behind] = [date_ns, self.since_ns, self.behind_ns.max(0)].map(i128::from);
+        let past = since - behind - MINUTE_NS;
+        let squeezed = past + (date - past) * MINUTE_NS / (behind + MINUTE_NS);
+        i64::try_from(if date >= since { date - behind } else { date.min(squeezed) }).unwrap_or(date_ns)
+    }
+
+    /// The inverse, for a date that a command has copied from an input. It rounds the dates within that minute.
+    pub fn own_date(&self, date_ns: i64) -> i64 {
+        let [date, since, behind] = [date_ns, self.since_ns, self.behind_ns.max(0)].map(i128::from);
+        let within = (date - (since - behind - MINUTE_NS)).clamp(0, MINUTE_NS);
+        i64::try_from(date + within * behind / MINUTE_NS).unwrap_or(date_ns)
+    }
 }
 
 /// The field `files_details` of a command's result.
@@ -148,9 +224,17 @@ pub struct OutputDetails {
     /// hidden ones last. `None` if these are the work directory.
     #[serde(skip_serializing_if = "is_default")]
     pub left_outside: Option<Vec<BytePath>>,
+    /// The command has changed a branch, a tag, the stash or `HEAD` of a repository in the folder of `--here`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub changes_references: bool,
 }
 
 impl OutputDetails {
+    /// See [`NO_TMP_MARK`].
+    pub fn has_missed_tmp(&self) -> bool {
+        self.left_outside.iter().flatten().any(|name| name.0.ends_with(NO_TMP_MARK.as_bytes()))
+    }
+
     /// The entries of [`Self::left_outside`] that are not hidden, as caches and settings are.
     pub fn visible_outside(&self) -> impl Iterator<Item = &BytePath> {
         self.left_outside.iter().flatten().filter(|name| !name.0.windows(2).any(|pair| pair == b"/."))

@@ -8,6 +8,7 @@ pub mod blobs;
 pub mod blocking;
 pub mod boxed;
 pub mod clock;
+pub mod disk_names;
 pub mod disk_space;
 pub mod durable;
 pub mod file_details;

@@ -74,6 +74,19 @@ pub fn all(data_dir: &Path) -> Vec<PathBuf> {
     shared_roots(data_dir).chain([data_dir.join("work")]).collect()
 }
 
+/// The directory in the work root in which agents keep their journals.
+pub const AGENTS_DIR: &str = "agents";
+
+/// The data directories of all that write results on this device: the user's programs, and agents. The agents of root
+/// are another user, whose journals must not steer root.
+#[must_use]
+pub fn writer_dirs(data_dir: &Path) -> Vec<PathBuf> {
+    let of_agents = existing(data_dir)
+        .filter(|_| !rustix::process::geteuid().is_root())
+        .map(|root| root.join(AGENTS_DIR).join("data"));
+    [data_dir.to_owned()].into_iter().chain(of_agents).collect()
+}
+
 /// The places for root's directory, the best first. `/tmp` may be small and is cleaned, so it is the last resort.
 fn places(data_dir: &Path) -> Vec<PathBuf> {
     let temp = std::env::temp_dir();

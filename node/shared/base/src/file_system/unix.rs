@@ -75,3 +75,8 @@ pub fn changed_at(file: &Metadata) -> SystemTime {
 pub fn file_id(file: &Metadata) -> Option<super::FileId> {
     Some((file.dev(), file.ino()))
 }
+
+/// Makes a symbolic link at `path`.
+pub fn symlink(target: &Path, path: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, path)
+}

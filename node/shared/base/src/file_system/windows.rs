@@ -92,3 +92,8 @@ pub fn expanded(word: OsString) -> Vec<OsString> {
     found.sort_unstable();
     if found.is_empty() { vec![word] } else { found.into_iter().map(PathBuf::into_os_string).collect() }
 }
+
+/// Makes a symbolic link at `path`.
+pub fn symlink(target: &Path, path: &Path) -> io::Result<()> {
+    std::os::windows::fs::symlink_file(target.components().collect::<std::path::PathBuf>(), path)
+}

@@ -27,3 +27,12 @@ pub fn all(data_dir: &Path) -> Vec<PathBuf> {
 pub const fn outside(_: &Path) -> Vec<PathBuf> {
     Vec::new()
 }
+
+/// The directory in the work root in which agents keep their journals.
+pub const AGENTS_DIR: &str = "agents";
+
+/// The data directories of all that write results on this device. Windows runs no agents.
+#[must_use]
+pub fn writer_dirs(data_dir: &Path) -> Vec<PathBuf> {
+    vec![data_dir.to_owned()]
+}

@@ -1,0 +1,142 @@
+//! The journal of a run: a [`RunHeader`], and two lines of JSON for each change, one before it and one after it. The Python
+//! package writes the same format. Paths are absolute, and have no link above their last part.
+
+use rc_node_base::file_details::{BytePath, to_nanoseconds};
+use rc_node_base::file_system::{FileId, file_id, has_other_names, mode};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::BufRead;
+use std::path::{Path, PathBuf};
+
+/// The first line of a journal.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RunHeader {
+    /// The directory in which the run was started.
+    pub folder: BytePath,
+    /// The id of its task, batch or `map`.
+    pub job: String,
+    /// Its command line.
+    pub words: Vec<String>,
+    /// It has taken that job's changes back.
+    pub is_undo: bool,
+    /// The journal from which `--resume` knows the job, and the run's number there.
+    pub resumed_from: Option<(BytePath, u32)>,
+}
+
+/// All that can be seen of a path without reading it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PathState {
+    Absent,
+    Directory { mode: Option<u32> },
+    Link { target: BytePath },
+    File { bytes: u64, modified_ns: i64, mode: Option<u32> },
+}
+
+impl PathState {
+    pub(crate) fn of(path: &Path) -> Self {
+        match path.symlink_metadata() {
+            Err(_) => Self::Absent,
+            Ok(found) if found.is_dir() => Self::Directory { mode: mode(&found) },
+            Ok(found) if found.is_symlink() => {
+                Self::Link { target: BytePath::of(&path.read_link().unwrap_or_default()) }
+            }
+            Ok(found) => {
+                let modified_ns = found.modified().ok().and_then(to_nanoseconds).unwrap_or(0);
+                Self::File { bytes: found.len(), modified_ns, mode: mode(&found) }
+            }
+        }
+    }
+
+    pub(crate) const fn file_bytes(&self) -> Option<u64> {
+        if let Self::File { bytes, .. } = self { Some(*bytes) } else { None }
+    }
+
+    pub(crate) const fn is_directory(&self) -> bool {
+        matches!(self, Self::Directory { .. })
+    }
+}
+
+/// The id of a file that has other names.
+pub(crate) fn linked_id(path: &Path) -> Option<FileId> {
+    file_id(&path.symlink_metadata().ok().filter(|found| found.is_file() && has_other_names(found))?)
+}
+
+/// A path before the run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct OriginalPath {
+    pub(crate) state: PathState,
+    /// The file with its content, which may be gone. `None` if the content is still at the beginning of the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kept: Option<BytePath>,
+    /// The file's id, if it had other names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) linked: Option<FileId>,
+    /// The run has written into the file, so that those names have changed, too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_in_place: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum JournalLine {
+    Before {
+        path: BytePath,
+        /// `None` if an earlier line has it.
+        original: Option<OriginalPath>,
+        /// The hash of the new content.
+        blob: Option<String>,
+    },
+    /// The state of the path of the line before, if the change has succeeded.
+    After(PathState),
+}
+
+/// All that a run has done to one path since anybody else has changed it.
+#[derive(Debug)]
+pub(crate) struct PathHistory {
+    pub(crate) original: OriginalPath,
+    /// The state after the last finished change.
+    pub(crate) left: Option<PathState>,
+    /// The hash of the last change, and whether that change was finished.
+    pub(crate) blob: Option<String>,
+    pub(crate) is_finished: bool,
+}
+
+/// The lines after the header. A crash may have cut any of them.
+pub(crate) fn lines(journal: impl BufRead) -> impl Iterator<Item = JournalLine> {
+    journal.split(b'\n').map_while(Result::ok).filter_map(|line| serde_json::from_slice(&line).ok())
+}
+
+pub(crate) fn histories(lines: impl Iterator<Item = JournalLine>) -> BTreeMap<PathBuf, PathHistory> {
+    let mut all = BTreeMap::<_, PathHistory>::new();
+    let mut last = PathBuf::new();
+    for line in lines {
+        match line {
+            JournalLine::Before { path, original, blob } => {
+                last = path.to_path();
+                if let Some(original) = original {
+                    let left = all.remove(&last).and_then(|earlier| earlier.left);
+                    all.insert(last.clone(), PathHistory { original, left, blob, is_finished: false });
+                } else if let Some(history) = all.get_mut(&last) {
+                    history.blob = blob;
+                    history.is_finished = false;
+                }
+            }
+            JournalLine::After(state) => {
+                if let Some(history) = all.get_mut(&std::mem::take(&mut last)) {
+                    history.left = Some(state);
+                    history.is_finished = true;
+                }
+            }
+        }
+    }
+    all
+}
+
+/// The fuzz target: reads bytes as a journal.
+#[doc(hidden)]
+pub fn fuzz_journal(bytes: &[u8]) {
+    drop(histories(lines(bytes)));
+}

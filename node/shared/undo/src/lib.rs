@@ -1,0 +1,20 @@
+//! Keeps whatever a run replaces or removes, and puts it back. Nobody can know whether a remote run equalled a local one,
+//! so no change is final.
+//!
+//! A [`RunJournal`] records the changes of one run, an [`UndoPlan`] takes them back, and the [`UndoStore`] bounds their
+//! space. Knows neither tasks nor the node. All functions block.
+
+#![forbid(unsafe_code)]
+
+mod format;
+mod journal;
+mod plan;
+mod store;
+#[cfg(test)]
+#[cfg(unix)]
+mod tests;
+
+pub use format::{RunHeader, fuzz_journal};
+pub use journal::{ChangeMethod, FileChange, RunJournal, create_backup_dir};
+pub use plan::{UndoPlan, UndoStep};
+pub use store::{StoredRun, UndoStore};

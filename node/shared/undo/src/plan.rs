@@ -1,0 +1,265 @@
+//! Compares the journal of a run with the disk, and takes its changes back. That is a run itself, and so can be undone.
+
+use crate::format::{OriginalPath, PathHistory, PathState, histories, linked_id};
+use crate::journal::{ChangeMethod, RunJournal, apply_attributes, copy_as, real_path};
+use crate::store::StoredRun;
+use rc_node_base::disk_names::DiskNames;
+use rc_node_base::durable;
+use rc_node_base::file_details::{BACKUP_DIR, from_nanoseconds};
+use rc_node_base::file_system::{file_id, set_mode, symlink};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A write in place that was killed has ended within this time after its line, and a microsecond for each byte.
+const WRITE_TIME: Duration = Duration::from_millis(50);
+const NOT_KEPT: &str = "its original is not kept";
+
+/// The thing to do about one path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum UndoStep {
+    /// The run has changed or removed it.
+    Restore,
+    /// The run has made it.
+    Remove,
+    /// It stays, for this reason.
+    Spare(String),
+}
+
+/// The steps that undo a run.
+#[derive(Debug)]
+pub struct UndoPlan {
+    paths: BTreeMap<PathBuf, (UndoStep, OriginalPath)>,
+}
+
+fn has_hash(path: &Path, blob: &str) -> bool {
+    let (mut hasher, mut part) = (blake3::Hasher::new(), vec![0; 64 << 10]);
+    let Ok(mut file) = File::open(path) else { return false };
+    while let Ok(length @ 1..) = io::Read::read(&mut file, &mut part) {
+        hasher.update(&part[..length]);
+    }
+    hasher.finalize().to_hex().as_str() == blob
+}
+
+/// The state of a path, unless a link or another spelling leads there.
+fn state_of(path: &Path, names: &mut DiskNames) -> PathState {
+    let is_own = real_path(path).is_ok_and(|real| real == path) && !names.is_other_spelling(path);
+    if is_own { PathState::of(path) } else { PathState::Absent }
+}
+
+impl PathHistory {
+    /// Whether only the run has changed the path. Some editors keep the length and the date, so a hash counts more.
+    fn is_as_left(&self, run: &StoredRun, path: &Path, now: &PathState) -> bool {
+        let is_same = self.left.as_ref() == Some(now);
+        let has_blob = || self.blob.as_ref().map(|blob| path.is_file() && has_hash(path, blob));
+        match (now, self.is_finished) {
+            (PathState::File { .. }, true) => has_blob().unwrap_or(is_same),
+            (PathState::File { bytes, modified_ns, .. }, false) => {
+                let ended = run.changed_at + WRITE_TIME + Duration::from_micros(*bytes);
+                let is_torn = self.original.is_in_place && from_nanoseconds(*modified_ns) <= ended;
+                is_same || is_torn || has_blob() == Some(true)
+            }
+            (PathState::Directory { .. }, true) => self.left.as_ref().is_some_and(PathState::is_directory),
+            (PathState::Link { .. }, true) => is_same,
+            // Nothing can be lost.
+            _ => true,
+        }
+    }
+
+    /// `None` if the path is as before the run.
+    fn step(&self, run: &StoredRun, path: &Path, now: &PathState) -> Option<UndoStep> {
+        let OriginalPath { state, kept, .. } = &self.original;
+        let kept = kept.as_ref().map(|kept| kept.to_path());
+        let source = PathState::of(kept.as_deref().unwrap_or(path));
+        let is_kept = match kept {
+            Some(_) => source.file_bytes() == state.file_bytes(),
+            None => source.file_bytes() >= state.file_bytes(),
+        };
+        let is_as_left = self.is_as_left(run, path, now);
+        // A result may have the length and the date of its original.
+        let may_differ = kept.as_ref().is_some_and(|kept| is_kept || kept == Path::new(""));
+        if now == state && !(is_as_left && may_differ) {
+            return None;
+        }
+
+        Some(if !is_as_left {
+            let place = kept.filter(|_| is_kept).map(|kept| format!("; its original is {}", kept.display()));
+            UndoStep::Spare(format!("it was edited since{}", place.unwrap_or_default()))
+        } else if !is_kept {
+            UndoStep::Spare(NOT_KEPT.to_owned())
+        } else if *state == PathState::Absent {
+            UndoStep::Remove
+        } else {
+            UndoStep::Restore
+        })
+    }
+}
+
+impl UndoPlan {
+    /// Looks at all paths of a run. Changes nothing.
+    pub fn new(run: &StoredRun) -> io::Result<Self> {
+        let mut plan = Self { paths: BTreeMap::new() };
+        let mut names = DiskNames::default();
+        // A directory depends on its content, and a database on its log.
+        for (path, history) in histories(run.lines()?).into_iter().rev() {
+            let now = state_of(&path, &mut names);
+            let Some(step) = history.step(run, &path, &now) else { continue };
+            let obstacle = plan.obstacle(&path, &now, &history.original.state);
+            plan.paths.insert(path, (obstacle.map_or(step, |why| UndoStep::Spare(why.to_owned())), history.original));
+        }
+
+        let lost = UndoStep::Spare(NOT_KEPT.to_owned());
+        if plan.steps().any(|(path, step)| *step == lost && !path.exists()) {
+            for (step, _) in plan.paths.values_mut().filter(|(step, _)| *step == UndoStep::Remove) {
+                *step = UndoStep::Spare("it may be all that is left of a removed file".to_owned());
+            }
+        }
+        Ok(plan)
+    }
+
+    fn obstacle(&self, path: &Path, now: &PathState, original: &PathState) -> Option<&'static str> {
+        let stays = |path: &Path| self.paths.get(path).is_none_or(|(step, _)| matches!(step, UndoStep::Spare(_)));
+        if now.is_directory() && !original.is_directory() {
+            let others: Vec<_> = path.read_dir().ok()?.flatten().map(|it| it.path()).filter(|it| stays(it)).collect();
+            let has_only_backups = others.iter().all(|other| other.ends_with(BACKUP_DIR));
+            return others.first().map(|_| if has_only_backups { "it has backups" } else { "it has other files" });
+        }
+
+        // SQLite would apply the log to the old database.
+        let mut log = path.as_os_str().to_owned();
+        log.push("-wal");
+        (PathState::of(log.as_ref()).file_bytes() > Some(0) && stays(log.as_ref())).then_some("the database is in use")
+    }
+
+    /// The paths that differ from their originals, in order.
+    pub fn steps(&self) -> impl Iterator<Item = (&Path, &UndoStep)> {
+        self.paths.iter().map(|(path, (step, _))| (path.as_path(), step))
+    }
+
+    /// Makes restored copies the names of one file again, if the folder still has that file as it was.
+    fn join_hard_links(&self, journal: &mut RunJournal) {
+        let mut copies = BTreeMap::<_, Vec<_>>::new();
+        for (path, (step, original)) in &self.paths {
+            let id = original.linked.filter(|id| *step == UndoStep::Restore && linked_id(path) != Some(*id));
+            id.into_iter().for_each(|id| copies.entry(id).or_default().push(path));
+        }
+
+        let mut open = vec![journal.header.folder.to_path()];
+        while let Some(other) = open.pop().filter(|_| !copies.is_empty()) {
+            let Ok(found) = other.symlink_metadata() else { continue };
+            if found.is_dir() && !other.ends_with(BACKUP_DIR) && !journal.path().starts_with(other.join("undo")) {
+                open.extend(other.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
+            }
+            let own = file_id(&found).and_then(|id| copies.remove(&id)).unwrap_or_default();
+            // The copy was made after the run had written to the other name.
+            let is_rewritten =
+                self.paths.get(&other).is_some_and(|(step, it)| *step == UndoStep::Restore && it.is_in_place);
+            let is_same = |copy| is_rewritten || PathState::of(copy) == PathState::of(&other);
+            for copy in own.into_iter().filter(|copy| **copy != other && is_same(copy)) {
+                let draft = copy.with_file_name(format!(".rc-node-link-{}.part", std::process::id()));
+                // The copy has the content anyway.
+                drop(journal.change(copy, ChangeMethod::Unlinks, || {
+                    fs::hard_link(&other, &draft).and_then(|()| fs::rename(&draft, copy))
+                }));
+            }
+        }
+    }
+
+    /// Undoes a run; calls `on_delay` if another process writes for long. Returns the steps, of which those that have
+    /// failed spare their paths, and the reason if they cannot be undone whole.
+    pub fn carry_out(run: &StoredRun, on_delay: impl FnOnce()) -> io::Result<(Self, Option<String>)> {
+        let mut header = run.header.clone();
+        header.is_undo = !header.is_undo;
+        let mut journal = RunJournal::new(run.store.clone(), header, true);
+        journal.begin(on_delay);
+
+        let mut plan = Self::new(run)?;
+        let mut names = DiskNames::default();
+        let found: BTreeMap<_, _> = plan.paths.keys().map(|path| (path.clone(), state_of(path, &mut names))).collect();
+        for_each(plan.paths.iter_mut(), |path, _| match found[path] {
+            PathState::Directory { mode: Some(mode) } if mode & 0o700 != 0o700 => {
+                journal.change(path, ChangeMethod::Preserves, || set_mode(path, mode | 0o700))
+            }
+            _ => Ok(()),
+        });
+        for_each(plan.paths.iter_mut().rev(), |path, original| match (&found[path], &original.state) {
+            (PathState::Absent, _)
+            | (PathState::File { .. }, PathState::File { .. })
+            | (PathState::Directory { .. }, PathState::Directory { .. }) => Ok(()),
+            _ => journal.remove(path),
+        });
+        for_each(plan.paths.iter_mut(), |path, original| restore(&mut journal, run, path, original));
+        plan.join_hard_links(&mut journal);
+        for_each(plan.paths.iter_mut().rev().filter(|(_, (_, it))| it.state.is_directory()), |path, original| {
+            journal.change(path, ChangeMethod::Preserves, || {
+                apply_attributes(path, &original.state);
+                Ok(())
+            })
+        });
+
+        durable::sync_names(plan.paths.keys().chain([&journal.path()]))?;
+        if !plan.steps().any(|(_, step)| matches!(step, UndoStep::Spare(_))) {
+            run.forget();
+        }
+        Ok((plan, journal.end().map(str::to_owned)))
+    }
+}
+
+/// Works on the paths that are not spared, and spares those for which that fails.
+fn for_each<'a>(
+    paths: impl Iterator<Item = (&'a PathBuf, &'a mut (UndoStep, OriginalPath))>,
+    mut work: impl FnMut(&Path, &OriginalPath) -> io::Result<()>,
+) {
+    for (path, (step, original)) in paths.filter(|(_, (step, _))| !matches!(step, UndoStep::Spare(_))) {
+        if let Err(error) = work(path, original) {
+            *step = UndoStep::Spare(rc_node_base::text::strip_os_error_code(&error).to_lowercase());
+        }
+    }
+}
+
+/// Puts an original at its path, where nothing of another kind is.
+fn restore(journal: &mut RunJournal, run: &StoredRun, path: &Path, original: &OriginalPath) -> io::Result<()> {
+    if original.state == PathState::Absent {
+        return Ok(());
+    }
+    if real_path(path).ok().is_none_or(|real| real != path) {
+        return Err(io::Error::other("its directory is gone"));
+    }
+
+    let state = &original.state;
+    match (state, original.kept.as_ref().map(|kept| kept.to_path())) {
+        (PathState::Link { target }, _) => {
+            journal.change(path, ChangeMethod::Unlinks, || symlink(&target.to_path(), path))
+        }
+        (PathState::File { .. }, Some(kept)) if !(original.is_in_place && path.is_file()) => {
+            journal.change(path, ChangeMethod::Unlinks, || {
+                if run.owns(&kept) && fs::rename(&kept, path).is_ok() {
+                    return Ok(());
+                }
+                let draft = path.with_file_name(format!(".rc-node-{}.part", run.id));
+                drop(fs::remove_file(&draft));
+                copy_as(&kept, &draft, state)
+                    .and_then(|()| durable::sync(&draft))
+                    .and_then(|()| fs::rename(draft, path))
+            })
+        }
+        (PathState::File { bytes, .. }, kept) => {
+            let has_content = kept.is_none() && path.metadata()?.len() == *bytes;
+            journal.change(path, if has_content { ChangeMethod::Preserves } else { ChangeMethod::Overwrites }, || {
+                // The run may have made it read-only.
+                apply_attributes(path, state);
+                if !has_content {
+                    let mut file = File::options().write(true).open(path)?;
+                    kept.map(|kept| io::copy(&mut File::open(kept)?, &mut file)).transpose()?;
+                    file.set_len(*bytes)?;
+                    apply_attributes(path, state);
+                }
+                Ok(())
+            })
+        }
+        _ => journal.create_dirs(path),
+    }
+}
