@@ -53,7 +53,7 @@ impl CommandAccess {
     }
 }
 
-/// The device of a command's last failed attempt, or else of its successful one.
+/// The device of a command's last failed attempt, or else of its last one.
 fn kept_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
     let has_failed = |attempt: &&AttemptReport| {
         let class = ErrorClass::from_word(&attempt.outcome);
@@ -63,7 +63,9 @@ fn kept_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
     let why = match (report.attempts.iter().rev().find(has_failed), report.status) {
         _ if !is_command => "only tasks of the type `command` leave one".to_owned(),
         (Some(attempt), _) => return Ok(attempt.device),
-        (None, Status::Completed) if let Some(last) = report.attempts.last() => return Ok(last.device),
+        (None, Status::Completed | Status::Cancelled) if let Some(last) = report.attempts.last() => {
+            return Ok(last.device);
+        }
         (None, Status::Failed) => "the command did not start, or was lost with its device".to_owned(),
         (None, status) => format!("only that of an ended command is, and the task's status is {status}"),
     };

@@ -51,11 +51,13 @@ pub(crate) fn asked_for(
     if is_one_line { Ok(Some(time)) } else { Err(TaskError::invalid(NOT_ONE_LINE)) }
 }
 
-/// The number under which devices list a task's warm process or first cache, for placement. `None` if it has neither.
+/// The number under which devices list a task's warm process or first cache, or that its folder prefers, for placement.
 /// Tasks with the same number may still be unable to share a process, which the device decides.
 pub fn affinity_key(spec: &TaskSpec, payload: &[u8]) -> Option<u32> {
     if spec.required_permissions.contains(crate::capabilities::CACHE_CAPABILITY) {
         return Some(CacheUse::parse(CommandPayload::decode(payload).cache.read()?.first()?).ok()?.affinity_key());
+    } else if spec.required_permissions.contains(crate::capabilities::HERE_CAPABILITY) {
+        return mentions(payload, b"prefers").then(|| CommandPayload::decode(payload).details().folder.prefers)?;
     }
 
     let fields: BTreeMap<&str, &RawValue> = if spec.task_type == CommandPayload::TASK_TYPE {

@@ -325,6 +325,8 @@ pub struct ProgramChannels {
     pub mounts: Vec<(PathBuf, PathBuf)>,
     /// A path below its work directory, and an absolute one that [`can_alias`] at which it finds the same.
     pub alias: Option<(PathBuf, PathBuf)>,
+    /// Symbolic links to make at further such paths, each with its target.
+    pub links: Vec<(PathBuf, PathBuf)>,
     /// The granted paths that its task has chosen. It does not start if another task has put a link into one meanwhile.
     pub chosen: Vec<PathBuf>,
     /// The node's own paths among those that it sees. The sandbox fills them in.

@@ -19,7 +19,7 @@ const RECORD_BYTES: usize = 72;
 const AGE_MAX: Duration = Duration::from_hours(90 * 24);
 
 /// The records of one path.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct HashCache {
     file: PathBuf,
     earlier: BTreeMap<CacheKey, BlobRef>,

@@ -5,6 +5,8 @@
 use crate::error::TreeError;
 use crate::walk::TreeSelection;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use rc_node_base::disk_names::DiskNames;
+use rc_node_base::names::composed;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -12,6 +14,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+/// The files with which a directory [marks itself](marks_itself).
+pub const CACHE_MARKS: [&str; 2] = ["CACHEDIR.TAG", "pyvenv.cfg"];
 /// Longest file with patterns, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The classes of characters that git knows and the crate `ignore` does not.
@@ -43,7 +47,12 @@ struct DirectoryRules {
 impl DirectoryRules {
     /// Whether these patterns of the directory leave an entry out, if any matches.
     fn verdict(&self, patterns: Option<&Gitignore>, path: &Path, is_dir: bool) -> Option<bool> {
-        let found = patterns?.matched(path.strip_prefix(&self.dir).ok()?, is_dir);
+        let (patterns, below) = (patterns?, path.strip_prefix(&self.dir).ok()?);
+        // A Mac decomposes the accents in names, but not in the text of a file.
+        let found = match below.to_str().filter(|text| !text.is_ascii()) {
+            Some(text) => patterns.matched(composed(text), is_dir),
+            None => patterns.matched(below, is_dir),
+        };
         (!found.is_none()).then(|| found.is_ignore())
     }
 }
@@ -61,7 +70,55 @@ pub(crate) struct IgnoreStack {
 /// Whether a directory declares itself a cache (<https://bford.info/cachedir/>) or a virtual environment.
 #[must_use]
 pub fn marks_itself(dir: &Path) -> bool {
-    ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| dir.join(mark).is_file())
+    CACHE_MARKS.iter().any(|mark| dir.join(mark).is_file())
+}
+
+/// Whether a path in a folder is or lies in a cache, which programs make again when they need it.
+#[must_use]
+pub fn is_cache(folder: &Path, below: &Path) -> bool {
+    let mut dirs = below.ancestors().take_while(|dir| dir.file_name().is_some());
+    dirs.any(|dir| dir.ends_with("__pycache__") || marks_itself(&folder.join(dir)))
+}
+
+/// Tells for single paths whether `.rcignore` leaves them out of the folder of `--here`.
+#[derive(Debug)]
+pub struct FolderIgnores {
+    top: PathBuf,
+    stack: IgnoreStack,
+}
+
+impl FolderIgnores {
+    /// `top` is absolute. Patterns that cannot be read have failed the walk before.
+    #[must_use]
+    pub fn new(top: &Path) -> Self {
+        let stack = IgnoreStack::above(top, &TreeSelection::Data.into_folder()).unwrap_or_default();
+        Self { top: top.to_owned(), stack }
+    }
+
+    /// The absolute path that is left out, and is or contains this file of the folder.
+    pub fn left_out(&mut self, below: &Path) -> Option<PathBuf> {
+        let file = self.top.join(below);
+        self.stack.levels.retain(|level| file.starts_with(&level.dir) && file != level.dir);
+
+        let mut path = self.top.clone();
+        for name in below {
+            if self.stack.levels.iter().all(|level| level.dir != path) {
+                self.stack.enter(&path).ok()?;
+            }
+            path.push(name);
+            let is_entered = self.stack.levels.iter().any(|level| level.dir == path);
+            if !is_entered && self.stack.own_verdict(&path, path != file) == Some(true) {
+                return Some(path);
+            }
+        }
+        None
+    }
+}
+
+/// Whether the disk of a file with patterns ignores case. Git then does, too.
+fn ignores_case(file: &Path) -> bool {
+    DiskNames::default()
+        .is_other_spelling(&file.with_file_name(file.file_name().unwrap_or_default().to_ascii_uppercase()))
 }
 
 fn is_repository(dir: &Path) -> bool {
@@ -94,7 +151,7 @@ fn with_line_feeds(mut text: Vec<u8>) -> Vec<u8> {
 
 /// A pattern of git as the crate `ignore` needs it, for which braces list alternatives.
 fn translated(line: &str) -> String {
-    let line = NAMED_CLASSES.iter().fold(line.to_owned(), |line, (name, ranges)| line.replace(name, ranges));
+    let line = NAMED_CLASSES.iter().fold(composed(line), |line, (name, ranges)| line.replace(name, ranges));
     let (mut pattern, mut is_escaped, mut is_in_class) = (String::new(), false, false);
     for character in line.chars() {
         match character {
@@ -147,6 +204,8 @@ impl IgnoreStack {
                 )));
             }
             let builder = rules.get_or_insert_with(|| GitignoreBuilder::new("."));
+            // It cannot fail.
+            drop(builder.case_insensitive(ignores_case(file)));
             let lines = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text).split(|byte| *byte == b'\n');
             for (at, line) in lines.enumerate().filter(|(_, line)| !line.starts_with(b"#")) {
                 let line = str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line));
@@ -191,7 +250,7 @@ impl IgnoreStack {
     }
 
     /// Whether `.rcignore` leaves an entry out, if it says anything.
-    fn own_verdict(&self, path: &Path, is_dir: bool) -> Option<bool> {
+    pub(crate) fn own_verdict(&self, path: &Path, is_dir: bool) -> Option<bool> {
         let own = self.levels.iter().rev().find_map(|level| level.verdict(level.own.as_ref(), path, is_dir));
         own.or_else(|| (!self.is_folder && path.ends_with(".git")).then_some(true))
     }

@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+mod arrived;
 mod cache;
 mod error;
 mod format;
@@ -19,13 +20,15 @@ mod unpack;
 mod version;
 mod walk;
 
+pub use arrived::ArrivedFiles;
 pub use error::{TreeError, TreeFailure};
 pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, TreeRoot, fuzz_decode};
-pub use ignores::marks_itself;
+pub use ignores::{CACHE_MARKS, FolderIgnores, is_cache, marks_itself};
 pub use listed::{FileList, ListedContents};
+pub use rc_node_base::file_details::BACKUP_DIR;
 pub use read::{BlobSource, TreeListing, find_entries, find_paths};
 pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};
 pub use version::InputVersion;
-pub use walk::{BACKUP_DIR, LocalTree, TreeSelection, WalkOptions};
+pub use walk::{LocalTree, TreeSelection, WalkOptions};

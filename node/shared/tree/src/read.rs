@@ -167,6 +167,12 @@ impl TreeListing {
         Ok(Self(all))
     }
 
+    /// Changes the dates of all entries.
+    pub fn map_dates(&mut self, change: impl Fn(i64) -> i64) {
+        let entries = self.0.iter_mut().flat_map(|index| &mut index.entries);
+        entries.for_each(|entry| entry.modified_ns = entry.modified_ns.map(&change));
+    }
+
     /// The entries in order, each directory right before its content.
     pub fn entries(&self) -> impl Iterator<Item = &TreeEntry> {
         self.0.iter().flat_map(|index| &index.entries)

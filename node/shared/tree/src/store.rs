@@ -316,18 +316,54 @@ impl LocalTree {
         Ok(stored)
     }
 
+    /// Stores only the blobs with the contents of some files.
+    ///
+    /// # Errors
+    /// See [`Self::store`].
+    pub async fn store_contents<S: BlobSink>(
+        &self,
+        sink: &S,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Result<(), TreeFailure<S::Error>> {
+        let cached = CachedSink { sink, cache: HashCache::default(), always_hashes: true };
+        for range in segments(&self.entries, self.cuts_files) {
+            let top = self.top_for_reading();
+            let mut entries = self.entries[range.clone()].to_vec();
+            let mut has_packed = false;
+            for entry in &mut entries {
+                let is_wanted = is_wanted(&system::path_of(&entry.path));
+                has_packed |= is_wanted && entry.packed_bytes() > 0;
+                if is_wanted && entry.large().is_some() {
+                    let (file, stamp) = open_entry(&top, entry).map_err(TreeError::read(&self.shown))?;
+                    cached.put_large(&entry.path, &self.shown, &file, stamp).await?;
+                }
+            }
+
+            if has_packed {
+                let (index, stamps) = (SegmentIndex { pack: None, entries }, self.stamps[range].to_vec());
+                let (_, pack, _) = blocking(move || read_pack(&top, &top.dir, index, &stamps, HashSet::new())).await?;
+                cached.put_made(pack, &self.shown).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn top_for_reading(&self) -> TreeTop {
+        TreeTop {
+            dir: self.top.clone(),
+            followed: Arc::clone(&self.followed),
+            owner: self.owner,
+            is_exact: self.is_exact,
+        }
+    }
+
     /// Returns the blob of the index, and the index; that may lack the hashes of small files.
     async fn store_segment<S: BlobSink>(
         &self,
         cached: &CachedSink<'_, S>,
         range: Range<usize>,
     ) -> Result<(BlobRef, SegmentIndex), TreeFailure<S::Error>> {
-        let top = TreeTop {
-            dir: self.top.clone(),
-            followed: Arc::clone(&self.followed),
-            owner: self.owner,
-            is_exact: self.is_exact,
-        };
+        let top = self.top_for_reading();
         let mut lost = HashSet::new();
         let stamps = self.stamps[range.clone()].to_vec();
         let mut index = SegmentIndex { pack: None, entries: self.entries[range].to_vec() };

@@ -5,10 +5,10 @@ use crate::format::{
     ENTRIES_MAX, EntryKind, FileContent, TARGET_BYTES_MAX, TreeEntry, check_path, group_links, path_order,
     too_many_entries,
 };
-use crate::ignores::IgnoreStack;
+use crate::ignores::{CACHE_MARKS, IgnoreStack};
 use crate::stamp::FileStamp;
 use crate::system;
-use rc_node_base::file_details::{MODE_BITS, is_system_path, link_stays_inside};
+use rc_node_base::file_details::{BACKUP_DIR, BytePath, FileLink, MODE_BITS, is_system_path, link_stays_inside};
 use rc_node_base::units::show_size;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -17,8 +17,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// The directory beside a file that has its versions which would otherwise be lost.
-pub const BACKUP_DIR: &str = ".rc-node-backup";
 /// A directory with more entries or bytes than these needs a confirmation.
 const USUAL_ENTRIES_MAX: usize = 100_000;
 const USUAL_BYTES_MAX: u64 = 4 << 30;
@@ -50,6 +48,8 @@ pub struct WalkOptions {
     pub owner: Option<u32>,
     /// A symbolic link that leads out of the directory counts as its target, which it would not find on another device.
     pub follows_links: bool,
+    /// The folder of `--here` has all directories that mark themselves, and not only those that commands have made.
+    pub has_all_caches: bool,
 }
 
 /// The files of a directory that go along, besides the choices of `.rcignore`.
@@ -127,6 +127,9 @@ struct TreeWalker<'a> {
     /// The open directories that links have led to: the length of the link's path, and its target.
     detours: Vec<(usize, PathBuf)>,
     home: Option<PathBuf>,
+    /// The caches that commands have made need no confirmation, however large they are.
+    is_in_results: bool,
+    result_entries: usize,
 }
 
 impl LocalTree {
@@ -166,8 +169,18 @@ impl LocalTree {
             ignored: Vec::new(),
             followed: Arc::default(),
         };
-        let mut walker =
-            TreeWalker { tree, options, data_dir, ignores, linked: Vec::new(), bytes: 0, detours: Vec::new(), home };
+        let mut walker = TreeWalker {
+            tree,
+            options,
+            data_dir,
+            ignores,
+            linked: Vec::new(),
+            bytes: 0,
+            detours: Vec::new(),
+            home,
+            is_in_results: false,
+            result_entries: 0,
+        };
         walker.add(Vec::new(), &top, &about)?;
         let TreeWalker { mut tree, mut ignores, linked, .. } = walker;
         group_links(&mut tree.entries, linked);
@@ -213,6 +226,16 @@ impl LocalTree {
         kind(path).is_some() || path.ancestors().any(|above| matches!(kind(above), Some(EntryKind::Symlink(_))))
     }
 
+    /// The links that count as their targets, except those inside such a target.
+    pub fn followed_links(&self) -> impl Iterator<Item = FileLink> {
+        self.followed.keys().filter_map(|path| {
+            let local = self.top.join(system::path_of(path));
+            local.parent().filter(|dir| dir.canonicalize().is_ok_and(|real| real == *dir))?;
+            let target = BytePath(system::bytes_of(&local.read_link().ok()?));
+            Some(FileLink { path: BytePath(path.clone()), target, hard: false })
+        })
+    }
+
     /// The length of all files together.
     #[must_use]
     pub fn file_bytes(&self) -> u64 {
@@ -233,8 +256,8 @@ fn is_own(name: &[u8]) -> bool {
 impl TreeWalker<'_> {
     fn check_size(&self) -> Result<(), TreeError> {
         let count = self.tree.entries.len();
-        match self.options.is_confirmed {
-            false if count > USUAL_ENTRIES_MAX => {
+        match self.options.is_confirmed || self.is_in_results {
+            false if count - self.result_entries > USUAL_ENTRIES_MAX => {
                 Err(TreeError::Unconfirmed(format!("has more than {USUAL_ENTRIES_MAX} files")))
             }
             false if self.bytes > USUAL_BYTES_MAX => {
@@ -348,6 +371,28 @@ impl TreeWalker<'_> {
         added
     }
 
+    /// Whether a directory is left out only because it marks itself, and has come from a command. The next one builds on it.
+    fn is_made_by_commands(&self, dir: &Path) -> bool {
+        let has_arrived = |data_dir: &PathBuf| {
+            let mut arrived = crate::ArrivedFiles::new(data_dir);
+            CACHE_MARKS.iter().any(|mark| arrived.has(dir, &dir.join(mark)))
+        };
+        self.options.selection.is_folder()
+            && self.ignores.own_verdict(dir, dir.is_dir()).is_none()
+            && (self.options.has_all_caches || self.data_dir.as_ref().is_some_and(has_arrived))
+    }
+
+    /// As [`Self::add`], for such a directory.
+    fn add_results(&mut self, path: Vec<u8>, local: &Path, about: &Metadata) -> Result<(), TreeError> {
+        let (entries, bytes) = (self.tree.entries.len(), self.bytes);
+        self.is_in_results = true;
+        let added = self.add(path, local, about);
+        self.is_in_results = false;
+        self.result_entries += self.tree.entries.len() - entries;
+        self.bytes = bytes;
+        added
+    }
+
     fn add_content(&mut self, dir: &[u8], local: &Path) -> Result<(), TreeError> {
         let named = |entry: io::Result<fs::DirEntry>| {
             let entry = entry?;
@@ -372,7 +417,8 @@ impl TreeWalker<'_> {
             if is_filtered && is_own(&name) || is_dir && self.data_dir.as_ref() == Some(&local) {
                 continue;
             }
-            if is_filtered && self.ignores.is_ignored(&local, is_dir) {
+            let is_ignored = is_filtered && self.ignores.is_ignored(&local, is_dir);
+            if is_ignored && !self.is_made_by_commands(&local) {
                 self.tree.ignored.push(self.tree.shown(dir).join(system::path_of(&name)));
                 continue;
             }
@@ -381,8 +427,9 @@ impl TreeWalker<'_> {
                 continue;
             }
             check_path(&path)?;
+            let add = if is_ignored && !self.is_in_results { Self::add_results } else { Self::add };
             let metadata = fs::symlink_metadata(&local).map_err(TreeError::read(&self.tree.shown(&path)));
-            match metadata.and_then(|metadata| self.add(path, &local, &metadata)) {
+            match metadata.and_then(|metadata| add(self, path, &local, &metadata)) {
                 // It was removed a moment ago.
                 Err(TreeError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
                 added => added?,

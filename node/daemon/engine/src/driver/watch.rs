@@ -114,105 +114,116 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
     blobs.limit_uploads(published.upload_rate_max);
     let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
     let mut warm_keys = warm.keys();
-    let mut publisher =
-        CapacityPublisher { owner, grants: None, usage, own: None, blobs, listed, warm, published, out: out.clone() };
+    let mut publisher = CapacityPublisher {
+        owner,
+        grants: None,
+        usage,
+        own: None,
+        blobs,
+        kept: kept.clone(),
+        listed,
+        warm,
+        published,
+        out: out.clone(),
+    };
     let mut idle_sampler = Some(sampler);
     let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
     loop {
         let again = controller.again().map(until);
         let news = tokio::select! {
-            () = out.closed() => return,
-            () = signal.notify.notified(), if sampling.is_none() => {
-                let Some(mut sampler) = idle_sampler.take() else { return };
-                sampler.set_sandbox_level(publisher.owner.offer.sandbox_level);
-                round = round.wrapping_add(1);
-                let busy = signal.busy.load(Ordering::Relaxed);
-                if busy {
-                    measure_speed(&mut speed, &mut publisher.owner).await;
-                }
-                let (slow, power) = (round.is_multiple_of(SLOW_EVERY), busy || round.is_multiple_of(POWER_EVERY));
-                // The node's own share only matters when the CPU use is high.
-                let own = busy && publisher.usage.is_some_and(is_high);
-                if slow || power {
-                    let kept = kept.clone();
-                    sampling = Some(tokio::task::spawn_blocking(move || {
+                    () = out.closed() => return,
+                    () = signal.notify.notified(), if sampling.is_none() => {
+                        let Some(mut sampler) = idle_sampler.take() else { return };
+                        sampler.set_sandbox_level(publisher.owner.offer.sandbox_level);
+                        round = round.wrapping_add(1);
+                        let busy = signal.busy.load(Ordering::Relaxed);
+                        if busy {
+                            measure_speed(&mut speed, &mut publisher.owner).await;
+                        }
+                        let (slow, power) = (round.is_multiple_of(SLOW_EVERY), busy || round.is_multiple_of(POWER_EVERY));
+                        // The node's own share only matters when the CPU use is high.
+                        let own = busy && publisher.usage.is_some_and(is_high);
+                        if slow || power {
+                            let kept = kept.clone();
+                            sampling = Some(tokio::task::spawn_blocking(move || {
+                                sampler.sample_fast();
+                                sampler.sample_own(own);
+                                sampler.sample_power(busy);
+                                sampler.keep_awake(busy);
+                                kept.make_room(0);
+                                if slow {
+        kept.expire_originals();
+        sampler.sample_slow();
+                                }
+                                #[cfg(unix)]
+                                if slow && !busy {
+                                    rc_node_sandbox::give_back_memory();
+                                }
+                                sampler
+                            }));
+                            continue;
+                        }
+                        // Fast enough to run without a separate thread.
                         sampler.sample_fast();
                         sampler.sample_own(own);
-                        sampler.sample_power(busy);
-                        sampler.keep_awake(busy);
-                        kept.make_room(0);
-                        if slow {
-                            sampler.sample_slow();
+                        store_sample(&sampler, &mut known, &internet, &latest);
+                        // A device that accepts no work does not need to know.
+                        let wanted = signal.asks_internet.load(Ordering::Relaxed) && publisher.published.blocked.is_empty();
+                        internet.check(wanted, sampler.capabilities().internet, clock::now().mono);
+                        idle_sampler = Some(sampler);
+                        controller.judge(SensorReadings::of(&known), clock::moment(), true);
+                        true
+                    }
+                    sampled = next_sample(&mut sampling), if sampling.is_some() => {
+                        sampling = None;
+                        let Ok(sampler) = sampled else {
+                            tracing::error!("stopped reading the device's sensors: restart the node");
+                            return;
+                        };
+                        store_sample(&sampler, &mut known, &internet, &latest);
+                        idle_sampler = Some(sampler);
+                        controller.judge(SensorReadings::of(&known), clock::moment(), true);
+                        true
+                    }
+                    Ok(()) = names.changed() => {
+                        publisher.owner.name.clone_from(&names.borrow_and_update());
+                        false
+                    }
+                    Some(change) = grants.recv(), if sampling.is_none() => {
+                        known.sandbox_level = change.offer.sandbox_level;
+                        publisher.owner.offer = change.offer.clone();
+                        publisher.grants = Some(change);
+                        false
+                    }
+                    Ok(()) = warm_keys.changed() => false,
+                    () = publisher.blobs.receive_rate_dropped() => false,
+                    reached = internet.finished() => {
+                        internet.record(reached, clock::now().mono);
+                        known.internet = internet.state(known.internet, clock::now().mono);
+                        false
+                    }
+                    Some((ask, answer)) = asks.recv() => {
+                        // The change may have to be written to disk.
+                        let asked = tokio::task::spawn_blocking(move || {
+                            let answer = controller.answer(ask, clock::moment());
+                            (controller, answer)
+                        });
+                        let Ok((returned, answered)) = asked.await else { return };
+                        controller = returned;
+                        let sent = publisher.publish(&mut controller, &known, false).await;
+                        // The caller may no longer wait for the answer.
+                        drop(answer.send(if sent { answered } else { Err(PolicyError::Stopping) }));
+                        if !sent {
+                            return;
                         }
-                        #[cfg(unix)]
-                        if slow && !busy {
-                            rc_node_sandbox::give_back_memory();
-                        }
-                        sampler
-                    }));
-                    continue;
-                }
-                // Fast enough to run without a separate thread.
-                sampler.sample_fast();
-                sampler.sample_own(own);
-                store_sample(&sampler, &mut known, &internet, &latest);
-                // A device that accepts no work does not need to know.
-                let wanted = signal.asks_internet.load(Ordering::Relaxed) && publisher.published.blocked.is_empty();
-                internet.check(wanted, sampler.capabilities().internet, clock::now().mono);
-                idle_sampler = Some(sampler);
-                controller.judge(SensorReadings::of(&known), clock::moment(), true);
-                true
-            }
-            sampled = next_sample(&mut sampling), if sampling.is_some() => {
-                sampling = None;
-                let Ok(sampler) = sampled else {
-                    tracing::error!("stopped reading the device's sensors: restart the node");
-                    return;
+                        continue;
+                    }
+                    () = sleep(again) => {
+                        controller.judge_again(clock::moment());
+                        false
+                    }
                 };
-                store_sample(&sampler, &mut known, &internet, &latest);
-                idle_sampler = Some(sampler);
-                controller.judge(SensorReadings::of(&known), clock::moment(), true);
-                true
-            }
-            Ok(()) = names.changed() => {
-                publisher.owner.name.clone_from(&names.borrow_and_update());
-                false
-            }
-            Some(change) = grants.recv(), if sampling.is_none() => {
-                known.sandbox_level = change.offer.sandbox_level;
-                publisher.owner.offer = change.offer.clone();
-                publisher.grants = Some(change);
-                false
-            }
-            Ok(()) = warm_keys.changed() => false,
-            () = publisher.blobs.receive_rate_dropped() => false,
-            reached = internet.finished() => {
-                internet.record(reached, clock::now().mono);
-                known.internet = internet.state(known.internet, clock::now().mono);
-                false
-            }
-            Some((ask, answer)) = asks.recv() => {
-                // The change may have to be written to disk.
-                let asked = tokio::task::spawn_blocking(move || {
-                    let answer = controller.answer(ask, clock::moment());
-                    (controller, answer)
-                });
-                let Ok((returned, answered)) = asked.await else { return };
-                controller = returned;
-                let sent = publisher.publish(&mut controller, &known, false).await;
-                // The caller may no longer wait for the answer.
-                drop(answer.send(if sent { answered } else { Err(PolicyError::Stopping) }));
-                if !sent {
-                    return;
-                }
-                continue;
-            }
-            () = sleep(again) => {
-                controller.judge_again(clock::moment());
-                false
-            }
-        };
         if !publisher.publish(&mut controller, &known, news).await {
             return;
         }
@@ -262,6 +273,7 @@ async fn sleep(time: Option<Duration>) {
 
 /// Publishes changes.
 struct CapacityPublisher {
+    kept: rc_node_workdirs::KeptDirs,
     owner: OwnerSettings,
     /// Goes with the next record.
     grants: Option<Box<GrantChange>>,
@@ -280,7 +292,7 @@ impl CapacityPublisher {
     async fn publish(&mut self, controller: &mut PolicyController, known: &DeviceCapabilities, measured: bool) -> bool {
         let mut capacity = self.owner.capacity(known);
         // Blobs that give way would otherwise keep large tasks from a device whose cache has filled its disk.
-        let with_cache = |free: u64| free.saturating_add(self.blobs.evictable_bytes());
+        let with_cache = |free: u64| free.saturating_add(self.blobs.evictable_bytes() + self.kept.original_bytes());
         capacity.storage_available_bytes = capacity.storage_available_bytes.map(with_cache);
         let was_high = self.own.is_some_and(is_high);
         if measured {

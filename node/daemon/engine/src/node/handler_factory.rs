@@ -102,6 +102,7 @@ impl HandlerFactory {
             let sandbox = command::shelter(&config).await?.map(Arc::new);
             let sandbox = command::after_trial(&mut config, sandbox, &mut failing).await;
             command::open_kept_dirs(&config, self.parts.hubs.kept.clone()).await?;
+            self.parts.hubs.kept.add_originals(&rc_node_sandbox::work_roots::writer_dirs(&config.data_dir));
             self.commands = sandbox.map(|sandbox| (Arc::clone(&sandbox), self.command_handler(&config, sandbox)));
         }
 

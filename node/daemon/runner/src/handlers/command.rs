@@ -379,7 +379,12 @@ impl TaskHandler for CommandHandler {
         }
         let kept_folder = kept_folder::KeptFolder::take(&mut payload);
         let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
-        let dir = self.work_dir(&ctx).await?;
+        if let Some(folder) = &mut payload.folder {
+            folder.hints.lag.take_if(|lag| lag.device.parse().ok() != self.programs.device());
+        }
+        let returning = folder::returning_key(&ctx, &payload);
+        let dir =
+            self.work_dir(&ctx, returning.as_deref().filter(|_| self.shelter.tier() < SandboxTier::Namespaces)).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
         let mut may_keep = payload.secrets.is_empty() && payload.terminal.is_none() && payload.agent.is_none();
         // Guests can read the directories that are kept.
@@ -391,6 +396,8 @@ impl TaskHandler for CommandHandler {
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| short_hash(json.to_string().as_bytes()));
+        let mut state = None;
+        let inputs = async { self.add_folder_state(returning, inputs?, &mut state).await }.await;
         let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
@@ -405,14 +412,10 @@ impl TaskHandler for CommandHandler {
         Box::pin(volume::CommandVolume::give_back(volume)).await;
         caches.keep(&dir.dirs).await;
         borrowed.give_back().await;
-        if let Some(lent) = lent.and_then(Arc::into_inner)
-            && cfg!(unix)
-            && system::is_on_one_file_system(self.data.root.parent().unwrap_or(&self.work_root), &dir.dirs.top)
-            && !(may_keep && workdir::has_unreturned_work(&ctx, &done))
-        {
-            Box::pin(self.folders.keep(&ctx, lent, &dir.dirs, &self.data.root)).await;
-            may_keep &= dir.dirs.has_files_outside();
-        }
+        may_keep = match lent.and_then(Arc::into_inner) {
+            Some(lent) => Box::pin(self.leave_folder(&ctx, (lent, state), &dir.dirs, &done, may_keep)).await,
+            None => may_keep && !workdir::is_stopped(&ctx, &done),
+        };
         let done = self.leave_work_dir(&ctx, dir, may_keep, done).await;
         borrowed.close();
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
@@ -436,6 +439,10 @@ impl CommandHandler {
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
         let mut checkpoints = self.restore(ctx, &payload, &inputs).await?;
+        layout_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
+        if checkpoints.is_none() {
+            inputs.restore_links();
+        }
         let kills = memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
@@ -459,6 +466,7 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
+        inputs.replace_links();
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;

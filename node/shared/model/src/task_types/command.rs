@@ -267,7 +267,7 @@ impl CheckedCommand {
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         };
-        let command = Self { folder: folder_of(&fields, &command)?, ..command };
+        let command = Self { folder: folder_of(&fields, &command, details.folder)?, ..command };
         let command = Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command };
         let command = Self { volume: volume_of(&fields, &command)?, ..command };
         Ok(Self { snapshot: snapshot_of(&fields, &command)?, services: services_of(&fields, &command)?, ..command })

@@ -3,6 +3,7 @@
 use super::command::{CheckedCommand, InputTree};
 use crate::payload_fields::PayloadFields;
 use crate::task_error::TaskError;
+use rc_node_base::file_details::FolderHints;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -31,11 +32,21 @@ pub struct CommandFolder {
     pub origin: FolderOrigin,
     /// The first directory of `in`. Without one, the work directory stands for the folder.
     pub tree: Option<InputTree>,
+    /// The details that older devices ignore.
+    pub hints: FolderHints,
 }
 
 /// The `.git` that a path is or lies in. Some file systems ignore case.
 pub fn repository_of(path: &Path) -> Option<&Path> {
     path.ancestors().find(|above| above.file_name().is_some_and(|name| name.eq_ignore_ascii_case(".git")))
+}
+
+/// Whether a path is a branch, a tag, the stash or `HEAD` of a repository.
+pub fn is_git_reference(path: &Path) -> bool {
+    let below = repository_of(path).and_then(|git| path.strip_prefix(git).ok());
+    below.is_some_and(|below| {
+        below.iter().any(|name| ["refs", "reftable", "packed-refs", "HEAD"].iter().any(|it| name == *it))
+    })
 }
 
 impl CommandFolder {
@@ -55,6 +66,7 @@ impl CommandFolder {
 pub(super) fn folder_of(
     fields: &PayloadFields<'_>,
     command: &CheckedCommand,
+    hints: FolderHints,
 ) -> Result<Option<CommandFolder>, TaskError> {
     let Some(value) = fields.value("here") else { return Ok(None) };
     let origin = FolderOrigin::deserialize(value).ok().filter(|origin| origin.left_out.len() <= LEFT_OUT_MAX);
@@ -67,5 +79,5 @@ pub(super) fn folder_of(
     let first = entries.find(|entry| entry["directory"] == true).and_then(|entry| entry["path"].as_str());
     let dir = first.map(|path| Path::new(if path == "." { "" } else { path }));
     let tree = command.input_trees.iter().find(|tree| Some(&*tree.path) == dir).cloned();
-    Ok(Some(CommandFolder { origin, tree }))
+    Ok(Some(CommandFolder { origin, tree, hints }))
 }

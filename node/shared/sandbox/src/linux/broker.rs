@@ -10,6 +10,7 @@
 //! | in `/proc`, about the system or one of the program's processes | that file |
 //! | accounts and host names in `/etc` | generated ones, as with namespaces |
 //! | elsewhere in `/etc` and not granted | it does not exist, as with namespaces: programs give up on settings that are refused |
+//! | in `/tmp` and missing | the call goes on, and the temporary directory gets a mark |
 //! | any other | the call goes on, and Landlock decides |
 //!
 //! A program gains nothing by changing a path meanwhile, because the spawner acts on its own copy.
@@ -23,6 +24,7 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use rc_node_base::file_details::NO_TMP_MARK;
 use rustix::fs::{AtFlags, MemfdFlags, Mode, OFlags, linkat, memfd_create, open, openat, unlinkat};
 use rustix::io::Errno;
 
@@ -70,6 +72,7 @@ pub(super) struct CallBroker {
     source: CallSource,
     family: ProcessFamily,
     tmp: Result<OwnedFd, Errno>,
+    is_nested: bool,
     granted: Vec<PathBuf>,
     /// The paths and texts of files that stand in for hidden ones.
     settings: Vec<(&'static str, String)>,
@@ -100,7 +103,14 @@ impl CallBroker {
         let mut settings =
             generated_settings(site.user, &home, &system.nodename().to_string_lossy(), start.launch.network);
         settings.extend(EMPTY_SETTINGS.map(|(path, text)| (path, text.to_owned())));
-        Self { source: CallSource::Awaited(socket), family: ProcessFamily::of(leader), tmp, granted, settings }
+        Self {
+            source: CallSource::Awaited(socket),
+            family: ProcessFamily::of(leader),
+            tmp,
+            is_nested: start.launch.is_nested,
+            granted,
+            settings,
+        }
     }
 
     /// Handles what has made it readable. Fails if the program has no listener.
@@ -117,6 +127,11 @@ impl CallBroker {
     /// `None` leaves the call to the kernel.
     fn answer(&self, thread: u32, call: &HeldCall) -> Option<CallReply> {
         let tmp = self.tmp.as_ref().ok();
+        if let HeldCall::Open(path, _) | HeldCall::Unlink(path) = call
+            && let Some(tmp) = tmp.filter(|_| self.is_nested && self.is_missing_in_tmp(path))
+        {
+            drop(openat(tmp, NO_TMP_MARK, OFlags::CREATE | SAFE_FLAGS, Mode::RUSR));
+        }
         let done = match call {
             HeldCall::Open(path, flags) => return Some(self.open(thread, path, *flags)?.map(Some)),
             HeldCall::Schedule(id) if *id == 0 || self.family.has(format!("/proc/{id}").as_ref()) => return None,
@@ -182,6 +197,14 @@ impl CallBroker {
     fn shm_name<'a>(&self, path: &'a str) -> Option<&'a str> {
         let name = path.strip_prefix(SHM_DIR)?.strip_prefix('/')?;
         (!name.contains('/') && !["", ".", ".."].contains(&name) && !self.is_granted(path.as_ref())).then_some(name)
+    }
+
+    /// Whether a path may be a scratch file that the program could not create. Programs look for hidden settings there.
+    fn is_missing_in_tmp(&self, path: &str) -> bool {
+        let name = path.strip_prefix("/tmp").and_then(|below| below.strip_prefix('/')?.split('/').next());
+        name.is_some_and(|name| {
+            !name.starts_with('.') && !self.is_granted(path.as_ref()) && !Path::new("/tmp").join(name).exists()
+        })
     }
 
     fn is_granted(&self, path: &Path) -> bool {

@@ -114,6 +114,7 @@ impl SpawnerClient {
             is_nested,
             mounts,
             alias,
+            links,
             chosen,
             guards,
             ..
@@ -134,6 +135,7 @@ impl SpawnerClient {
             writes_proc,
             is_nested,
             mounts,
+            links: links.iter().map(|(path, target)| (bytes(path), bytes(target))).collect(),
             alias: alias.map(|(below, path)| (bytes(&below), bytes(&path))),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
@@ -256,6 +258,7 @@ fn launch_message(
         is_nested: false,
         mounts: Vec::new(),
         alias: None,
+        links: Vec::new(),
         chosen: Vec::new(),
         guards: Vec::new(),
         network: hold.network,

@@ -28,6 +28,7 @@ pub(super) struct CellHandle {
     write: Vec<OsBytes>,
     is_nested: bool,
     alias: Option<(OsBytes, OsBytes)>,
+    links: Vec<(OsBytes, OsBytes)>,
 }
 
 impl CellHandle {
@@ -40,6 +41,7 @@ impl CellHandle {
             write: first.write.clone(),
             is_nested: first.is_nested,
             alias: first.alias.clone(),
+            links: first.links.clone(),
         }
     }
 }
@@ -73,6 +75,7 @@ impl CellPool {
                 && cell.write == launch.write
                 && cell.is_nested == launch.is_nested
                 && cell.alias == launch.alias
+                && cell.links == launch.links
         };
         let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
         cells.remove(at).map(|(cell, _)| cell)

@@ -73,9 +73,10 @@ pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, Pa
     all.filter(|(_, seen)| !is_system(seen))
 }
 
-/// The paths at which the program sees its grants and its alias.
+/// The paths at which the program sees its grants, its alias and its links.
 fn mount_points(launch: &LaunchMessage) -> impl Iterator<Item = PathBuf> {
-    granted(launch).map(|(_, seen)| seen).chain(launch.alias_path().map(Path::to_owned))
+    let links = launch.links.iter().map(|(path, _)| path_of(path));
+    granted(launch).map(|(_, seen)| seen).chain(links.chain(launch.alias_path()).map(Path::to_owned))
 }
 
 /// Opens a granted path. Fails if a task has chosen it, and it now leads elsewhere.
@@ -133,7 +134,20 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
         unless_closed(mount_guard(&staged_path(path), *guard))?;
     }
     granted.into_iter().try_for_each(mount_granted)?;
+    for (path, target) in &launch.links {
+        make_link(path_of(path), path_of(target), own_tmp)?;
+    }
     launch.alias_path().map_or(Ok(()), |path| make_alias_point(path, own_tmp))
+}
+
+/// Makes a symbolic link, unless the program sees something of the device at `path`.
+fn make_link(path: &Path, target: &Path, own_tmp: bool) -> io::Result<()> {
+    let link = staged_path(path);
+    if link.symlink_metadata().is_ok() {
+        return Ok(());
+    }
+    make_alias_point(path, own_tmp)?;
+    fs::remove_dir(&link).and_then(|()| std::os::unix::fs::symlink(target, link))
 }
 
 /// Makes a directory at `path` without changing any of the device's.

@@ -63,6 +63,7 @@ pub(super) struct LaunchMessage {
     pub(super) mounts: Vec<(OsBytes, OsBytes)>,
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
+    pub(super) links: Vec<(OsBytes, OsBytes)>,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,

@@ -133,7 +133,8 @@ impl CommandHandler {
             let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
             of_layout.or_else(|| of_sandbox(stderr).or_else(|| of_sandbox(stdout)).map(str::to_owned))
         };
-        let hint = hint.map(str::to_owned).or_else(|| cause.is_none().then(likely)?);
+        let hint = hint.map(str::to_owned).or_else(|| layout_hints::backslash_hint(&payload.argv, &inputs));
+        let hint = hint.or_else(|| cause.is_none().then(likely)?);
         result.output.missing = missing;
 
         // Some clients show only the output of a failed command, so the result has the hint, too.

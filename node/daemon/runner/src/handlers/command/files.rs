@@ -99,6 +99,9 @@ pub(super) struct WorkDirSnapshot {
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
     pub(super) alias: Option<FolderAlias>,
+    pub(super) links: Vec<super::folder::links::RestoredLink>,
+    /// The changes that no search finds, each with the reason.
+    pub(super) stranded: Vec<String>,
     pub(super) placeholders: Option<super::placeholders::CommandPlaceholders>,
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
@@ -269,6 +272,8 @@ impl WorkDirSnapshot {
             folder: None,
             lent_folder: None,
             alias: None,
+            links: Vec::new(),
+            stranded: Vec::new(),
             placeholders: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),

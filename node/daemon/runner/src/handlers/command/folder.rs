@@ -3,6 +3,15 @@
 //! renamed.
 
 mod copy;
+pub(super) mod links;
+mod return_trip;
+#[cfg(unix)]
+mod state;
+
+#[cfg(windows)]
+pub(super) use super::absent::FolderState;
+#[cfg(unix)]
+pub(super) use state::FolderState;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -14,11 +23,13 @@ use super::files::{WorkDirSnapshot, not_copied};
 use super::home::TaskDirs;
 use super::search::open_parent;
 use super::trees::{TaskBlobs, not_unpacked};
-use super::{CommandHandler, system};
+use super::{CommandHandler, system, workdir};
 use copy::{FolderChanges, FolderCopy};
 use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::file_details::ClockLag;
 use rc_node_base::locks::locked;
 use rc_node_handler::TaskContext;
+use rc_node_model::command_result::ResultFiles;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::folder::CommandFolder;
@@ -27,6 +38,8 @@ use rc_node_sandbox::{SandboxTier, can_alias};
 use rc_node_store::blobs::BlobRepository;
 use rc_node_tree::{TreeEntry, TreeListing, UnpackOptions};
 use rc_scheduler::BlobHash;
+use serde::Deserialize;
+use serde_json::Value;
 
 /// Most copies that wait for a command, and most entries of all but the newest: each takes about 400 bytes of memory.
 const IDLE_MAX: usize = 32;
@@ -36,8 +49,9 @@ const TRUSTED_TIME: Duration = Duration::from_secs(2);
 /// The name of an idle copy in its private directory.
 const IDLE_NAME: &str = "folder";
 
-/// The commands that share copies: the folder's path on the submitter's device, and whether that may be a guest.
-type CopyScope = (PathBuf, bool);
+/// The commands that share copies: the folder's path on the submitter's device, whether that may be a guest, and the
+/// correction of the dates.
+type CopyScope = (PathBuf, bool, Option<ClockLag>);
 
 struct IdleCopy {
     scope: CopyScope,
@@ -82,8 +96,16 @@ fn with_open_top(dirs: &TaskDirs, change: impl FnOnce() -> io::Result<()>) -> io
     change().and(fs::set_permissions(&dirs.top, closed))
 }
 
-async fn empty_copy(ctx: &TaskContext, root: BlobHash) -> Result<FolderCopy, TaskError> {
-    let listing = TreeListing::fetch(&TaskBlobs(ctx), root).await.map_err(|failure| not_unpacked(ctx, failure))?;
+/// The name under which a folder keeps its path and its caches. A cache may hold a secret, and a guest could claim any name.
+pub(super) fn returning_key(ctx: &TaskContext, payload: &CheckedCommand) -> Option<String> {
+    let name = payload.folder.as_ref()?.hints.returns_as.as_ref()?;
+    let is_plain = payload.secrets.is_empty() && payload.volume.is_none() && payload.snapshot.is_none();
+    (is_plain && !ctx.settings().scope.is_for_guest).then(|| format!("/{name}"))
+}
+
+async fn empty_copy(ctx: &TaskContext, (.., lag): &CopyScope, root: BlobHash) -> Result<FolderCopy, TaskError> {
+    let mut listing = TreeListing::fetch(&TaskBlobs(ctx), root).await.map_err(|failure| not_unpacked(ctx, failure))?;
+    lag.iter().for_each(|lag| listing.map_dates(|date| lag.device_date(date)));
     FolderCopy::new(listing).ok_or_else(|| TaskError::invalid("the folder has a path that this device cannot create"))
 }
 
@@ -130,7 +152,7 @@ impl IdleFolders {
         let mut newer = None;
         if idle.root != root {
             idle.uncount(store);
-            newer = Some(empty_copy(ctx, root).await.ok()?);
+            newer = Some(empty_copy(ctx, scope, root).await.ok()?);
         }
         blocking(move || idle.move_in(newer, &dirs, &to)).await.ok()
     }
@@ -147,10 +169,10 @@ impl IdleFolders {
         ctx.check_readable(tree.root)?;
         inputs.make_directories(&tree.path, None).map_err(not_copied)?;
         let top = inputs.dirs.work.join(&tree.path);
-        let scope = (folder.origin.path.clone(), ctx.settings().scope.is_for_guest);
+        let scope = (folder.origin.path.clone(), ctx.settings().scope.is_for_guest, folder.hints.lag.clone());
         let mut copy = match self.take(ctx, (&scope, tree.root), inputs.dirs.clone(), top.clone()).await {
             Some(copy) => copy,
-            None => empty_copy(ctx, tree.root).await?,
+            None => empty_copy(ctx, &scope, tree.root).await?,
         };
 
         let missing = copy.missing();
@@ -176,7 +198,7 @@ impl IdleFolders {
     }
 
     /// Takes a copy out of its work directory after the command's end, if the store in `views` has room for it.
-    pub(super) async fn keep(&self, ctx: &TaskContext, lent: LentFolder, dirs: &TaskDirs, views: &Path) -> Option<()> {
+    async fn keep(&self, ctx: &TaskContext, lent: LentFolder, dirs: &TaskDirs, views: &Path) -> Option<()> {
         let store = ctx.blobs()?.repository()?;
         let _pin = store.pin([lent.root]);
         let copies = locked(&self.0).iter().filter(|idle| idle.root == lent.root).count() as u64 + 1;
@@ -251,6 +273,8 @@ pub(super) struct FolderAlias {
     pub(super) path: PathBuf,
     /// The command starts there. Otherwise only its absolute paths lead there.
     is_entered: bool,
+    /// The paths of the device that the command sees.
+    granted: Vec<PathBuf>,
 }
 
 impl FolderAlias {
@@ -261,13 +285,68 @@ impl FolderAlias {
 }
 
 impl CommandHandler {
+    /// Gives a folder that returns under this key the state that the device has kept for it.
+    pub(super) async fn add_folder_state(
+        &self,
+        key: Option<String>,
+        inputs: WorkDirSnapshot,
+        state: &mut Option<FolderState>,
+    ) -> Result<WorkDirSnapshot, TaskError> {
+        let Some(key) = key else { return Ok(inputs) };
+        let kept = self.kept.clone();
+        let (placed, inputs) =
+            blocking(move || Ok((FolderState::place(&key, &kept, &inputs), inputs))).await.map_err(not_copied)?;
+        *state = Some(placed);
+        Ok(inputs)
+    }
+
+    /// Keeps what the next command in the folder can use. `may_keep`: others may see the work directory. Returns whether
+    /// that is still worth keeping.
+    pub(super) async fn leave_folder(
+        &self,
+        ctx: &TaskContext,
+        (lent, state): (LentFolder, Option<FolderState>),
+        dirs: &TaskDirs,
+        done: &Result<Value, TaskError>,
+        may_keep: bool,
+    ) -> bool {
+        // An attempt without a result has missed a program, and its caches may remember that.
+        let result = done.as_ref().map_or_else(|error| error.result.as_deref(), Some);
+        let state = state.filter(|_| result.is_some());
+        let (returns, own_dirs) = (state.is_some(), dirs.clone());
+        let compare = move || {
+            state.into_iter().for_each(|state| state.keep(&own_dirs));
+            let has_changes = lent.changes(&own_dirs).is_none_or(|changes| !changes.paths.is_empty());
+            Ok((lent, has_changes))
+        };
+        let Ok((lent, has_changes)) = blocking(compare).await else { return false };
+
+        if let Some(files) = result.filter(|_| returns).and_then(|result| ResultFiles::deserialize(result).ok()) {
+            lent.store_results(ctx, dirs, &files, self.shelter.other_user().map(|user| user.uid)).await;
+        }
+        let may_keep = may_keep && (has_changes || !workdir::is_stopped(ctx, done));
+        let views = &self.data.root;
+        let can_move =
+            cfg!(unix) && system::is_on_one_file_system(views.parent().unwrap_or(&self.work_root), &dirs.top);
+        if !can_move || may_keep && workdir::has_unreturned_work(done) {
+            return may_keep;
+        }
+        self.folders.keep(ctx, lent, dirs, views).await;
+        may_keep && dirs.has_files_outside()
+    }
+
     /// The mount that gives a command's folder the path that it has on the submitter's device.
     pub(super) fn alias(&self, ctx: &TaskContext, payload: &CheckedCommand) -> Option<FolderAlias> {
         let folder = payload.folder.as_ref().filter(|_| self.shelter.tier() == SandboxTier::Namespaces)?;
         let mut granted = self.granted_paths(ctx, payload).ok()?;
         granted.extend(self.software.present());
 
-        let own = FolderAlias { below: folder.dir().to_owned(), path: folder.origin.path.clone(), is_entered: false };
+        let own = FolderAlias {
+            below: folder.dir().to_owned(),
+            path: folder.origin.path.clone(),
+            is_entered: false,
+            granted,
+        };
         // Paths with `..` need the directories above the folder, too.
         let mut whole = own.clone();
         while whole.below.file_name().is_some() && whole.below.file_name() == whole.path.file_name() {
@@ -276,7 +355,7 @@ impl CommandHandler {
         }
         // A checkpoint looks for open files below one path for the whole work directory.
         whole.is_entered = payload.checkpoint.is_none() || whole.below.as_os_str().is_empty();
-        [whole, own].into_iter().find(|alias| can_alias(&alias.path, &granted))
+        [whole, own].into_iter().find(|alias| can_alias(&alias.path, &alias.granted))
     }
 
     /// The path under which a command works on its work directory.

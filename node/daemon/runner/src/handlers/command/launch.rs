@@ -133,6 +133,7 @@ impl CommandHandler {
             is_nested: dirs.is_nested(),
             mounts,
             alias: inputs.alias.clone().map(|alias| (alias.below, alias.path)),
+            links: inputs.links.iter().filter_map(|link| link.detour()).collect(),
             chosen,
             guards: Vec::new(),
             lock,

@@ -5,13 +5,46 @@ use std::path::Path;
 
 use super::files::WorkDirSnapshot;
 use super::surroundings::LAST_LINES;
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::shell::paths::mentions;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::checkpoint::CheckpointOptions;
 
 /// Most inputs that are searched for in the errors.
 const INPUTS_MAX: usize = 256;
 const MISSING: &[&str] = &["No such file", "Directory nonexistent"];
 const READ_ONLY: &[&str] = &["Read-only file system", "resource busy", "Permission denied", "not permitted"];
+
+/// Names the scripts of a command that were saved on Windows. A shell takes the CR for a part of each line's last word, and
+/// may even succeed.
+pub(super) fn warn_of_line_ends(ctx: &TaskContext, argv: &[String], inputs: &WorkDirSnapshot) {
+    if cfg!(windows) || inputs.files.is_empty() {
+        return;
+    }
+    for name in ShellNeeds::of(argv).scripts {
+        let has_cr = |text: &String| text.split('\n').next().is_some_and(|line| line.ends_with('\r'));
+        if super::missing::input_texts(inputs, &[name.clone()].into()).iter().any(has_cr) {
+            let text = format!(
+                "rc-node: {name} has the line ends of Windows (CRLF), which this device misreads; convert it with `dos2unix`\n"
+            );
+            ctx.output(OutputStream::Stderr, text.as_bytes());
+        }
+    }
+}
+
+/// The hint for a failed command that names an input with the backslashes of Windows.
+pub(super) fn backslash_hint(argv: &[String], inputs: &WorkDirSnapshot) -> Option<String> {
+    let words =
+        argv.iter().flat_map(|word| word.split([' ', '\'', '"'])).filter(|word| cfg!(unix) && word.contains('\\'));
+    words.map(|word| word.replace('\\', "/")).find_map(|path| {
+        let below = Some(path.trim_start_matches("./")).filter(|below| !below.is_empty())?;
+        inputs
+            .files
+            .keys()
+            .any(|file| file.ends_with(below))
+            .then(|| format!("paths on this device have slashes: write {path}"))
+    })
+}
 
 /// The hint for a failed command whose standard error names one of its paths.
 pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptions>, stderr: &str) -> Option<String> {

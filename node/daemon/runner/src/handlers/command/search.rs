@@ -16,7 +16,7 @@ use super::warm::TASK_FILE;
 use rc_node_base::file_details::{BytePath, FileDetails, FileLink, OutputDetails, out_matches, to_nanoseconds};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_model::command_result::{SKIPPED_LINK, SKIPPED_SPECIAL};
-use rc_node_model::task_types::folder::ALL_CHANGES;
+use rc_node_model::task_types::folder::{ALL_CHANGES, is_git_reference};
 use rc_node_sandbox::NESTED_WORK;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 
@@ -74,6 +74,7 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
     found.details.left_outside = dirs.is_nested().then(|| dirs.left_outside());
     let links = found.details.links.iter().filter(|link| !link.hard).take(NAMED_MAX - found.skipped.len());
     found.skipped.extend(links.map(|link| format!("{} {SKIPPED_LINK}", link.path)));
+    found.skipped.extend(inputs.stranded.iter().take(NAMED_MAX).cloned());
     Ok((root, found))
 }
 
@@ -303,6 +304,7 @@ impl OutputSearch<'_> {
     /// Whether a change is no result by the rules of `--here`; notes that.
     fn withholds(&mut self, path: &Path) -> bool {
         let Some(dir) = self.inputs.folder.as_ref().and_then(|folder| folder.withholds(path)) else { return false };
+        self.found.details.changes_references |= is_git_reference(path);
         let dir = bytes_of(dir).to_string();
         if self.found.withheld.len() < NAMED_MAX && !self.found.withheld.contains(&dir) {
             self.found.withheld.push(dir);

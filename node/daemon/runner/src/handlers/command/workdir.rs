@@ -18,8 +18,7 @@ use rc_scheduler::TaskId;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The directory in the work root in which agents keep their journals.
-pub const AGENTS_DIR: &str = "agents";
+pub use rc_node_sandbox::work_roots::AGENTS_DIR;
 
 impl super::CommandHandler {
     /// Keeps the work directories of failed commands in this store.
@@ -30,10 +29,11 @@ impl super::CommandHandler {
         self
     }
 
-    /// The directories for a command: new ones, or spare ones that are as good as new.
-    pub(super) async fn work_dir(&self, ctx: &TaskContext) -> Result<WorkDir, TaskError> {
+    /// The directories for a command: new ones, or spare ones that are as good as new. A `folder` that returns gets the
+    /// path that it had.
+    pub(super) async fn work_dir(&self, ctx: &TaskContext, folder: Option<&str>) -> Result<WorkDir, TaskError> {
         let is_old = ctx.settings().scope.has_old_layout;
-        let volume = ctx.settings().scope.volume.as_deref();
+        let volume = ctx.settings().scope.volume.as_deref().or(folder);
         let layout = if is_old { TaskDirs::single } else { TaskDirs::nested };
         let new = WorkDir::create(&self.work_root, self.shelter.other_user(), layout, volume);
 
@@ -122,10 +122,7 @@ impl WorkDir {
     ) -> Result<Value, TaskError> {
         let wanted = match &mut done {
             Ok(result) if has_left_files(result) => Some((result, KeptReason::LeftFiles)),
-            // An attempt that is stopped has failed only if its time was up.
-            Err(TaskError { result: Some(result), .. }) if !ctx.is_cancelled() || ctx.is_over_own_limit() => {
-                Some((&mut **result, KeptReason::Failed))
-            }
+            Err(TaskError { result: Some(result), .. }) => Some((&mut **result, KeptReason::Failed)),
             _ => None,
         };
         let (Some((result, reason)), Some(kept), Ok(task)) = (wanted, kept.cloned(), ctx.task().parse()) else {
@@ -172,13 +169,18 @@ fn has_left_files(result: &Value) -> bool {
     left.next().is_some() || files.stayed().next().is_some() || files.limit.is_some()
 }
 
+/// Whether an attempt was stopped before its time was up, and so has not failed.
+pub(super) fn is_stopped(ctx: &TaskContext, done: &Result<Value, TaskError>) -> bool {
+    done.is_err() && ctx.is_cancelled() && !ctx.is_over_own_limit()
+}
+
 /// Whether the work directory itself may have changes that the user wants, and that the result lacks.
-pub(super) fn has_unreturned_work(ctx: &TaskContext, done: &Result<Value, TaskError>) -> bool {
+pub(super) fn has_unreturned_work(done: &Result<Value, TaskError>) -> bool {
     let Some(result) = done.as_ref().map_or_else(|error| error.result.as_deref(), Some) else { return false };
     let files = ResultFiles::deserialize(result).unwrap_or_default();
     match &files.details {
         Some(details) => !details.left.is_empty() || files.stayed().next().is_some() || files.limit.is_some(),
-        None => !ctx.is_cancelled() || ctx.is_over_own_limit(),
+        None => true,
     }
 }
 

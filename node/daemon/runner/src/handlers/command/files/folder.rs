@@ -22,6 +22,14 @@ impl WorkDirSnapshot {
         self.files = files.into_iter().collect();
     }
 
+    /// Notes that the command has had a link at this path, and not the files behind it.
+    pub(in super::super) fn note_lost_link(&mut self, path: &Path, mut mark: FileStatus) {
+        mark.kind = FileKind::Link;
+        self.files.retain(|file, _| !file.starts_with(path));
+        self.directories.retain(|dir, _| !dir.starts_with(path));
+        self.files.insert(path.to_owned(), CopiedInput::of_tree(mark));
+    }
+
     /// Removes what the folder has in the way of another input at this path.
     pub(super) fn vacate(&mut self, path: &Path) -> io::Result<()> {
         let Some(folder) = &self.lent_folder else { return Ok(()) };

@@ -63,6 +63,17 @@ impl CommandCaches {
     pub(super) async fn keep(self, _: &super::TaskDirs) {}
 }
 
+/// Keeps nothing.
+pub(super) struct FolderState;
+
+impl FolderState {
+    pub(super) const fn place(_: &str, _: &rc_node_workdirs::KeptDirs, _: &super::WorkDirSnapshot) -> Self {
+        Self
+    }
+
+    pub(super) const fn keep(self, _: &super::TaskDirs) {}
+}
+
 /// Never exists.
 #[derive(Debug)]
 pub(super) enum CommandVolume {}
