@@ -49,7 +49,7 @@ install_tools() {
         # The disks of libraries.
         setfacl:acl mkfs.exfat:exfatprogs mount.exfat-fuse:exfat-fuse
         # `install.sh` works with these, too.
-        busybox wget curl openssl faketime
+        busybox wget curl openssl faketime ninja:ninja-build cmake go:golang-go
         # An example takes readings from a broker and stores them.
         mosquitto mosquitto_pub:mosquitto-clients sqlite3
         # Databases in volumes.

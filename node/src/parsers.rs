@@ -32,6 +32,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("volume_stream", rc_node_volumes::fuzz_decode),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("folder_record", rc_node_tree::kept::fuzz_record),
+    ("undo_journal", rc_node_undo::fuzz_journal),
     ("tree_tar", rc_node_tree::fuzz_tar),
     ("software_sources", rc_node_software::fuzz_sources),
     #[cfg(unix)]
@@ -62,6 +63,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
         drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
     ("env_file", rc_node_client::env_file::fuzz_env_file),
+    ("native_header", rc_node_client::files::fuzz_native_header),
     ("database_log", rc_node_client::files::fuzz_database_log),
     ("requirements_file", rc_node_client::software_lists::fuzz_requirements),
     ("script_header", rc_node_client::software_lists::fuzz_script),

@@ -1,6 +1,6 @@
 //! The local shell is the oracle of `map`, `watch` and `exec`: a generated command runs on two copies of a generated
-//! tree, once here and once on the cluster. The trees are equal afterwards, or rc-node has named the difference; and no
-//! byte is lost that the local run has kept.
+//! tree, once here and once on the cluster. The trees are equal afterwards, or rc-node has named the difference; and
+//! `undo` gives the tree as it was.
 //!
 //! `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose more and other cases.
 
@@ -58,8 +58,9 @@ fn compare_on(trio: &Trio, count: u32, cases: impl Strategy<Value = Case>, remot
         let fail = |what: String| {
             TestCaseError::fail(format!("{what}\n{}\n{said}\nhere {expected:#?}\nthere {found:#?}", case.line()))
         };
-        if let Some(lost) = before.lines().into_iter().find(|line| expected.has(line) && !found.has(line)) {
-            return Err(fail(format!("{lost:?} is lost")));
+        let undone = undo_all(&trio.nodes[0], cluster.path());
+        if let Some(path) = before.differences(&Tree::of(cluster.path())).first() {
+            return Err(fail(format!("{path:?} is not as before, after\n{undone}")));
         }
         match differing.iter().find(|path| !is_named(path, &said)) {
             Some(path) => Err(fail(format!("{path:?} differs without a word"))),
@@ -71,12 +72,18 @@ fn compare_on(trio: &Trio, count: u32, cases: impl Strategy<Value = Case>, remot
     assert!(equal.get() * 3 >= count, "only {} of {count} trees are equal", equal.get());
 }
 
+/// Undoes all jobs of a folder, the latest first. Returns what rc-node has said.
+fn undo_all(node: &Device, here: &Path) -> String {
+    let list = finish(node.command(&["undo", "--list"]), b"").out;
+    let own = list.lines().filter(|line| line.contains(here.to_str().expect("text")));
+    let said = own.filter_map(|line| line.split(' ').next()).map(|job| finish(node.command(&["undo", job]), b""));
+    said.map(|said| said.err + &said.out).collect()
+}
+
 /// Whether rc-node has named a path, or a cause that concerns the file that it is a result of.
 fn is_named(path: &str, said: &str) -> bool {
     // The other name of a hard link that stays has one link more.
-    let has_stayed = |line: &str| {
-        path.starts_with("store/") && ["which stays here", "but kept it as"].iter().any(|words| line.contains(words))
-    };
+    let has_stayed = |line: &str| path.starts_with("store/") && line.contains("which stays here");
     let causes = said.lines().filter(|line| has_stayed(line) || CAUSES.iter().any(|cause| line.contains(cause)));
     let tag = ["n0", "n1", "n2"].into_iter().find(|tag| path.contains(tag));
     said.contains(path) || causes.into_iter().any(|line| tag.is_none_or(|tag| line.contains(tag)))

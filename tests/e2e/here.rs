@@ -97,9 +97,10 @@ fn a_step_of_a_flow_changes_the_results_that_it_has_got() {
 }
 
 #[test]
-fn the_inputs_of_other_commands_stay_at_home() {
+fn large_inputs_of_other_commands_stay_at_home() {
     in_folder(|place| {
-        place.ok("mkdir -p in runs/a runs/b; touch in/1.dat in/2.dat in/conf runs/a/.x runs/b/.y");
+        place.ok("mkdir -p in runs/a runs/b; touch in/1.dat in/2.dat in/conf runs/a/.x runs/b/.y
+            truncate -s 9M in/*.dat runs/*/.[xy]");
         for line in ["MAP in/*.dat", "ls in/*.dat | MAP", "MAP -r in --include '*.dat'", "MAP ::: in/*.dat"] {
             let line = line.replace("MAP", "rc-node map --here -k ': {}; echo in/*'");
             assert_eq!(place.ok(&line), "in/1.dat in/conf\nin/2.dat in/conf\n", "{line}");
@@ -108,7 +109,10 @@ fn the_inputs_of_other_commands_stay_at_home() {
         assert_eq!(place.ok(line), "runs/a/.x\nruns/b/.y\n");
 
         let line = "rc-node map --here --resume -N10 'ls in | wc -l; gzip {}' $(seq -f in/%g.dat 20)";
-        assert_eq!(place.ok(&format!("touch $(seq -f in/%g.dat 20); {line}; ls in | grep -v gz")), "11\n11\nconf\n");
+        assert_eq!(
+            place.ok(&format!("truncate -s 1M $(seq -f in/%g.dat 20); {line}; ls in | grep -v gz")),
+            "11\n11\nconf\n"
+        );
         says(place, line, &["20 done before"]);
     });
 }

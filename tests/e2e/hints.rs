@@ -49,14 +49,10 @@ fn every_verb_that_waits_names_the_files_that_stay_on_a_device() {
 fn map_says_what_each_command_sees_of_the_folder() {
     in_folder(|place| {
         place.ok("echo 0 > n; echo 'import base' > a.py; touch base.py");
-        says(
-            place,
-            "rc-node map --here 'echo $(($(cat n) + 1)) > n; : {}' *.py",
-            &["only its own inputs", "same change to n"],
-        );
+        says(place, "rc-node map --here 'echo $(($(cat n) + 1)) > n; : {}' *.py", &["same change to n"]);
         place.fails("rc-node run a.py", "rc-node exec --here -- python3 a.py");
 
-        let said = place.run("rc-node map --here 'cat {} base.py' *.py");
+        let said = place.run("truncate -s 17M base.py; echo 'wc base.py' > job; rc-node map --here 'sh job {}' *.py");
         assert!(said.err.contains("--in base.py") && !said.err.contains("short name"), "{said:?}");
     });
 }

@@ -294,12 +294,12 @@ fn nothing_is_missing_without_a_word() {
     ");
     // Here the command would have found the other file.
     desk.run("rc-node map --delete 'f={}; [ -e ${f%.*}.wav ] || rm {}' a.srt");
-    assert_eq!(desk.run("cat .rc-node-backup/a.srt.*"), "2");
+    assert_eq!(desk.run("rc-node undo >&2; cat a.srt"), "2");
     desk.run("echo old > log; echo '[ ! -f log ] || mv log log.1' > rotate.sh");
-    assert_eq!(desk.run("rc-node map 'sh rotate.sh; cat {} > log' a.wav; cat log .rc-node-backup/log.*"), "1 old");
+    assert_eq!(desk.run("rc-node map 'sh rotate.sh; cat {} > log' a.wav; cat log; rc-node undo >&2; cat log"), "1 old");
     // The file has gone to a place from which nothing comes back.
     desk.run("rc-node map --delete 'mv {} ~/.trash' a.wav");
-    assert_eq!(desk.run("test ! -e a.wav; cat .rc-node-backup/a.wav.*"), "1");
+    assert_eq!(desk.run("test ! -e a.wav; rc-node undo >&2; cat a.wav"), "1");
 }
 
 #[test]

@@ -71,8 +71,7 @@ fn results_are_where_the_command_would_have_written_them() {
         assert_eq!(read(&[b"in/", *name].concat()), format!("text {number}\n{}\n", number + 1), "changed in place");
     }
     let count = |dir: &str| fs::read_dir(here.path().join(dir)).expect("a directory").count();
-    // `~/left` has stayed on the device, so the originals have a directory of backups.
-    assert_eq!(["in", "up", "work"].map(count), [19, 9, 0]);
+    assert_eq!(["in", "up", "work"].map(count), [18, 9, 0]);
 
     // A file that only reads leaves no copy of itself anywhere, and the devices keep nothing that a task would name.
     let before = fs::metadata(path(b"in/plain.txt")).expect("a file").modified().expect("a time");

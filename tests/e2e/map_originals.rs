@@ -31,7 +31,7 @@ fn an_edit_that_keeps_length_and_date_stays() {
 fn an_original_outlasts_a_second_name_and_a_result_that_stays_away() {
     alone(|place| {
         place.ok("mkdir in; ln -s in same; echo 1 >in/a; rc-node map --delete 'mv {} same/{/}' in/a; grep 1 in/a");
-        place.ok("rc-node map 'cp {} ~/.old; echo 2 >{}' in/a; grep 2 in/a; grep 1 in/.rc-node-backup/*");
+        place.ok("rc-node map 'cp {} ~/.old; echo 2 >{}' in/a; grep 2 in/a; rc-node undo; grep 1 in/a");
     });
 }
 

@@ -10,13 +10,13 @@ use std::process::Command;
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli client config device engine handler mcp model notify p2p pages runner sandbox
-                scheduler serve server software store sweep terminal tree volumes workdirs
+                scheduler serve server software store sweep terminal tree undo volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
     cli:        autostart base client config device doctor manual map mapper mcp model outcome p2p sandbox scheduler
-                store supply sweep terminal tree workdirs
-    client:     base map model scheduler tree
+                store supply sweep terminal tree undo workdirs
+    client:     base map model scheduler tree undo
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store
     doctor:     base device model scheduler
@@ -43,8 +43,9 @@ const ALLOWED: &str = "
     sweep:      base map
     terminal:   base sandbox scheduler
     tree:       base scheduler store
+    undo:       base
     volumes:    base checkpoint model sandbox scheduler store
-    workdirs:   base model sandbox scheduler
+    workdirs:   base model sandbox scheduler undo
     p2p:        membership
     membership:
     scheduler:

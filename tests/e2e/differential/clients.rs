@@ -49,6 +49,7 @@ fn compare(client: impl Fn(&Workplace<'_>)) {
     for (size, count) in cases.into_iter().step_by(rc_rig::depth::amount(1, 3)) {
         let [local, cluster] = [(); 2].map(|()| planted(&node, size, count));
         local.ok("scratch=$(mktemp -d); HOME=$scratch TMPDIR=$scratch sh -e job.sh; rm -r $scratch");
+        let before = super::tree::Tree::of(&cluster.here);
         client(&cluster);
 
         let [expected, found] = [&local, &cluster].map(|place| place.ok(LIST));
@@ -61,6 +62,10 @@ fn compare(client: impl Fn(&Workplace<'_>)) {
             only(&expected, &found),
             only(&found, &expected)
         );
+
+        let said = super::undo_all(&node, cluster.here.parent().expect("it has one"));
+        let differing = before.differences(&super::tree::Tree::of(&cluster.here));
+        assert!(differing.is_empty(), "after undo: {differing:?}\n{said}");
     }
 }
 

@@ -1,5 +1,5 @@
 //! The oracle of `--here` is the same line in a local copy. The programs compute the names of their files, and several
-//! run in one folder, so that a device uses its copy again. No difference is allowed.
+//! run in one folder, so that a device uses its copy again. No difference is allowed, and `undo` takes all back.
 
 use super::number;
 use super::tree::Tree;
@@ -75,6 +75,9 @@ fn compare_at(level: u8) {
         let [local, cluster] = &places;
         places.iter().for_each(|place| drop(place.ok(PLANT)));
 
+        let before = Tree::of(&cluster.here);
+        let story = format!("{rounds:#?}");
+
         for ((line, local_line), program) in rounds {
             for place in &places {
                 std::fs::write(place.here.join(".job"), format!("{BEGINNING}{program}")).expect("room");
@@ -86,6 +89,11 @@ fn compare_at(level: u8) {
                 "{differing:?}\n{line}\n{program}{said:?}"
             );
         }
+
+        cluster.ok("rm .job");
+        let said = super::undo_all(&node, &cluster.here);
+        let differing = before.differences(&Tree::of(&cluster.here));
+        prop_assert!(differing.is_empty(), "after undo: {differing:?}\n{story}\n{said}");
         Ok(())
     });
     ran.unwrap_or_else(|error| panic!("{error}"));

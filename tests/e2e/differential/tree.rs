@@ -59,18 +59,6 @@ impl Tree {
         Self(items)
     }
 
-    /// The lines of all files.
-    pub fn lines(&self) -> BTreeSet<&str> {
-        let files =
-            self.0.values().filter_map(|item| if let Item::File { lines, .. } = item { Some(lines) } else { None });
-        files.flatten().map(String::as_str).collect()
-    }
-
-    /// Whether any file has a line, backups included.
-    pub fn has(&self, line: &str) -> bool {
-        self.lines().iter().any(|own| own.ends_with(line))
-    }
-
     /// The paths at which two trees differ, apart from backups.
     pub fn differences(&self, other: &Self) -> BTreeSet<String> {
         let paths = self.0.keys().chain(other.0.keys()).filter(|path| !path.contains(BACKUPS));

@@ -2,17 +2,21 @@
 //! blobs.
 //!
 //! There: a client fills a [`CommandSpec`], an [`InputStager`] stores what it names, and [`CommandSpec::fill`] writes the
-//! payload. Back: [`OutputFiles`] fetches the results, and [`FetchedFile::write`] puts each into its place.
+//! payload. Back: [`OutputFiles`] fetches the results, and a [`ResultWriter`] puts each into its place.
 
 mod arrival;
 mod database;
+mod dates;
 mod decision;
 mod device_path;
+mod draft;
 mod fetch;
 mod folder;
 mod inline;
+mod last_visit;
 mod links;
 mod naming;
+mod native;
 mod preview;
 mod removal;
 mod rights;
@@ -26,12 +30,15 @@ mod writer;
 
 pub use arrival::{FetchedContent, FetchedFile, OverwriteBasis};
 pub use database::fuzz_database_log;
+pub use decision::{FileVerdict, LocalContent};
 pub use device_path::DevicePath;
+pub use draft::{FileAttributes, TempDownload, is_stream, move_to_backup, name_drafts_after, remove_stale_drafts};
 pub use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
-pub use folder::{folder_origin, folder_summary};
+pub use folder::{folder_links, folder_origin, folder_summary};
 pub use inline::read_inline;
 pub use links::write_link;
 pub use naming::{input_name, path_and_name};
+pub use native::{ForeignBuilder, fuzz_native_header};
 pub use preview::describe_input;
 pub use rc_node_map::file_system::{database_log, hash_of};
 pub use rc_node_map::guess::InputNaming;
@@ -44,7 +51,7 @@ pub use sent::{NO_HASH, SentFile, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
 pub use stager::{InlineShare, InputStager, STDIN};
 pub use stayed::{COMPARED_BYTES, GivenFlags};
-pub use writer::{FileAttributes, TempDownload, is_stream, move_to_backup, name_drafts_after};
+pub use writer::{ResultTerms, ResultWriter, WriterTurn};
 
 use crate::client::ApiClient;
 use rc_node_base::file_details::out_pattern;

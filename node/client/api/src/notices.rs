@@ -22,6 +22,8 @@ pub enum NoticeKind {
     Differs,
     /// The journal has decided about a file.
     Resumed,
+    /// The user may want to take a change back.
+    Undoable,
 }
 
 impl NoticeKind {
@@ -33,6 +35,7 @@ impl NoticeKind {
             Self::BackedUp => "files are kept in .rc-node-backup",
             Self::Unmatched => "times, no result matched --out",
             Self::Differs => "files or directories looked different to the command",
+            Self::Undoable => "files were emptied, or built for another platform",
             Self::Resumed => "files of an earlier run were out of date",
         }
     }

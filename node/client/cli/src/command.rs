@@ -84,6 +84,7 @@ mod task_result;
 mod task_wait;
 mod template;
 mod temporary_nodes;
+mod undo;
 mod upload;
 mod volume;
 mod wait;
@@ -244,6 +245,8 @@ it starts when a device becomes available.")]
     Retry(CancelArgs),
     /// Delete the files of ended tasks and batches on all devices
     Rm(RmArgs),
+    /// Take back what a run has done to your files
+    Undo(undo::UndoArgs),
     /// Explain why a task runs where it does, or why it waits
     #[command(after_help = "\
 Examples:
@@ -395,6 +398,7 @@ pub(super) fn dispatch(
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
         Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),
+        Some(CliVerb::Undo(args)) => block(undo::undo(&place?, args)),
         Some(CliVerb::Rm(args)) => block(rm::rm(&place?, args)),
         Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
         Some(CliVerb::Template(args)) => block(template::template(&place?, args)),

@@ -22,7 +22,7 @@ const PURPOSES: [(&str, &str); 7] = [
     ("Devices", "demo run invite join allow service config policy name leave"),
     ("More work", "watch schedule flow template serve forward mcp"),
     ("Examine", "show wait attach retry workdir history explain plan sched"),
-    ("Data", "software secret volume task blob rm"),
+    ("Data", "undo software secret volume task blob rm"),
     ("Other", "notify events stats metrics completions"),
 ];
 

@@ -5,10 +5,12 @@
 
 mod changed;
 mod entry;
+mod undone;
 mod watched;
 
 pub use changed::ChangedFiles;
 pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, SyncMark, journal_path};
+pub use undone::note_undo;
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
@@ -104,6 +106,8 @@ pub struct MapJournal {
     groups: HashMap<ShortHash, Vec<ShortHash>>,
     /// The files that commands have removed.
     removed: HashSet<PathBuf>,
+    /// The files that the user has deleted since they were done.
+    deleted: HashSet<ShortHash>,
     /// The directories and data that it describes, each with how it has changed since.
     inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
@@ -141,6 +145,7 @@ impl MapJournal {
             old,
             mark,
             confirmed,
+            deleted: HashSet::new(),
             additions: Vec::new(),
             writer: None,
             is_anew: false,
@@ -184,9 +189,15 @@ impl MapJournal {
     /// Reads the journal. With `needs_results`, a file whose result is gone is not done.
     fn load(&mut self, needs_results: bool) -> Result<(), MapError> {
         let path = self.path.clone();
+        let undone = undone::UndoneResults::read(&path)?;
         // A crash may have cut the last line.
         Self::read(&path, |line| match JournalEntry::of_line(line) {
+            Some(entry) if undone.has(&entry, &self.here) => {}
             Some(entry) => {
+                let is_gone = |source| self.full(source).symlink_metadata().is_err();
+                if entry.stamp.is_some() && entry.source.as_ref().is_some_and(is_gone) {
+                    self.deleted.insert(entry.file);
+                }
                 self.note_results(&entry, 0);
                 if entry.is_finished() {
                     self.additions.retain(|addition| addition.by.iter().all(|member| member.file != entry.file));
@@ -216,6 +227,9 @@ impl MapJournal {
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
             let Some(mut entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
+            if undone.has(&entry, &self.here) {
+                return;
+            }
             entry.sent_as = entry.sent_as.filter(|_| self.lost_result(&entry).is_none());
             let is_done = entry.state == FileState::Done;
             let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
@@ -406,6 +420,16 @@ impl MapJournal {
         owner.file == file || (owner.number == 0 && was_in_group())
     }
 
+    /// Whether the user has deleted the file of an earlier result, so that the result for another file may replace it.
+    pub fn is_orphan(&self, owner: ResultOwner) -> bool {
+        owner.number == 0 && self.deleted.contains(&owner.file)
+    }
+
+    /// The number of this run.
+    pub const fn run(&self) -> u32 {
+        self.mark.0
+    }
+
     fn writer(&mut self) -> Result<&mut File, MapError> {
         let file = match self.writer.take() {
             Some(file) => file,
@@ -428,7 +452,7 @@ impl MapJournal {
 
     /// Notes an entry of the file with this number.
     pub fn add(&mut self, mut entry: JournalEntry, number: u64) -> Result<(), MapError> {
-        if !entry.wrote.is_empty() {
+        if !entry.wrote.is_empty() || !entry.removed.is_empty() {
             self.mark.1 += 1;
             entry.mark = Some(self.mark);
             entry.noted_at = milliseconds(SystemTime::now());

@@ -108,6 +108,10 @@ pub struct FileFlags {
     pub common_ins: Vec<(PathBuf, String)>,
     /// The same for directories.
     pub common_trees: Vec<PlacedInput>,
+    /// The inputs that the folder of `--here` has, by their paths below it.
+    pub inputs_in_folder: std::collections::BTreeSet<PathBuf>,
+    /// Some command does not see the input of another one there.
+    pub hides_inputs: bool,
     /// `--in` with replacement strings.
     pub own_ins: Vec<String>,
     /// `--data` without replacement strings.

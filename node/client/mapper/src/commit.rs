@@ -1,7 +1,6 @@
 //! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
-mod decision;
 mod facts;
 mod fetch;
 mod folder;
@@ -19,8 +18,8 @@ use crate::error::CliError;
 use crate::files::{
     ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, SentFile, backup_notice, device_path, not_requested,
 };
+use crate::files::{FileVerdict, LocalContent};
 use crate::notices::{NoticeKind, PendingNotice};
-use decision::{FileVerdict, LocalContent};
 use facts::ResultPlace;
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
@@ -70,12 +69,7 @@ pub(super) struct ResultCommit<'a> {
     pub(super) has_stdout: bool,
     /// For each pattern of `--out`, whether it has matched.
     matched: Vec<bool>,
-    /// All that the command has written is here. Otherwise a file that it has removed may have been moved elsewhere.
-    is_complete: bool,
     has_unfetched: bool,
-    /// A result exists here already, and the command has not seen it. Here it might have stopped at that, and left other
-    /// files alone.
-    unseen: Option<PathBuf>,
     notices: Vec<PendingNotice>,
     problem: Option<String>,
     entry: JournalEntry,
@@ -136,9 +130,7 @@ impl<'a> ResultCommit<'a> {
             has_succeeded,
             has_stdout: false,
             matched,
-            is_complete: true,
             has_unfetched: false,
-            unseen: None,
             notices,
             problem: None,
             entry,
@@ -229,12 +221,6 @@ impl<'a> ResultCommit<'a> {
         self.named_at(path).or_else(|| self.in_trees?.get(path))
     }
 
-    /// Whether the command may have looked for a file that only exists here: by a script, a pattern or a computed name.
-    fn may_use_unnamed_files(&self) -> bool {
-        let has_script = self.given.iter().any(|given| given.named.is_common && given.sent.is_some());
-        has_script || !self.inputs.trees.is_empty() || self.work.command.template.has_unknown_paths()
-    }
-
     fn note_matches(&mut self, path: &Path) {
         for (matches, matched) in self.layout.matches(path).zip(&mut self.matched) {
             *matched |= matches;
@@ -248,7 +234,6 @@ impl<'a> ResultCommit<'a> {
         if is_wanted && (self.has_succeeded || is_chosen || self.layout.has_folder()) {
             return true;
         }
-        self.is_complete = false;
         self.has_unfetched |= self.has_succeeded && !is_chosen;
         if self.has_succeeded && !is_chosen && !path.ancestors().any(|above| self.has_directory(above)) {
             self.lacks(&format!(
@@ -296,10 +281,10 @@ impl<'a> ResultCommit<'a> {
                 && !has_folder
                 && arrival.path.is_file()
         };
-        self.unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
+        let unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
         let has_more =
             decided.len() > 1 || left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
-        if let Some(unseen) = self.unseen.clone().filter(|_| has_more) {
+        if let Some(unseen) = unseen.filter(|_| has_more) {
             self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
         }
         self.entry.unprinted = unprinted;
@@ -319,12 +304,19 @@ impl<'a> ResultCommit<'a> {
             self.note_missing(left, has_folder || !decided.iter().all(is_log));
             let (mut own, others): (Vec<_>, Vec<_>) =
                 decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
-            others.into_iter().try_for_each(|(place, arrival)| self.carry_out(place, arrival))?;
+            let mut done = others.into_iter().map(|(place, arrival)| self.carry_out(place, arrival));
+            let failure = done.find_map(Result::err);
+            // In a folder, a name that this disk refuses costs only its own file.
+            if has_folder && failure.as_ref().is_some_and(|error| !error.is_disk_full()) {
+                done.for_each(drop);
+            }
+            failure.map_or(Ok(()), Err)?;
             self.announce(&mut own)?;
             own.into_iter().try_for_each(|(place, arrival)| self.carry_out(place, arrival))
         });
         let written = written.and_then(|()| self.write_links(left, has_conflict));
-        let written = written.and_then(|()| Ok(directories.iter().try_for_each(ArrivedDirectory::make)?));
+        let written = written
+            .and_then(|()| Ok(directories.iter().try_for_each(|dir| dir.make(&mut self.work.writer.journal()))?));
         let written = written.and_then(|()| match &removed {
             Some(removed) => self.keep_aside(removed, false),
             None => self.remove(left),
@@ -351,9 +343,9 @@ impl<'a> ResultCommit<'a> {
     /// follow, the stamp does not fit.
     fn announce(&self, own: &mut [(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
         let (mut members, mut has_any) = (self.members.clone(), false);
-        for (_, arrival) in
-            own.iter_mut().filter(|(place, arrival)| self.verdict_at(*place, arrival) != FileVerdict::Leave)
-        {
+        for (_, arrival) in own.iter_mut().filter(|(place, arrival)| {
+            matches!(self.verdict_at(*place, arrival).1, FileVerdict::Write | FileVerdict::BackUp)
+        }) {
             let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
             if let Some((at, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
                 (members[at].stamp, members[at].is_changed) = (Some(ShortHash::future_stamp(bytes, modified)), true);
@@ -392,6 +384,9 @@ impl<'a> ResultCommit<'a> {
         let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
         let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
         let mut entry = self.entry.clone().with_members(&self.members);
+        if self.layout.files().len() == 1 && !entry.wrote.is_empty() && !self.work.command.watches {
+            entry.source = self.layout.files().next().map(|file| journal_path(&self.work.command.here, file));
+        }
         entry.absent.retain(|path| !entry.made.contains(path) && entry.wrote.iter().all(|file| file.path != *path));
         JournalEntry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
     }
@@ -429,12 +424,13 @@ impl<'a> ResultCommit<'a> {
 
     fn carry_out(&mut self, place: ResultPlace<'_>, arrival: FetchedFile) -> Result<(), CliError> {
         match self.verdict_at(place, &arrival) {
-            FileVerdict::Leave => self.set_aside(place.content, arrival),
-            verdict => self.put(place.basis, arrival, verdict == FileVerdict::BackUp),
+            (_, FileVerdict::Leave) => Ok(()),
+            (content, FileVerdict::SetAside) => self.set_aside(content, arrival),
+            (_, verdict) => self.put(place.basis, arrival, verdict),
         }
     }
 
-    fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, backs_up: bool) -> Result<(), CliError> {
+    fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, verdict: FileVerdict) -> Result<(), CliError> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
         let shown = self.layout.shown(&path);
         // A script that adds to a new file of a directory would have found the first result here.
@@ -453,7 +449,7 @@ impl<'a> ResultCommit<'a> {
         if let Some(bytes) = arrival.content.bytes().filter(|_| appends && !has_added && self.has_succeeded) {
             self.work.journal.borrow_mut().announce_append(&self.members, &path, &blob, bytes)?;
         }
-        if !has_added && let Some(backup) = arrival.write(basis, backs_up)? {
+        if !has_added && let Some(backup) = self.work.writer.put(arrival, basis, verdict)? {
             self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
         }
 
@@ -489,16 +485,15 @@ impl<'a> ResultCommit<'a> {
             LocalContent::OtherResult => "is already the result of another file",
             LocalContent::NewerResult => "is the result of a newer file",
             LocalContent::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
-            _ => "was changed here while the command ran",
+            _ => content.objection().unwrap_or("was changed here while the command ran"),
         };
-        self.is_complete = false;
-        let kept =
-            arrival.set_aside()?.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
+        let kept = self.work.writer.put(arrival, OverwriteBasis::Unseen, FileVerdict::SetAside)?;
+        let kept = kept.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
         let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
-        if content == LocalContent::NewerResult || self.problem.is_some() || !self.has_succeeded {
+        if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
             self.tell(NoticeKind::BackedUp, &text);
         }
-        if content != LocalContent::NewerResult {
+        if content.is_conflict() {
             self.problem.get_or_insert(text);
         }
         Ok(())

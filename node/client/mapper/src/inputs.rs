@@ -3,18 +3,18 @@
 use super::journal::journal_path;
 use super::layout::PlacedInput;
 use crate::error::CliError;
-use crate::files::{folder_origin, folder_summary};
+use crate::files::{folder_links, folder_origin, folder_summary};
 use crate::stored::{LocalSource, NodeBlobs, SendOptions};
 use crate::system::{file_name, path_bytes};
-use rc_node_base::file_details::BytePath;
+use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_client::LocalNode;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::task_types::folder::FolderOrigin;
-use rc_node_tree::{BlobSink, InputVersion, TreeEntry, TreeSelection, find_entries};
+use rc_node_tree::{BlobSink, CACHE_MARKS, InputVersion, TreeEntry, TreeSelection, find_entries};
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -37,6 +37,7 @@ pub(super) struct StoredInput {
     pub(super) version: Rc<InputVersion>,
     /// For the folder of `--here`, its field in the payload.
     pub(super) origin: FolderOrigin,
+    pub(super) links: Vec<FileLink>,
     /// The round in which it was read.
     round: u64,
 }
@@ -76,6 +77,7 @@ impl StoredInput {
 #[derive(Debug)]
 pub struct InputCache {
     options: SendOptions,
+    inputs_in_folder: BTreeSet<PathBuf>,
     /// The most recently used one is last. The lock lets one command store what all of them need.
     known: Mutex<VecDeque<Rc<StoredInput>>>,
     round: Cell<u64>,
@@ -88,8 +90,22 @@ fn open(input: &PlacedInput, place: &LocalNode, options: SendOptions) -> Result<
 }
 
 impl InputCache {
-    pub(super) fn new(options: SendOptions) -> Self {
-        Self { options, known: Mutex::default(), round: Cell::new(0), restored: Mutex::default() }
+    pub(super) fn new(options: SendOptions, inputs_in_folder: BTreeSet<PathBuf>) -> Self {
+        Self { options, inputs_in_folder, known: Mutex::default(), round: Cell::new(0), restored: Mutex::default() }
+    }
+
+    /// The state of a directory for `--resume`. In a folder, a changed cache or input outdates no other command.
+    fn version_of(&self, source: &Path, selection: &TreeSelection, entries: &[TreeEntry]) -> InputVersion {
+        let path_of = |entry: &TreeEntry| PathBuf::from(file_name(entry.path.clone()));
+        let marks = entries.iter().map(path_of).filter(|path| CACHE_MARKS.iter().any(|mark| path.ends_with(mark)));
+        let caches: BTreeSet<_> =
+            marks.map(|mark| mark.with_file_name("")).filter(|dir| dir.file_name().is_some()).collect();
+        let is_apart = |path: &Path| {
+            self.inputs_in_folder.contains(path) || caches.contains(path) || path.ends_with("__pycache__")
+        };
+        let counted =
+            entries.iter().filter(|entry| !selection.is_folder() || !path_of(entry).ancestors().any(is_apart));
+        InputVersion::of_directory(source, selection, &Vec::from_iter(counted.cloned()))
     }
 
     /// The length of the inputs that are stored.
@@ -119,7 +135,7 @@ impl InputCache {
             Some(version) => (Vec::new(), version),
             None => {
                 let entries = find_entries(&NodeBlobs(node), hash_of(&sent.entry)?, |_| true).await?;
-                let version = InputVersion::of_directory(&source, &selection, &entries);
+                let version = self.version_of(&source, &selection, &entries);
                 (entries, version)
             }
         };
@@ -132,6 +148,7 @@ impl InputCache {
             listed,
             version,
             origin: FolderOrigin::default(),
+            links: Vec::new(),
             round: 0,
         });
         restored.push_back(Rc::clone(&stored));
@@ -151,9 +168,7 @@ impl InputCache {
         let opened = inputs.iter().map(|input| open(input, place, self.options));
         for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
             if let (true, LocalSource::Directory(tree)) = (input.selection.is_folder(), &opened) {
-                let has_inputs = matches!(&input.selection, TreeSelection::Folder(at_home) if at_home.len() > 1);
-                let inputs = if has_inputs { "; each command gets only its own inputs, and those of --in" } else { "" };
-                place.user.notice(&(folder_summary(&input.source, tree) + inputs));
+                place.user.notice(&folder_summary(&input.source, tree));
             }
             let stored = self.store(place, input, &opened, None).await?;
             self.known.lock().await.push_back(stored);
@@ -205,15 +220,17 @@ impl InputCache {
         };
         let first = || match about {
             Some(about) => InputVersion::of_file(source, about, &entry.blob),
-            None => InputVersion::of_directory(source, selection, &entries),
+            None => self.version_of(source, selection, &entries),
         };
         let version = older
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = by_path(entries);
-        let origin = match opened {
-            LocalSource::Directory(tree) if selection.is_folder() => folder_origin(source, Some(tree)),
-            _ => FolderOrigin::default(),
+        let (origin, links) = match opened {
+            LocalSource::Directory(tree) if selection.is_folder() => {
+                (folder_origin(source, Some(tree)), folder_links(tree))
+            }
+            _ => Default::default(),
         };
         Ok(Rc::new(StoredInput {
             source: source.clone(),
@@ -222,6 +239,7 @@ impl InputCache {
             listed,
             version,
             origin,
+            links,
             round,
         }))
     }

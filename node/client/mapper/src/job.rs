@@ -20,7 +20,7 @@ use super::turns::CommitTurn;
 use super::work::{JobFiles, MapContext};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use crate::files::{DevicePath, OutputFiles, device_path};
+use crate::files::{DevicePath, ForeignBuilder, OutputFiles, ResultTerms, device_path};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::system::{has_other_names, path_bytes};
 use futures_util::future::{LocalBoxFuture, OptionFuture};
@@ -36,10 +36,13 @@ use std::ffi::OsString;
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 use tokio::sync::oneshot;
 
 /// How often the command runs again, because its results were lost with their device or build on an older file.
 const AGAIN_MAX: u32 = 3;
+/// `undo` takes back so much of the work of `watch` at a time.
+const WATCH_RUN_TIME: Duration = Duration::from_hours(1);
 /// Lines of a failed command's standard error that are shown.
 const LINES: usize = 8;
 
@@ -98,6 +101,7 @@ struct MapJob<'a> {
     /// The runs that do not count, and the device of the latest run.
     repeated: Vec<Repetition>,
     device: String,
+    began: SystemTime,
 }
 
 impl MapContext {
@@ -163,6 +167,7 @@ impl MapContext {
             notices,
             repeated: Vec::new(),
             device: String::new(),
+            began: SystemTime::now(),
         };
         if sent.is_none() {
             job.note_differences(typed);
@@ -225,7 +230,11 @@ impl MapJob<'_> {
             if word.starts_with(b"-") {
                 all.push("the command gets ./ before a name that begins with -".to_owned());
             }
-            if typed.metadata().is_ok_and(|about| about.is_file() && (typed.is_symlink() || has_other_names(&about))) {
+            let stays_link = self.work.command.file_flags.inputs_in_folder.contains(typed);
+            if typed
+                .metadata()
+                .is_ok_and(|about| about.is_file() && (typed.is_symlink() && !stays_link || has_other_names(&about)))
+            {
                 all.push(format!("{} is a link; the command sees a plain file", typed.display()));
             }
         }
@@ -320,7 +329,7 @@ impl MapJob<'_> {
     /// Tells the window for small files whether the link keeps up.
     fn note_copies(&self, view: &ResultView, left: &OutputFiles) {
         let mut window = self.work.inline.borrow_mut();
-        window.note_results(result_bytes(left));
+        window.note_results(left.bytes());
         // A result with blobs counts as stored on one disk, however fast the link is.
         if left.stored_blobs().next().is_none() {
             window.note_end(self.inline_bytes, view.disks);
@@ -406,7 +415,7 @@ impl MapJob<'_> {
         }
         let blobs: HashSet<_> = left.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect();
         let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
-        let arrivals = match fetched {
+        let mut arrivals = match fetched {
             Ok(arrivals) => arrivals,
             Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return postponed(),
             Err(error) => {
@@ -417,6 +426,16 @@ impl MapJob<'_> {
                 })));
             }
         };
+        let mut terms = ResultTerms {
+            are_named: !self.layout.outs.is_empty(),
+            links: self.inputs.links(),
+            ..ResultTerms::default()
+        };
+        if self.layout.has_folder() {
+            left.date(&mut arrivals, self.began..SystemTime::now(), None);
+            terms.folder = work.command.mirror.is_none().then(|| work.command.here.clone());
+            terms.builder = ForeignBuilder::of(self.client, view, &arrivals).await;
+        }
         let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
         // An earlier command may be waiting for the end of this one.
         work.tasks.borrow_mut().remove(&self.number);
@@ -431,6 +450,10 @@ impl MapJob<'_> {
         commit.has_stdout = output.as_ref().is_some_and(|output| !output.stdout().is_empty());
         let printed = commit.printed_entry();
         // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
+        if work.command.watches {
+            work.writer.split_after(WATCH_RUN_TIME);
+        }
+        let _turn = work.writer.begin(&left, terms);
         let removed = left.details.iter().flat_map(|details| &details.removed);
         let removed = removed.filter_map(|name| self.layout.back(&device_path(name).ok()?));
         let in_trees = self.inputs.given(work, arrivals.iter().map(|arrival| arrival.path.clone()).chain(removed));
@@ -463,18 +486,12 @@ impl MapJob<'_> {
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        let run = run.map(|run| (run, result_bytes(&left)));
+        let run = run.map(|run| (run, left.bytes()));
         let (device, sent) = (view.device.clone(), as_sent);
         let outcome =
             JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };
         Ok(RunEnd::Finished(Box::new(outcome)))
     }
-}
-
-/// The length of the files that a command has left.
-fn result_bytes(files: &OutputFiles) -> u64 {
-    let lengths = files.single().iter().filter_map(|file| file.bytes).chain(files.archive.iter().map(|it| it.bytes));
-    lengths.fold(0, u64::saturating_add)
 }
 
 /// Why a task did not complete.

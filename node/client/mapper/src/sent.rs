@@ -42,6 +42,9 @@ pub struct JobHeader {
     pub identity: Vec<BytePath>,
     /// See [`FileCommand::settings`].
     pub settings: BTreeMap<String, ShortHash>,
+    /// The inputs that the folder of `--here` has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs_in_folder: Vec<BytePath>,
 }
 
 /// A command as it was sent.
@@ -107,6 +110,7 @@ impl JobFile {
             args,
             identity: command.identity.iter().cloned().map(BytePath).collect(),
             settings: command.settings(),
+            inputs_in_folder: command.file_flags.inputs_in_folder.iter().map(|path| BytePath::of(path)).collect(),
         };
         Self { place: place.clone(), path: place.data_dir.join(JOBS_DIR).join(job.to_string()), header, file: None }
     }

@@ -60,6 +60,7 @@ impl MapContext {
         let count = paths.len();
         let mark = self.journal.borrow().mark();
         paths.push(self.journal.borrow().path().to_owned());
+        paths.extend((count > 0).then(|| self.writer.journal().path()));
 
         let synced = tokio::task::spawn_blocking(move || durable::sync_names(paths)).await;
         synced.map_err(io::Error::other).flatten().map_err(|error| not_synced(&error))?;

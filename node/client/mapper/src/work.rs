@@ -15,11 +15,11 @@ use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
 use crate::client::ApiClient;
 use crate::error::CliError;
-use crate::files::{CommandSpec, InputStager, NO_HASH, SentFile, StdinSpec, list_files, stand_in};
+use crate::files::{CommandSpec, InputStager, NO_HASH, ResultWriter, SentFile, StdinSpec, list_files, stand_in};
 use crate::notices::PendingNotice;
 use crate::replacement::ReplacementString;
 use crate::stored::SendOptions;
-use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_base::file_details::{BytePath, FileDetails, FileLink};
 use rc_node_client::LocalNode;
 use rc_node_map::disks::KnownDisks;
 use rc_node_map::grant::FileGrant;
@@ -117,6 +117,8 @@ pub(super) struct JobFiles {
     pub(super) sent: Vec<SentFile>,
     pub(super) data: Vec<DataEntry>,
     pub(super) folder: Option<FolderOrigin>,
+    /// The links that lead out of the folder.
+    pub(super) links: Vec<FileLink>,
     /// The hash of its block.
     pub(super) block: Option<String>,
     /// The content of small ones among `sent`.
@@ -142,6 +144,7 @@ pub struct MapContext {
     pub command: FileCommand,
     /// The files that are done.
     pub journal: RefCell<MapJournal>,
+    pub(super) writer: ResultWriter,
     pub(super) changed: RefCell<ChangedFiles>,
     /// Orders the commands that share a file.
     pub turns: CommitOrder,
@@ -186,7 +189,14 @@ impl MapContext {
         let mut client = ApiClient::new(&place.socket);
         command.tasks.set_trace(&mut client);
         client.set_takes_inline(true);
+
+        let writer = ResultWriter::new(place, &command.here, command.backs_up);
+        writer.journal().header.job =
+            command.job.map_or_else(|| format!("watch-{:08x}", journal.run()), |job| job.to_string());
+        let journal_path = std::path::absolute(journal.path()).unwrap_or_default();
+        writer.journal().header.resumed_from = Some((BytePath::of(&journal_path), journal.run()));
         Ok(Self {
+            writer,
             changed,
             place: place.clone(),
             command,
@@ -288,11 +298,17 @@ impl FileCommand {
 
     /// Stores what all commands get. Any question about a directory comes first.
     pub async fn upload(&mut self, place: &LocalNode) -> Result<InputCache, CliError> {
-        let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
+        let (inputs, flags) =
+            (InputCache::new(self.options, self.file_flags.inputs_in_folder.clone()), &self.file_flags);
         // `attach` needs the folder only if a command has to run again.
         let trees =
             flags.common_trees.iter().filter(|tree| self.sent_settings.is_none() || !tree.selection.is_folder());
         inputs.prepare(place, &trees.chain(&flags.common_data).collect::<Vec<_>>()).await?;
+        if flags.hides_inputs {
+            place.user.notice(
+                "rc-node: the inputs are large or many, so each command gets only its own inputs, and those of --in",
+            );
+        }
         self.stager.upload(place).await?;
         Ok(inputs)
     }
@@ -378,6 +394,11 @@ impl FileCommand {
         payload.here = files.folder.clone().into();
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
+        if !files.links.is_empty() && !self.watches {
+            let mut details = payload.details();
+            details.folder.links.clone_from(&files.links);
+            payload.set_details(&details);
+        }
         let is_attended = !self.watches && !files.is_detached;
         let mut task = self.tasks.new_task(&payload, is_attended);
         task.name = task_name(name);

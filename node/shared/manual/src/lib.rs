@@ -108,6 +108,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "Guides: jobs" in "guides/jobs" {
         "running-commands": "output, exit codes, terminals"
         "files": "inputs and results of commands, directories, data, caches"
+        "undoing": "restore the files that a run has changed"
         "software": "programs and Python packages that go where the task goes"
         "many-files": "a command for each of them, with map"
         "map-jobs": "a map that goes on without you, and the files of a NAS"

@@ -1,13 +1,14 @@
-//! Puts a fetched file into its place. The rule: a result replaces only content that the command has seen or has itself
-//! thrown away with `>`. Callers keep other content as a backup.
+//! Puts a fetched file into its place, as the command would have written it here.
 
 use super::SentFile;
 use super::database::{has_same_rows, open_database};
-use super::writer::{FileAttributes, TempDownload, WriteMethod, leads_into_system};
-use super::{database_log, hash_of, move_to_backup};
+use super::draft::{FileAttributes, TempDownload, WriteMethod, back_up, backup_path, directory_of, leads_into_system};
+use super::native::NativePlatform;
+use super::{database_log, hash_of};
 use crate::error::FilesError;
 use crate::system;
 use rc_node_base::file_details::{BytePath, MODE_BITS};
+use rc_node_undo::{FileChange, RunJournal};
 use std::io::{BufRead, Read};
 use std::path::PathBuf;
 use std::{fs, io};
@@ -78,6 +79,15 @@ impl FetchedFile {
         })
     }
 
+    pub(super) fn native_platform(&self) -> Option<NativePlatform> {
+        NativePlatform::of(&self.content.draft.as_ref()?.0)
+    }
+
+    /// Whether it is empty, and the file here is not.
+    pub(super) fn empties(&self) -> bool {
+        self.path.metadata().is_ok_and(|here| here.is_file() && here.len() > 0) && self.content.bytes() == Some(0)
+    }
+
     /// The mode for a file that has the mode `old` now.
     fn mode_over(&self, old: u32, basis: OverwriteBasis<'_>) -> u32 {
         if let (OverwriteBasis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
@@ -94,7 +104,12 @@ impl FetchedFile {
     }
 
     /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
-    pub fn write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> Result<Option<PathBuf>, FilesError> {
+    pub(super) fn write(
+        self,
+        journal: &mut RunJournal,
+        basis: OverwriteBasis<'_>,
+        backs_up: bool,
+    ) -> Result<Option<PathBuf>, FilesError> {
         let path = self.path.clone();
         let is_new = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
         if let Some(database) = open_database(&path) {
@@ -110,14 +125,19 @@ impl FetchedFile {
         }
         if is_new && let Some(log) = database_log(&path) {
             // SQLite would apply the old log to the new database.
-            let moved = hash_of(&log).and_then(|hash| move_to_backup(&log, &hash));
+            let moved = hash_of(&log).and_then(|hash| back_up(journal, &log, backup_path(&log, &hash)?));
             moved.map_err(|error| FilesError::file("move", log.display(), &error))?;
         }
 
-        self.try_write(basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
+        self.try_write(journal, basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
     }
 
-    fn try_write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
+    fn try_write(
+        self,
+        journal: &mut RunJournal,
+        basis: OverwriteBasis<'_>,
+        backs_up: bool,
+    ) -> io::Result<Option<PathBuf>> {
         let existing = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
         let mut attributes = self.attributes;
         if let Some(existing) = &existing {
@@ -134,15 +154,21 @@ impl FetchedFile {
             _ => WriteMethod::Overwrite,
         };
         let Some(draft) = self.content.draft else {
-            attributes.apply(&self.path);
-            return Ok(None);
+            return attributes.apply_undoably(journal, &self.path).map(|()| None);
         };
         let is_at_risk =
             backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
-        match is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob) {
-            Some(old) => draft.place_with_backup(&self.path, &old, method, attributes).map(Some),
-            None => draft.place(&self.path, method, attributes).map(|()| None),
-        }
+        let old = is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob);
+        let backup = old.map(|old| backup_path(&self.path, &old)).transpose()?;
+
+        let placement = draft.prepare(&self.path, method)?;
+        let place = || draft.place_as(&placement, attributes, backup.as_deref());
+        let Some(mut change) = placement.effect.map(FileChange::from) else { return place().map(|()| None) };
+        change.blob = (method != WriteMethod::Append).then_some(&self.content.blob);
+        change.backup = backup.as_deref();
+        journal.create_dirs(directory_of(&placement.target))?;
+        journal.change(&placement.target, change, place)?;
+        Ok(backup)
     }
 
     /// Reduces the result to the lines that the command has added to the file that it got, if it has done nothing else,
@@ -177,7 +203,7 @@ impl FetchedFile {
     }
 
     /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
-    pub fn set_aside(self) -> Result<Option<PathBuf>, FilesError> {
+    pub(super) fn set_aside(self) -> Result<Option<PathBuf>, FilesError> {
         let FetchedContent { blob, draft } = self.content;
         let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
         kept.map_err(|error| FilesError::file("keep the result for", self.path.display(), &error))

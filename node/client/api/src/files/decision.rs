@@ -1,44 +1,99 @@
-//! Decides what becomes of a result and of the file that has its path. Reads nothing. The Python package has the same
-//! function, and `tests/cases/results.json` tests both.
+//! Decides what becomes of a user's file that a command has written or removed. Reads nothing. The Python package has the
+//! same rules, and `tests/cases/results.json` tests both.
+//!
+//! Every change can be undone for a while. Content that the command has not seen also gets a backup, which stays.
 
-use serde::Deserialize;
+use super::OverwriteBasis;
 
-/// The versions of one file, as hashes.
-#[derive(Debug, Deserialize)]
-pub(super) struct FileVersions<'a> {
-    /// It went with the command.
-    pub(super) sent: Option<&'a str>,
-    /// It is here now.
-    pub(super) here: Option<&'a str>,
-    pub(super) result: &'a str,
-    /// The file here was written after the command was submitted.
-    pub(super) is_edited: bool,
-    /// Some result exists here that the command has not seen. Here it might have stopped at that, and left its other
-    /// files alone.
-    pub(super) has_unseen: bool,
+/// The content that the path of a result has here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LocalContent {
+    /// The command had these very bytes.
+    Sent,
+    /// The same, but the command may have put them into git, and its repository does not come back.
+    Stashed,
+    /// It did not go along, or there is none.
+    Unsent,
+    /// It is the result of another command, and differs.
+    OtherResult,
+    /// It is the result for a later file of `watch`.
+    NewerResult,
+    /// Another command has changed it meanwhile.
+    Stale,
+    /// Somebody else has.
+    Edited,
+    /// One of those four, in a cache. Any version will do.
+    Cached,
+    /// `.rcignore` has kept it from the command, whose result is only a stand-in.
+    LeftOut,
+    /// The command had it under a name that only this disk takes for the same.
+    OtherSpelling,
+    /// It is machine code for this device, and the result is not.
+    OwnPlatform,
+    /// The result is empty, and the command has missed a file in `/tmp`.
+    LostInTmp,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum SaveAction {
+/// The fate of a file and of the result for its path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FileVerdict {
+    /// The result takes the place.
     Write,
-    /// Writes the result, and keeps the file here aside.
+    /// The same, and the old content becomes a backup.
     BackUp,
-    /// Keeps the result aside, which is a failure.
+    /// The file stays, and the result becomes a backup.
     SetAside,
-    /// The result has nothing new.
+    /// The file stays, and the result is dropped.
     Leave,
 }
 
-pub(super) fn decide(versions: &FileVersions<'_>) -> SaveAction {
-    let FileVersions { sent, here, result, is_edited, has_unseen } = *versions;
-    match sent {
-        _ if here.is_none_or(|here| here == result) => SaveAction::Write,
-        Some(_) if sent == here && has_unseen => SaveAction::BackUp,
-        Some(_) if sent == here => SaveAction::Write,
-        Some(sent) if sent == result => SaveAction::Leave,
-        Some(_) if is_edited => SaveAction::SetAside,
-        _ => SaveAction::BackUp,
+impl LocalContent {
+    /// Compares hashes. `is_edited`: the file here was written after the command was submitted.
+    pub(super) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
+        match sent {
+            _ if here.is_none() || here == sent || here == Some(result) => Self::Sent,
+            Some(sent) if sent == result => Self::Cached,
+            Some(_) if is_edited => Self::Edited,
+            _ => Self::Unsent,
+        }
+    }
+
+    /// The verdict on a file with this content.
+    pub const fn verdict(self, basis: OverwriteBasis<'_>) -> FileVerdict {
+        match (self, basis) {
+            (_, OverwriteBasis::Appended) | (Self::Sent, _) | (Self::Unsent, OverwriteBasis::Truncated) => {
+                FileVerdict::Write
+            }
+            (Self::Unsent | Self::Stashed, _) => FileVerdict::BackUp,
+            (Self::Cached, _) => FileVerdict::Leave,
+            _ => FileVerdict::SetAside,
+        }
+    }
+
+    /// Whether a result that is set aside for it fails the command.
+    pub const fn is_conflict(self) -> bool {
+        !matches!(self, Self::NewerResult | Self::OwnPlatform)
+    }
+
+    /// The reason for which a result is set aside, after the file's name; `None` if each verb has its own words.
+    pub const fn objection(self) -> Option<&'static str> {
+        Some(match self {
+            Self::LeftOut => {
+                "stays, because .rcignore has kept it from the command (to replace it, name it with --out)"
+            }
+            Self::OtherSpelling => {
+                "stays: this disk has it in another spelling, which the device takes for another file"
+            }
+            Self::OwnPlatform => {
+                "stays, because it is built for this platform (to replace it, add --out, --arch or --only-device)"
+            }
+            Self::LostInTmp => {
+                "would be empty, and the command has missed a file in /tmp, which its device lacks (use $TMPDIR)"
+            }
+            _ => return None,
+        })
     }
 }
 
@@ -51,11 +106,10 @@ mod tests {
         let cases: Vec<serde_json::Value> =
             serde_json::from_str(include_str!("../../../../../tests/cases/results.json")).unwrap();
         for case in &cases {
-            assert_eq!(
-                decide(&FileVersions::deserialize(case).unwrap()),
-                SaveAction::deserialize(&case["action"]).unwrap(),
-                "{case}"
-            );
+            let [sent, here, result, action] = ["sent", "here", "result", "action"].map(|field| case[field].as_str());
+            let content = LocalContent::of_versions(sent, here, result.unwrap(), case["is_edited"] == true);
+            let verdict = format!("{:?}", content.verdict(OverwriteBasis::Unseen));
+            assert_eq!(verdict.to_lowercase(), action.unwrap().replace('_', ""), "{case}");
         }
     }
 }

@@ -1,33 +1,40 @@
 //! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
 
 use super::arrival::{FetchedContent, FetchedFile};
+use super::draft::{DownloadWriter, FileAttributes, TempDownload};
 use super::is_below;
-use super::writer::{DownloadWriter, FileAttributes, TempDownload};
 use crate::LocalNode;
 use crate::client::{TransferError, download};
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::system;
 use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::durable;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
+use rc_node_base::locks::locked;
 use rc_node_base::text::strip_os_error_code;
+use rc_node_base::windows_names::check_name;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
 use rc_node_model::task_types::folder::repository_of;
+use rc_node_undo::{RunJournal, UndoStore};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::sync::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// Size of the buffer between fetching an archive and unpacking it.
 const PIPE_BYTES: usize = 256 * 1024;
+/// The room that a file may take beyond its length.
+const FILE_SLACK_BYTES: u64 = 32 * 1024;
 
-/// The files that a command left, as its result lists them.
+/// The files that a command left, as its result lists them, and the reasons for which this system cannot have some.
 #[derive(Debug, Default)]
-pub struct OutputFiles(ResultFiles);
+pub struct OutputFiles(ResultFiles, Mutex<Vec<String>>);
 
 impl std::ops::Deref for OutputFiles {
     type Target = ResultFiles;
@@ -60,9 +67,14 @@ pub fn not_requested(name: &Path) -> FilesError {
 /// A path of the other device, which must be below its work directory.
 pub fn device_path(path: &BytePath) -> Result<PathBuf, FilesError> {
     let unwritten = |error| FilesError::failed(format!("cannot write {path}"), strip_os_error_code(&error), "");
-    rc_node_base::windows_names::check_name(&path.0).map_err(unwritten)?;
+    check_name(&path.0).map_err(unwritten)?;
     let path = PathBuf::from(system::file_name(path.0.clone()));
     if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
+}
+
+/// Whether this system allows the name of a result. Another name costs only its own file.
+fn is_allowed(name: &BytePath, refused: &mut Vec<String>) -> bool {
+    check_name(&name.0).map_err(|why| refused.push(format!("cannot write {:?}: {why}", name.to_string()))).is_ok()
 }
 
 fn damaged(error: io::Error) -> FilesError {
@@ -73,11 +85,14 @@ impl OutputFiles {
     /// Reads the list from a result.
     pub fn of(result: Option<&RawValue>) -> Self {
         let mut files = result.map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
+        let mut refused = Vec::new();
         if let Some(details) = &mut files.details {
+            details.directories.retain(|dir| dir.path.as_ref().is_none_or(|path| is_allowed(path, &mut refused)));
+            details.links.retain(|link| is_allowed(&link.path, &mut refused));
             // With a directory there may be thousands, and each file is looked up.
             details.replaced.sort_unstable();
         }
-        Self(files)
+        Self(files, refused.into())
     }
 
     /// Whether the device has looked for files.
@@ -129,8 +144,36 @@ impl OutputFiles {
     }
 
     /// The reasons for which results that were asked for are missing.
-    pub fn gaps(&self) -> impl Iterator<Item = &str> {
-        self.stayed().map(String::as_str).filter(|why| !why.ends_with(SKIPPED_SPECIAL)).chain(self.limit())
+    pub fn gaps(&self) -> impl Iterator<Item = String> {
+        let stayed = self.stayed().map(String::as_str).filter(|why| !why.ends_with(SKIPPED_SPECIAL));
+        stayed.chain(self.limit()).map(str::to_owned).chain(locked(&self.1).clone())
+    }
+
+    /// The length of the files.
+    pub fn bytes(&self) -> u64 {
+        let lengths = self.single().iter().filter_map(|file| file.bytes).chain(self.archive.iter().map(|it| it.bytes));
+        lengths.fold(0, u64::saturating_add)
+    }
+
+    /// Lets the originals of earlier runs give way: on the node's disk, which gets the files first, and on that of a result.
+    fn make_room(&self, node: &LocalNode, result: &Path) {
+        let (store, bytes) = (UndoStore::new(&node.data_dir), self.bytes());
+        let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        if self.stored_blobs().next().is_some() {
+            store.give_way(None, bytes.saturating_mul(2).saturating_add(BLOB_SPARE_BYTES));
+        }
+        let files = self.single().len() + self.archive.as_ref().map_or(0, |archive| archive.files);
+        store.give_way(Some(dir), bytes.saturating_add((files as u64).saturating_mul(FILE_SLACK_BYTES)));
+    }
+
+    fn route(
+        &self,
+        router: &mut DestinationChooser<'_>,
+        name: &BytePath,
+        blob: Option<&str>,
+    ) -> Result<FileDestination, FilesError> {
+        let is_allowed = is_allowed(name, &mut locked(&self.1));
+        if is_allowed { router(&device_path(name)?, blob) } else { Ok(FileDestination::Nowhere) }
     }
 
     /// Fetches the files that `router` asks for, and waits until their contents are on the disk.
@@ -142,7 +185,7 @@ impl OutputFiles {
         let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
         if self.withheld.is_some() {
-            // Files get the time at which they are written here, and `make` compares those.
+            // If the writing is interrupted, no result is here before those that it was made from.
             all.sort_by_key(|file| file.device_date_ns);
         }
 
@@ -163,18 +206,24 @@ impl OutputFiles {
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
         let (mut all, mut taken) = (Vec::new(), std::collections::HashSet::new());
+        let mut has_room = false;
         let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
             FileDestination::At(path) | FileDestination::Known(path)
                 if cfg!(windows) && !taken.insert(path.to_string_lossy().to_uppercase()) =>
             {
                 let why = "the name of another result differs only in case, which Windows takes for the same";
-                Err(FilesError::failed(format!("cannot write {}", path.display()), why, ""))
+                locked(&self.1).push(format!("cannot write {}: {why}", path.display()));
+                Ok(FileDestination::Nowhere)
+            }
+            FileDestination::At(path) if !std::mem::replace(&mut has_room, true) => {
+                self.make_room(node, &path);
+                Ok(FileDestination::At(path))
             }
             destination => Ok(destination),
         };
         for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
-            let (path, draft) = match router(&device_path(&name)?, Some(blob))? {
+            let (path, draft) = match self.route(router, &name, Some(blob))? {
                 FileDestination::Nowhere => continue,
                 FileDestination::Known(path) => (path, None),
                 FileDestination::At(path) => {
@@ -217,7 +266,7 @@ impl OutputFiles {
             ArchiveEntry::read(&mut source).await.map_err(damaged)?
         {
             let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
-            if let FileDestination::At(path) | FileDestination::Known(path) = router(&device_path(&name)?, None)? {
+            if let FileDestination::At(path) | FileDestination::Known(path) = self.route(router, &name, None)? {
                 let mut hasher = blake3::Hasher::new();
                 let fill = async |sink: &mut DownloadWriter| {
                     copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local)
@@ -299,13 +348,15 @@ impl ArrivedDirectory {
     }
 
     /// Call it after the files are written, because they change its date and its mode may forbid them.
-    pub fn make(&self) -> Result<(), FilesError> {
-        fs::create_dir_all(&self.path).map_err(|error| FilesError::file("create", self.path.display(), &error))?;
+    pub fn make(&self, journal: &mut RunJournal) -> Result<(), FilesError> {
+        let unmade = |error| FilesError::file("create", self.path.display(), &error);
+        journal.create_dirs(&self.path).map_err(unmade)?;
         // A shared folder passes its group on by the set-group-ID bit.
         let special = self.path.metadata().ok().and_then(|about| system::mode(&about)).unwrap_or(0) & 0o3000;
-        self.attributes
-            .inspect(|it| FileAttributes { mode: it.mode.map(|mode| mode | special), ..*it }.apply(&self.path));
-        Ok(())
+        let Some(given) = self.attributes else { return Ok(()) };
+        FileAttributes { mode: given.mode.map(|mode| mode | special), ..given }
+            .apply_undoably(journal, &self.path)
+            .map_err(unmade)
     }
 }
 

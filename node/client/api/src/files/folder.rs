@@ -1,6 +1,7 @@
 //! Describes the folder of `--here`: to the user in one line, and to the device in the payload.
 
 use crate::system::path_bytes;
+use rc_node_base::file_details::FileLink;
 use rc_node_base::units::show_size;
 use rc_node_model::task_types::folder::{FolderOrigin, LEFT_OUT_MAX};
 use rc_node_tree::{EntryKind, LocalTree, TreeEntry, marks_itself};
@@ -29,6 +30,28 @@ fn first_of(label: &str, paths: &[impl AsRef<[u8]>]) -> String {
     }
 }
 
+/// Says so if the folder belongs to a repository outside of it: as a subfolder, a worktree or a submodule.
+fn repository_remark(dir: &Path) -> Option<String> {
+    let dir = dir.canonicalize().ok()?;
+    let git = dir.ancestors().map(|above| above.join(".git")).find(|git| git.exists())?;
+    let named = std::fs::read_to_string(&git)
+        .ok()
+        .and_then(|text| Some(git.with_file_name(text.strip_prefix("gitdir:")?.trim())));
+    let repository = named.unwrap_or(git).canonicalize().ok().filter(|real| !real.starts_with(&dir))?;
+    Some(format!("; the repository {} stays here, so git does not work in the copy", repository.display()))
+}
+
+/// The links that lead out of a folder, as many as a payload has room for.
+pub fn folder_links(tree: &LocalTree) -> Vec<FileLink> {
+    const BYTES_MAX: usize = 16 << 10;
+    let mut bytes = 0;
+    let fits = |link: &FileLink| {
+        bytes += link.path.0.len() + link.target.0.len() + 32;
+        bytes <= BYTES_MAX
+    };
+    tree.followed_links().take_while(fits).collect()
+}
+
 /// The line that says what goes along of the folder at `dir`, and what stays.
 pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
     let files = || tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
@@ -42,11 +65,12 @@ pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
 
     let count = files().count();
     format!(
-        "rc-node: sending this folder: {count} {}, {}{}{}",
+        "rc-node: sending this folder: {count} {}, {}{}{}{}",
         if count == 1 { "file" } else { "files" },
         show_size(tree.file_bytes()),
         first_of("hidden or private among them", &private),
         first_of("left out", &ignored),
+        repository_remark(dir).unwrap_or_default(),
     )
 }
 

@@ -1,12 +1,13 @@
 //! Makes the links among a command's results. Later results are written through links, so a device must not be able to
 //! plant one that leads to other files of the user.
 
+use super::draft::{back_up, backup_path, directory_of};
 use super::fetch::device_path;
-use super::hash_of;
-use super::writer::move_to_backup;
+use super::{ResultWriter, hash_of};
 use crate::error::FilesError;
 use crate::system::{self, file_name, path_bytes};
 use rc_node_base::file_details::{FileLink, is_system_path, link_stays_inside};
+use rc_node_undo::{ChangeMethod, RunJournal};
 use rc_scheduler::shell_word;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -14,15 +15,17 @@ use std::{fs, io};
 /// Makes a link once the files are written. `top` is the directory that the command has seen, and `written` gives the
 /// path here of a result that was just written. Returns the backup of a file that the link replaces.
 pub fn write_link(
+    writer: &ResultWriter,
     link: &FileLink,
     path: &Path,
     top: &Path,
     written: impl Fn(&Path) -> Option<PathBuf>,
 ) -> Result<Option<PathBuf>, FilesError> {
+    let journal = &mut *writer.journal();
     if link.hard {
         if let Some((first, _)) = written(&device_path(&link.target)?).zip(written(&device_path(&link.path)?)) {
             // Where the file system has no hard links, the copy stays.
-            drop(join_names(&first, path));
+            drop(join_names(journal, &first, path));
         }
         return Ok(None);
     }
@@ -32,31 +35,31 @@ pub fn write_link(
         return Ok(None);
     }
     let unwritten = |error| FilesError::file("write", path.display(), &error);
-    if !is_harmless(path, &target, top).map_err(unwritten)? {
+    journal.create_dirs(directory_of(path)).map_err(unwritten)?;
+    if !is_harmless(path, &target, top).map_err(unwritten)? && !writer.is_known_target(path, &target) {
         let [target, path] = [&target, path].map(|path| shell_word(&path.to_string_lossy()).to_string());
         let why = format!("it leads out of the command's files; if you want it: ln -s {target} {path}");
         return Err(FilesError::failed(format!("refused to make the link {path}"), why, ""));
     }
-    replace_with_link(path, &target).map_err(unwritten)
+    replace_with_link(journal, path, &target).map_err(unwritten)
 }
 
 /// Makes `path` a further name of `first`, if both are plain files with the same content.
-fn join_names(first: &Path, path: &Path) -> io::Result<()> {
+fn join_names(journal: &mut RunJournal, first: &Path, path: &Path) -> io::Result<()> {
     let metadata = path.symlink_metadata()?;
     let are_plain = metadata.is_file() && !system::has_other_names(&metadata) && first.symlink_metadata()?.is_file();
     if !are_plain || hash_of(first)? != hash_of(path)? {
         return Ok(());
     }
     let draft = path.with_file_name(format!(".rc-node-link-{}.part", std::process::id()));
-    fs::hard_link(first, &draft).and_then(|()| fs::rename(&draft, path))
+    fs::hard_link(first, &draft).and_then(|()| journal.change(path, ChangeMethod::Unlinks, || fs::rename(&draft, path)))
 }
 
 /// Whether a link stays below `top` and leads to none of its hidden files, or leads to a program of the system, which
-/// no result is written to. Creates the link's directory.
+/// no result is written to.
 fn is_harmless(path: &Path, target: &Path, top: &Path) -> io::Result<bool> {
     let path = std::path::absolute(path)?;
     let dir = path.parent().unwrap_or(&path);
-    fs::create_dir_all(dir)?;
     if is_system_path(target) {
         return Ok(!target.is_dir());
     }
@@ -68,16 +71,13 @@ fn is_harmless(path: &Path, target: &Path, top: &Path) -> io::Result<bool> {
     Ok(link_stays_inside(&path_bytes(&below.join("link")), &path_bytes(target)) && !is_hidden)
 }
 
-fn replace_with_link(path: &Path, target: &Path) -> io::Result<Option<PathBuf>> {
+fn replace_with_link(journal: &mut RunJournal, path: &Path, target: &Path) -> io::Result<Option<PathBuf>> {
     let backup = match path.symlink_metadata() {
-        Ok(metadata) if metadata.is_symlink() => fs::remove_file(path).map(|()| None)?,
-        Ok(metadata) if metadata.is_file() => Some(move_to_backup(path, &hash_of(path)?)?),
+        Ok(metadata) if metadata.is_symlink() => journal.remove(path).map(|()| None)?,
+        Ok(metadata) if metadata.is_file() => Some(back_up(journal, path, backup_path(path, &hash_of(path)?)?)?),
         _ => None,
     };
-    #[cfg(unix)]
-    std::os::unix::fs::symlink(target, path)?;
-    #[cfg(windows)]
-    std::os::windows::fs::symlink_file(target.components().collect::<PathBuf>(), path)?;
+    journal.change(path, ChangeMethod::Unlinks, || system::symlink(target, path))?;
     Ok(backup)
 }
 

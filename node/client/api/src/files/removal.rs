@@ -1,10 +1,12 @@
 //! Keeps aside the files that a command has removed from its copy of the folder.
 
 use super::FetchedFile;
-use super::writer::backup_name;
+use super::draft::{back_up, backup_name};
 use crate::system::path_bytes;
+use rc_node_base::disk_names::{DiskNames, folded};
 use rc_node_map::aliases::PathAliases;
-use rc_node_tree::BACKUP_DIR;
+use rc_node_tree::{BACKUP_DIR, is_cache};
+use rc_node_undo::{RunJournal, create_backup_dir};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -18,6 +20,8 @@ pub struct RemovedPaths {
     links: BTreeSet<PathBuf>,
     /// The paths at which it has made something of another kind.
     replaced: BTreeSet<PathBuf>,
+    /// The paths in caches, which need no backups.
+    cached: BTreeSet<PathBuf>,
 }
 
 /// Whether a file belongs to an SQLite database here. SQLite removes the log of its copy, but the database here may
@@ -62,13 +66,29 @@ impl RemovedPaths {
             }
         }
 
-        let results = files.iter().map(|file| file.path.clone()).chain(made);
+        let results: Vec<_> = files.iter().map(|file| file.path.clone()).chain(made).collect();
         let mut replaced: BTreeSet<_> =
-            results.filter_map(|path| path.ancestors().find_map(|above| all.get(above)).cloned()).collect();
-        // On a disk that ignores case, `a.JPG` is in the way of `a.jpg`.
-        let aliases = PathAliases::new(files.iter().map(|file| file.path.clone()));
+            results.iter().filter_map(|path| path.ancestors().find_map(|above| all.get(above)).cloned()).collect();
+        // On a disk that ignores case, `a.JPG` is in the way of `a.jpg`, and `Docs` in that of `docs/a`.
+        let mut names = DiskNames::default();
+        let mut respelled: BTreeSet<_> = results.iter().flat_map(|path| path.ancestors()).collect();
+        let gone: BTreeSet<_> = all.iter().map(|path| folded(path.as_ref())).collect();
+        respelled.retain(|path| gone.contains(&folded(path.as_ref())) && names.is_other_spelling(path));
+        let aliases =
+            PathAliases::new(files.iter().map(|file| &*file.path).chain(respelled.iter().copied()).map(Path::to_owned));
         replaced.extend(all.iter().filter(|path| aliases.contains(&Path::new(".").join(path))).cloned());
-        Self { folder: if folder == Path::new(".") { PathBuf::new() } else { folder.to_owned() }, all, links, replaced }
+        for draft in files.iter_mut().filter_map(|file| file.content.draft.as_mut()) {
+            // Such a directory has to be empty.
+            let dir = draft.0.ancestors().filter(|above| respelled.contains(above)).last();
+            let beside = dir.zip(draft.0.file_name()).map(|(dir, name)| dir.with_file_name(name));
+            if let Some(beside) = beside.filter(|beside| fs::rename(&draft.0, beside).is_ok()) {
+                draft.0 = beside;
+            }
+        }
+
+        let folder = if folder == Path::new(".") { PathBuf::new() } else { folder.to_owned() };
+        let is_cached = |path: &&PathBuf| path.strip_prefix(&folder).is_ok_and(|below| is_cache(&folder, below));
+        Self { cached: all.iter().filter(is_cached).cloned().collect(), folder, all, links, replaced }
     }
 
     /// The paths that have to go before the results are written, or else the others; the deepest first. The files
@@ -82,15 +102,14 @@ impl RemovedPaths {
 
     /// Calls `keep` with the place of a path among the backups of the folder, so that a directory which is published or
     /// packed gets none. Outside of the folder or its disk, the nearest directory that stays has them.
-    fn among_backups<T>(&self, path: &Path, keep: impl Fn(PathBuf) -> io::Result<T>) -> io::Result<T> {
-        let keep_in = |top: &Path| {
+    fn among_backups<T>(&self, path: &Path, mut keep: impl FnMut(PathBuf) -> io::Result<T>) -> io::Result<T> {
+        let mut keep_in = |top: &Path| {
             let below = path.strip_prefix(top).ok().filter(|below| below.is_relative() && !below.starts_with(".."));
-            let (below, backups) = (below.ok_or(io::ErrorKind::InvalidInput)?, top.join(BACKUP_DIR));
+            let (below, backups) = (below.ok_or(io::ErrorKind::InvalidInput)?, create_backup_dir(top)?);
             let mut builder = fs::DirBuilder::new();
             // The file may come from a private directory.
             #[cfg(unix)]
             std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-            fs::create_dir_all(&backups)?;
             builder.recursive(true).create(backups.join(below.parent().unwrap_or(below)))?;
             keep(backups.join(below))
         };
@@ -100,24 +119,24 @@ impl RemovedPaths {
     }
 
     /// Removes a directory that has nothing but earlier backups. Those join the backups of its files.
-    pub fn remove_directory(&self, dir: &Path) -> io::Result<()> {
+    pub fn remove_directory(&self, journal: &mut RunJournal, dir: &Path) -> io::Result<()> {
         let earlier = dir.join(BACKUP_DIR);
         if earlier.is_dir() && dir.read_dir()?.count() == 1 {
             self.among_backups(dir, |place| move_all(&earlier, &place))?;
         }
-        fs::remove_dir(dir)
+        journal.remove(dir)
     }
 
     /// Moves a link, or a file with this hash, among the backups. Returns where.
-    pub fn keep_aside(&self, path: &Path, hash: &str) -> io::Result<PathBuf> {
+    pub(super) fn keep_aside(&self, journal: &mut RunJournal, path: &Path, hash: &str) -> io::Result<PathBuf> {
         let target = path.read_link().map(|target| blake3::hash(&path_bytes(&target)).to_hex());
-        let backup = self.among_backups(path, |place| {
+        self.among_backups(path, |place| {
             let backup = place.with_file_name(backup_name(path, target.as_deref().unwrap_or(hash)));
-            fs::rename(path, &backup).map(|()| backup)
-        })?;
+            back_up(journal, path, backup)
+        })
+    }
 
-        // Renaming does nothing if both are names of one file.
-        drop(fs::remove_file(path));
-        Ok(backup)
+    pub(super) fn is_cache(&self, path: &Path) -> bool {
+        self.cached.contains(path)
     }
 }

@@ -1,36 +1,31 @@
 //! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
 
 mod folder;
+mod target;
 
 use super::arrival::{FetchedFile, OverwriteBasis};
-use super::decision::{FileVersions, SaveAction, decide};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
-use super::sent::sent_files;
-use super::trees::sent_in_trees;
-use super::{CommandSpec, InputSource, RemovedPaths, SentFile, device_path, hash_of, write_link};
+use super::{CommandSpec, RemovedPaths, SentFile, device_path, hash_of, write_link};
+use super::{FileVerdict, ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
 use crate::LocalNode;
 use crate::client::{ApiClient, ClientError};
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, NoticeLog};
-use crate::stored::SendOptions;
-use crate::system::{self, path_bytes};
+use crate::system::path_bytes;
 use rc_node_base::durable;
-use rc_node_base::file_details::{BytePath, FileLink, from_nanoseconds, is_optional_out, out_matches};
-use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_base::file_details::{BytePath, FileLink, is_optional_out, out_matches};
 use rc_node_map::disks::KnownDisks;
 use rc_node_model::api::ResultView;
-use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
+use rc_node_model::routes::RELEASE_BLOB;
 use rc_node_model::task_types::folder::repository_of;
-use rc_node_tree::{EntryKind, LocalTree, TreeSelection};
 use rc_scheduler::Status;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
+use target::SaveTarget;
 
 /// Most files that an error names.
 const NAMED_MAX: usize = 5;
@@ -40,11 +35,12 @@ const NAMED_MAX: usize = 5;
 pub struct FileSaver<'a> {
     node: &'a LocalNode,
     backup: bool,
+    writer: ResultWriter,
     is_confined: bool,
     /// If this process has submitted the tasks: their spec, and the time before it read their files.
     own: Option<(&'a CommandSpec, SystemTime)>,
-    /// The date of files that the commands have merely written; `None` for now.
-    date: OnceCell<Option<SystemTime>>,
+    /// Whether an input was edited after it was sent. It is found out before the first result is written.
+    has_edit: OnceCell<bool>,
     disks: OnceCell<KnownDisks>,
     state: RefCell<SaveReport>,
 }
@@ -67,32 +63,33 @@ struct SaveReport {
 }
 
 impl<'a> FileSaver<'a> {
-    /// With `backup`, no content is lost that a command has not seen.
+    /// With `backup`, originals are kept.
     pub fn new(node: &'a LocalNode, backup: bool) -> Self {
         Self {
             node,
             backup,
+            writer: ResultWriter::new(node, ".".as_ref(), backup),
             is_confined: false,
             own: None,
-            date: OnceCell::new(),
+            has_edit: OnceCell::new(),
             disks: OnceCell::new(),
             state: RefCell::default(),
         }
     }
 
-    /// For tasks whose files this process has read after `began`. Dates the results back to then if an input was edited
-    /// since, because `make` would take them for newer than the edit.
+    /// For tasks whose files this process has read after `began`.
     #[must_use]
     pub const fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
         self.own = Some((spec, began));
         self
     }
 
-    fn date(&self) -> Option<SystemTime> {
-        *self.date.get_or_init(|| {
-            let (spec, began) = self.own?;
-            spec.ins.iter().any(|input| is_edited_since(self.node, spec.key_of(input), began)).then_some(began)
-        })
+    /// Gives the job's id to `undo`, unless that has one. Otherwise it is that of the first task.
+    pub fn name_job(&self, id: &str) {
+        let job = &mut self.writer.journal().header.job;
+        if job.is_empty() {
+            id.clone_into(job);
+        }
     }
 
     fn tell(&self, kind: NoticeKind, text: String) {
@@ -116,13 +113,12 @@ impl<'a> FileSaver<'a> {
             return Err(files_removed(&view.task_id).into());
         }
 
-        let dir = &self.target(&mut client, view, &left, dir).await?;
+        let dir = &SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
+        self.name_job(&view.task_id);
 
         // A task that keeps its files names them.
         let is_awaited = view.blobs.is_empty();
         let mut router = |name: &Path, _: Option<&str>| {
-            // Before any result changes the inputs.
-            self.date();
             let path = self.destination(dir, name)?;
             let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
             disks.check(path.parent().unwrap_or(&path))?;
@@ -130,48 +126,21 @@ impl<'a> FileSaver<'a> {
         };
         let fetched = left.fetch(self.node, &mut router).await;
         let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
+        self.date(&mut arrivals, &left, view, dir);
 
         let directories = left.directories()?;
         let removed = self.removed(&left, dir)?;
         let mut existing = existing_names(&arrivals, directories.iter().map(|(name, _)| name.as_path()), dir);
         existing.extend(removed.values().cloned());
-        let (seen, began) = self.seen(&mut client, view, existing, dir.dir).await?;
+        let seen = dir.seen(self.node, &mut client, existing).await?;
         arrivals.retain(|arrival| !is_second_name(arrival, &seen));
 
-        let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
-        let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
-        let paths = RemovedPaths::new(dir.dir, removed.keys().cloned().collect(), &mut arrivals, made);
-        let remove = |path: &PathBuf, backs_up| self.remove(&paths, path, seen.get(&removed[path]), backs_up).err();
-        let mut missing: Vec<_> = paths.paths(true).filter_map(|path| remove(path, true)).collect();
-
-        let arrived = |(name, attributes): (PathBuf, _)| {
-            ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
-        };
-        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
-
-        let has_unseen = !dir.is_folder
-            && arrivals.iter().any(|arrival| !seen.contains_key(&arrival.name) && arrival.path.is_file());
-        for mut arrival in arrivals {
-            let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
-            let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
-            let written = match sent {
-                Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
-                Some(sent) if is_shared && arrival.keep_added_lines(sent) => self.append(arrival),
-                _ => self.write(arrival, sent, began, has_unseen),
-            };
-            missing.extend(written.err());
-        }
-        for link in left.links() {
-            missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
-        }
-        let backs_up = self.backup || !missing.is_empty();
-        if !backs_up && !removed.is_empty() {
-            self.sync()?;
-        }
-        missing.extend(paths.paths(false).filter_map(|path| remove(path, backs_up)));
-        left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
-        directories.iter().try_for_each(ArrivedDirectory::make)?;
-        self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
+        let builder = if dir.is_folder { ForeignBuilder::of(&mut client, view, &arrivals).await } else { None };
+        let folder = dir.is_folder.then(|| dir.dir.to_owned());
+        let terms = ResultTerms { folder, are_named: dir.are_named, links: dir.hints.links.clone(), builder };
+        let turn = left.are_listed().then(|| self.writer.begin(&left, terms));
+        let mut missing = self.apply(&left, dir, arrivals, &removed, &seen)?;
+        drop(turn);
 
         let may_release = is_awaited && missing.is_empty();
         self.state.borrow_mut().missing.append(&mut missing);
@@ -183,107 +152,111 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// Reads from the command's payload what its results stand for in `dir`.
-    async fn target<'d>(
+    /// Makes the changes of one command. Returns the reasons for those that are missing.
+    fn apply(
         &self,
-        client: &mut ApiClient,
-        view: &ResultView,
         left: &OutputFiles,
-        dir: &'d Path,
-    ) -> Result<SaveTarget<'d>, FilesError> {
-        let (results_in, is_folder) = match self.own {
-            Some((spec, _)) => (spec.results_in(), spec.folder.is_some()),
-            None if !left.are_listed() => (None, false),
-            None => {
-                let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
-                let payload = CommandPayload::decode(task.payload.as_ref().map_or("", |json| json.get()).as_bytes());
-                (payload.details().results_in, !payload.here.is_unset())
-            }
-        };
-        Ok(SaveTarget { dir, results_in: system::file_name(results_in.unwrap_or_default().0).into(), is_folder })
-    }
+        dir: &SaveTarget<'_>,
+        mut arrivals: Vec<FetchedFile>,
+        removed: &BTreeMap<PathBuf, BytePath>,
+        seen: &BTreeMap<BytePath, SentFile>,
+    ) -> Result<Vec<String>, FilesError> {
+        let directories = left.directories()?;
+        let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
+        let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
+        let paths = RemovedPaths::new(dir.dir, removed.keys().cloned().collect(), &mut arrivals, made);
+        let remove =
+            |path: &PathBuf, is_complete| self.remove(&paths, path, seen.get(&removed[path]), is_complete).err();
+        let mut missing: Vec<_> = paths.paths(true).filter_map(|path| remove(path, false)).collect();
 
-    /// The files that went with a task, of its directories only those with these names; and the time before that.
-    async fn seen(
-        &self,
-        client: &mut ApiClient,
-        view: &ResultView,
-        mut names: BTreeSet<BytePath>,
-        dir: &Path,
-    ) -> Result<(BTreeMap<BytePath, SentFile>, SystemTime), FilesError> {
-        if names.is_empty() {
-            return Ok((BTreeMap::new(), SystemTime::UNIX_EPOCH));
+        let arrived = |(name, attributes): (PathBuf, _)| {
+            ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
+        };
+        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
+
+        for mut arrival in arrivals {
+            let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
+            let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
+            let is_log = dir.adds_to(&arrival, sent);
+            let written = match sent {
+                Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
+                Some(sent) if (is_shared || is_log) && arrival.keep_added_lines(sent) => self.append(arrival),
+                None if is_log => self.append(arrival),
+                _ => self.write(arrival, sent, dir),
+            };
+            missing.extend(written.err());
+        }
+        for link in left.links() {
+            missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
         }
 
-        let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
-        let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
-        sent.extend(folder::passed_files(client, &task).await?);
-        let submitted = Duration::from_millis(task.submitted_at.as_deref().and_then(parse_rfc3339).unwrap_or(0));
-
-        names.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
-        let mut seen = sent_in_trees(self.node, &sent, &names, dir).await;
-        seen.extend(sent.into_iter().map(|file| (file.name.clone(), file)));
-        Ok((seen, self.own.map_or(SystemTime::UNIX_EPOCH + submitted, |(_, began)| began)))
+        let is_complete = missing.is_empty();
+        if !self.backup && !removed.is_empty() {
+            self.sync()?;
+        }
+        missing.extend(paths.paths(false).filter_map(|path| remove(path, is_complete)));
+        left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
+        directories.iter().try_for_each(|directory| directory.make(&mut self.writer.journal()))?;
+        self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
+        Ok(missing)
     }
 
-    /// Writes a file, or says why it is missing. `sent` went with the command under the same name, after `began`.
-    fn write(
-        &self,
-        mut arrival: FetchedFile,
-        sent: Option<&SentFile>,
-        began: SystemTime,
-        has_unseen: bool,
-    ) -> Result<(), String> {
+    /// Writes a file, or says why it is missing. `sent` went with the command under the same name.
+    fn write(&self, arrival: FetchedFile, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Result<(), String> {
         let path = arrival.path.clone();
         let blob = arrival.content.blob.clone();
-        arrival.attributes.modified = arrival.attributes.modified.or(self.date());
-
         let first = self.state.borrow().files.get(&path).cloned();
-        if let Some(first) = first {
-            self.state.borrow_mut().has_clash |= first != blob;
-            return if first == blob {
-                Ok(())
-            } else {
-                Err(set_aside(arrival, "is already the result of another task"))
-            };
+        if first.as_ref() == Some(&blob) {
+            return Ok(());
         }
 
-        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file);
         // Writing compares the content of a file that the command has not seen.
-        let here = match (&metadata, sent) {
-            (None, _) => None,
-            (Some(_), None) => Some(String::new()),
-            (Some(_), Some(_)) => Some(hash_of(&path).unwrap_or_default()),
-        };
-        let is_edited = metadata.is_some_and(|metadata| system::changed_at(&metadata) > began);
-        let versions = FileVersions {
-            sent: sent.map(|sent| &*sent.blob),
-            here: here.as_deref(),
-            result: &blob,
-            is_edited,
-            has_unseen,
-        };
+        let here = path.is_file().then(|| sent.and_then(|_| hash_of(&path).ok()).unwrap_or_default());
         let basis =
-            sent.filter(|sent| versions.here == Some(&sent.blob)).map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen);
-
-        match decide(&versions) {
-            SaveAction::SetAside => return Err(set_aside(arrival, "was changed here after it was sent")),
-            SaveAction::Leave => {
-                let why = "it differs from what was sent, which the command has not changed";
-                self.tell(NoticeKind::NotFetched, format!("{} stays: {why}", path.display()));
+            sent.filter(|sent| here.as_ref() == Some(&sent.blob)).map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen);
+        let content = match first {
+            Some(_) => LocalContent::OtherResult,
+            None => {
+                LocalContent::of_versions(sent.map(|sent| &*sent.blob), here.as_deref(), &blob, dir.is_edited(&path))
             }
-            action => {
-                let backup = arrival.write(basis, self.backup && action == SaveAction::BackUp);
-                self.note_written(path, blob, backup.map_err(|error| error.to_string())?, basis);
-            }
+        };
+        if content == LocalContent::Cached {
+            let why = "it differs from what was sent, which the command has not changed";
+            self.tell(NoticeKind::NotFetched, format!("{} stays: {why}", path.display()));
         }
+
+        let content = self.writer.examine(&arrival, content);
+        let verdict = content.verdict(basis);
+        let backup = self.writer.put(arrival, basis, verdict).map_err(|error| error.to_string())?;
+        match verdict {
+            FileVerdict::SetAside => return self.note_set_aside(&path, content, &backup.unwrap_or_default()),
+            FileVerdict::Leave => {}
+            FileVerdict::Write | FileVerdict::BackUp => self.note_written(path, blob, backup, basis),
+        }
+        Ok(())
+    }
+
+    fn note_set_aside(&self, path: &Path, content: LocalContent, kept: &Path) -> Result<(), String> {
+        let is_clash = content == LocalContent::OtherResult;
+        self.state.borrow_mut().has_clash |= is_clash;
+        let why = if is_clash { "is already the result of another task" } else { "was changed here after it was sent" };
+        let text = format!(
+            "{} {}, so the result is in {}",
+            path.display(),
+            content.objection().unwrap_or(why),
+            kept.display()
+        );
+        if content.is_conflict() {
+            return Err(text);
+        }
+        self.tell(NoticeKind::BackedUp, text);
         Ok(())
     }
 
     fn link(&self, link: &FileLink, dir: &SaveTarget<'_>) -> Result<(), FilesError> {
         let path = self.destination(dir, &device_path(&link.path)?)?;
         let written = |name: &Path| Some(dir.path_of(name)).filter(|path| self.state.borrow().files.contains_key(path));
-        let backup = write_link(link, &path, dir.dir, written)?;
+        let backup = write_link(&self.writer, link, &path, dir.dir, written)?;
         if !link.hard {
             self.note_written(path, link.target.to_string(), backup, OverwriteBasis::Truncated);
         }
@@ -300,7 +273,9 @@ impl<'a> FileSaver<'a> {
     }
 
     fn sync(&self) -> Result<(), FilesError> {
-        durable::sync_names(self.state.borrow_mut().unsynced.drain(..))
+        let paths = std::mem::take(&mut self.state.borrow_mut().unsynced);
+        let journal = paths.first().map(|_| self.writer.journal().path());
+        durable::sync_names(paths.into_iter().chain(journal))
             .map_err(|error| FilesError::file("write", "the results", &error))
     }
 
@@ -312,7 +287,7 @@ impl<'a> FileSaver<'a> {
         if let Some((kind, text)) = left.older_device(view.device.as_deref()) {
             self.tell(kind, text);
         }
-        self.state.borrow_mut().missing.extend(left.gaps().map(str::to_owned));
+        self.state.borrow_mut().missing.extend(left.gaps());
 
         let outs = self.own.map_or(&[][..], |(spec, _)| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
@@ -368,22 +343,6 @@ impl<'a> FileSaver<'a> {
     }
 }
 
-/// The place for the results of one task.
-struct SaveTarget<'a> {
-    dir: &'a Path,
-    /// The directory on the device that `dir` stands for.
-    results_in: PathBuf,
-    /// The command has run with `--here`.
-    is_folder: bool,
-}
-
-impl SaveTarget<'_> {
-    fn path_of(&self, name: &Path) -> PathBuf {
-        let name = name.strip_prefix(&self.results_in).unwrap_or(name);
-        if self.dir == Path::new(".") && name != Path::new("") { name.to_owned() } else { self.dir.join(name) }
-    }
-}
-
 /// The names of the results that may have gone along: those that are here already, or came back unchanged.
 fn existing_names<'a>(
     arrivals: &[FetchedFile],
@@ -411,15 +370,6 @@ fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) ->
         && sent.values().any(|sent| sent.blob == arrival.content.blob && sent.name.0.ends_with(&ending))
 }
 
-/// Keeps a result aside, and returns the line that says so.
-fn set_aside(arrival: FetchedFile, why: &str) -> String {
-    let path = arrival.path.clone();
-    match arrival.set_aside() {
-        Ok(kept) => format!("{} {why}, so the result is in {}", path.display(), kept.unwrap_or_default().display()),
-        Err(error) => error.to_string(),
-    }
-}
-
 fn with_release_hint(mut error: FilesError) -> FilesError {
     if let FilesError::Node(ClientError::Problem(problem)) = &mut error
         && matches!(ErrorCode::from_word(&problem.code), Some(ErrorCode::BlobMissing | ErrorCode::NotFound))
@@ -429,21 +379,6 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
         problem.hint = Some(hint.into());
     }
     error
-}
-
-/// Whether a file, or one that goes along with a directory, has a date between `began` and now.
-fn is_edited_since(node: &LocalNode, (source, selection): (InputSource, TreeSelection), began: SystemTime) -> bool {
-    let Some(path) = source.path() else { return false };
-    let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
-    if !path.is_dir() {
-        return path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(is_new);
-    }
-    let mut options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
-    options.selection = selection;
-    LocalTree::walk(path, &options).is_ok_and(|tree| {
-        let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
-        files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)
-    })
 }
 
 /// The notice for a backup.

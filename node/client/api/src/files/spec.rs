@@ -330,6 +330,11 @@ impl CommandSpec {
 
         if self.keeps_folder() {
             payload.set_project_base(FILES_DIR);
+        } else if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some() && !is_keyed) {
+            payload.set_details(&InputDetails {
+                folder: stager.staged(&self.key_of(folder)).hints.clone(),
+                ..payload.details()
+            });
         }
 
         match &self.stdin {

@@ -3,12 +3,12 @@
 
 use super::spec::{CommandSpec, StdinSpec};
 use super::{InputSource, NO_HASH, SentFile};
-use crate::client::upload;
+use crate::client::{ApiClient, upload};
 use crate::error::FilesError;
 use crate::stored::{LocalSource, SendOptions};
 use crate::{LocalNode, system};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_base::file_details::{BytePath, FileDetails, FolderHints};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use rc_node_model::task_types::folder::FolderOrigin;
@@ -54,6 +54,7 @@ pub(super) struct StagedInput {
     is_shared: bool,
     /// For the folder of `--here`, once it is listed.
     pub(super) origin: FolderOrigin,
+    pub(super) hints: FolderHints,
 }
 
 /// The inputs that commands name.
@@ -81,6 +82,7 @@ impl StagedInput {
             inline: InlineInputs::default(),
             is_shared: false,
             origin: FolderOrigin::default(),
+            hints: FolderHints::default(),
         };
         match source.path() {
             Some(path) if path.is_dir() => {}
@@ -234,6 +236,16 @@ impl InputStager {
         folder.map(|(_, staged)| staged.origin.clone()).unwrap_or_default()
     }
 
+    /// Lets the [listed](Self::list) folder return to the device that has had it last, and to its caches there.
+    pub async fn return_folder(&mut self, node: &LocalNode, client: &mut ApiClient) {
+        let folder = self.inputs.iter_mut().find(|((_, selection), _)| selection.is_folder());
+        if let Some((_, StagedInput { listed: Some(listed), origin, hints, .. })) = folder
+            && let LocalSource::Directory(tree) = &**listed
+        {
+            super::last_visit::add_hints(hints, node, client, &origin.path, tree).await;
+        }
+    }
+
     /// Whether there is no input.
     pub fn is_empty(&self) -> bool {
         self.inputs.is_empty()
@@ -257,6 +269,7 @@ impl InputStager {
                 if let (true, LocalSource::Directory(tree)) = (selection.is_folder(), &listed) {
                     node.user.notice(&super::folder_summary(path, tree));
                     staged.origin = super::folder_origin(path, Some(tree));
+                    staged.hints.links = super::folder_links(tree);
                 }
                 staged.bytes = listed.bytes();
                 staged.listed = Some(Box::new(listed));

@@ -1,337 +1,292 @@
-//! Writes every file that comes from the cluster. A file is fetched under a temporary name and takes its place once it
-//! is complete. As with `>` in a shell, an existing file keeps its rights and its other names, a symbolic link leads to
-//! the file that is written, and a device or a pipe is written to.
+//! The one way in which results change the user's files. It holds a lock while it writes those of one command, and keeps
+//! all originals for `rc-node undo`.
 
-use super::rights::{copy_rights, new_mode};
-use crate::client::TransferError;
+use super::native::{ForeignBuilder, NativePlatform};
+use super::{FetchedFile, FileVerdict, LocalContent, OutputFiles, OverwriteBasis, RemovedPaths, hash_of};
+use crate::LocalNode;
 use crate::error::FilesError;
-use crate::system;
-use rc_node_base::durable;
-use rc_node_base::file_details::is_system_path;
-use rc_node_tree::BACKUP_DIR;
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs::{self, File, Metadata};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use crate::notices::{NoticeKind, NoticeLog};
+use rc_node_base::disk_names::DiskNames;
+use rc_node_base::file_details::{BytePath, FileLink};
+use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
+use rc_node_undo::{RunHeader, RunJournal, UndoStore};
+use std::cell::{RefCell, RefMut};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{LazyLock, Mutex, OnceLock};
-use std::time::SystemTime;
-use tokio::io::{AsyncWriteExt, BufWriter};
+use std::time::{Duration, Instant};
 
-/// Most symbolic links that lead to a file, as on Linux.
-const LINKS_MAX: usize = 40;
-/// Most bytes of a file's name in that of its backup, which must fit the usual limit of 255.
-const NAME_BYTES_MAX: usize = 200;
+/// Most words of the command line that name a run.
+const WORDS_MAX: usize = 40;
 
-/// A file that is being fetched.
-pub(super) type DownloadWriter = BufWriter<tokio::fs::File>;
-
-/// The way in which a file takes the place of an existing one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WriteMethod {
-    /// As `>` does.
-    Overwrite,
-    /// As `>>` does.
-    Append,
-    /// As `mv` does: a link is replaced, and not followed.
-    Rename,
+/// The facts about one command on which the fate of its results depends.
+#[derive(Debug, Default)]
+pub struct ResultTerms {
+    /// The folder of `--here`, as the paths of the results begin.
+    pub folder: Option<PathBuf>,
+    /// The user has named the results with `--out`.
+    pub are_named: bool,
+    /// The links of the folder that lead out of it.
+    pub links: Vec<FileLink>,
+    /// The device, if it has another platform.
+    pub builder: Option<ForeignBuilder>,
 }
 
-/// The mode and the date to give a file.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct FileAttributes {
-    /// `None` for that of the existing file, or else the usual one.
-    pub mode: Option<u32>,
-    /// `None` for now.
-    pub modified: Option<SystemTime>,
+#[derive(Debug, Default)]
+struct CurrentCommand {
+    terms: ResultTerms,
+    /// The folder without links, and its patterns.
+    folder: Option<(PathBuf, FolderIgnores)>,
+    changes_references: bool,
+    has_missed_tmp: bool,
+    /// The first result that was built for another platform.
+    foreign: Option<PathBuf>,
 }
 
-impl FileAttributes {
-    /// Some file systems, such as FAT, refuse both; the content matters more.
-    pub fn apply(self, path: &Path) {
-        drop(system::set_modified(path, self.modified.unwrap_or_else(SystemTime::now)));
-        if let Some(mode) = self.mode {
-            drop(system::set_mode(path, mode));
-        }
-    }
-}
-
-/// A complete file under a temporary name, which only its owner can read. Dropping it removes the file.
+/// The writer of one run.
 #[derive(Debug)]
-pub struct TempDownload(pub(super) PathBuf);
+pub struct ResultWriter {
+    node: LocalNode,
+    /// `false` with `--no-backup`.
+    backs_up: bool,
+    journal: RefCell<RunJournal>,
+    began: RefCell<Instant>,
+    current: RefCell<CurrentCommand>,
+    names: RefCell<DiskNames>,
+    arrived: RefCell<ArrivedFiles>,
+    notices: RefCell<NoticeLog>,
+}
 
-impl Drop for TempDownload {
+/// Holds the lock. Nothing may be awaited meanwhile, because other commands of the run need it.
+#[derive(Debug)]
+pub struct WriterTurn<'a>(&'a ResultWriter);
+
+impl Drop for WriterTurn<'_> {
     fn drop(&mut self) {
-        // It may have its final name.
-        drop(fs::remove_file(&self.0));
-    }
-}
-
-/// The file that writing to a path would reach. It need not exist.
-pub(super) fn resolved(path: &Path) -> PathBuf {
-    let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
-    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
-}
-
-/// Whether a path is a link to a program or library of the system, from outside of these. A result replaces such a link.
-pub(super) fn leads_into_system(path: &Path) -> bool {
-    let is_inside = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
-    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_inside()
-}
-
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-/// Whether a path is a device, a pipe or an open file of this process, such as `/dev/stdout`.
-pub fn is_stream(path: &Path) -> bool {
-    let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|top| path.starts_with(top));
-    is_descriptor || fs::metadata(path).is_ok_and(|about| !about.is_file() && !about.is_dir())
-}
-
-/// The name for a version of the file at `path`. It depends on the content, so that no version is kept twice.
-fn backup_path(path: &Path, hash: &str) -> io::Result<PathBuf> {
-    let dir = path.with_file_name(BACKUP_DIR);
-    fs::create_dir_all(&dir)?;
-    Ok(dir.join(backup_name(path, hash)))
-}
-
-pub(super) fn backup_name(path: &Path, hash: &str) -> String {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    format!("{}.{}~", &name[..name.floor_char_boundary(NAME_BYTES_MAX)], hash.get(..12).unwrap_or(hash))
-}
-
-/// Moves the file at `path`, which has this hash, among the backups. Returns its new path.
-pub fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
-    let backup = backup_path(path, hash)?;
-    fs::rename(path, &backup)?;
-    Ok(backup)
-}
-
-/// The task and the epoch of this process, if it is an agent.
-static ATTEMPT: OnceLock<(String, u64)> = OnceLock::new();
-
-/// Names drafts after an attempt instead of this process: in a sandbox, all attempts have the same process id.
-#[doc(hidden)]
-pub fn name_drafts_after(task: &str, epoch: u64) {
-    ATTEMPT.get_or_init(|| (task.to_owned(), epoch));
-}
-
-/// Removes the drafts that killed processes have left in a directory, at the first call for it.
-fn remove_stale_drafts(dir: &Path, prefix: &str) {
-    static SEARCHED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
-    if !SEARCHED.lock().is_ok_and(|mut searched| searched.insert(dir.to_owned())) {
-        return;
-    }
-    let writer =
-        |name: &OsStr| name.to_str()?.strip_prefix(prefix)?.strip_suffix(".part")?.split_once('-')?.0.parse().ok();
-    let has_ended = |writer: u64| match ATTEMPT.get() {
-        Some((_, epoch)) => writer != *epoch,
-        None => writer.try_into().is_ok_and(system::has_ended),
-    };
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if writer(&entry.file_name()).is_some_and(has_ended) {
-            drop(fs::remove_file(entry.path()));
+        let writer = self.0;
+        let CurrentCommand { terms, foreign, changes_references, .. } = writer.current.take();
+        if changes_references {
+            writer.advise(
+                "the command's commits, branches, tags and stashes do not come back, only its changes to files",
+            );
+        }
+        if let Some((path, builder)) = foreign.zip(terms.builder) {
+            let text = format!(
+                "results such as {} are built for the platform of {}, and do not work here",
+                writer.shown(&path),
+                builder.shown
+            );
+            writer.advise(&text);
+        }
+        if let Some(why) = writer.journal().end() {
+            writer.tell(format!("this run can no longer be undone whole: {why}"));
         }
     }
 }
 
-impl TempDownload {
-    fn create_in(dir: &Path) -> io::Result<(Self, File)> {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        static PREFIX: LazyLock<String> = LazyLock::new(|| {
-            // Other machines may write to the same share.
-            let owner = ATTEMPT.get().map(|(task, _)| task.clone()).or_else(system::host_name).unwrap_or_default();
-            format!(".rc-node-{}-", &blake3::hash(owner.as_bytes()).to_hex()[..8])
+impl Drop for ResultWriter {
+    fn drop(&mut self) {
+        self.notices.get_mut().end(self.node.user);
+    }
+}
+
+impl CurrentCommand {
+    /// The path of a result below the folder.
+    fn below<'a>(&self, path: &'a Path) -> Option<&'a Path> {
+        let folder = self.terms.folder.as_ref()?;
+        let below = if folder == Path::new(".") { path } else { path.strip_prefix(folder).ok()? };
+        super::is_below(below).then_some(below)
+    }
+
+    fn is_cache(&self, path: &Path) -> bool {
+        self.below(path).zip(self.folder.as_ref()).is_some_and(|(below, (top, _))| is_cache(top, below))
+    }
+
+    /// If `.rcignore` leaves a file out: the absolute paths of what it names, and of the file.
+    fn left_out(&mut self, path: &Path) -> Option<(PathBuf, PathBuf)> {
+        let (below, (top, ignores)) = self.below(path).zip(self.folder.as_mut())?;
+        Some((ignores.left_out(below)?, top.join(below)))
+    }
+
+    fn is_other_spelling(&self, names: &mut DiskNames, path: &Path) -> bool {
+        let depth = self.below(path).map_or(0, |below| below.iter().count());
+        path.ancestors().take(depth).any(|above| names.is_other_spelling(above))
+    }
+
+    /// The builder of a result that does not suit this device.
+    fn foreign_builder(&self, result: &FetchedFile) -> Option<&ForeignBuilder> {
+        self.terms.builder.as_ref().filter(|builder| result.native_platform().is_some_and(|it| !it.suits(&builder.own)))
+    }
+}
+
+impl ResultWriter {
+    /// For a run in this directory.
+    pub fn new(node: &LocalNode, dir: &Path, backs_up: bool) -> Self {
+        let mut header = RunHeader::default();
+        header.folder = BytePath::of(&dir.canonicalize().unwrap_or_default());
+        header.words = std::env::args_os().skip(1).take(WORDS_MAX).map(|word| word.to_string_lossy().into()).collect();
+        Self {
+            node: node.clone(),
+            backs_up,
+            journal: RunJournal::new(UndoStore::new(&node.data_dir), header, backs_up).into(),
+            began: Instant::now().into(),
+            current: RefCell::default(),
+            names: RefCell::default(),
+            arrived: ArrivedFiles::new(&node.data_dir).into(),
+            notices: RefCell::default(),
+        }
+    }
+
+    /// The journal through which each change goes.
+    pub fn journal(&self) -> RefMut<'_, RunJournal> {
+        self.journal.borrow_mut()
+    }
+
+    /// Makes the further changes a run of their own, if this one has lasted so long.
+    pub fn split_after(&self, time: Duration) {
+        if self.began.borrow().elapsed() > time {
+            self.began.replace(Instant::now());
+            self.journal.replace_with(|old| {
+                RunJournal::new(UndoStore::new(&self.node.data_dir), old.header.clone(), self.backs_up)
+            });
+        }
+    }
+
+    fn tell(&self, text: String) {
+        self.notices.borrow_mut().tell(self.node.user, (NoticeKind::Undoable, text));
+    }
+
+    fn advise(&self, text: &str) {
+        self.tell(format!("{text}{}", if self.backs_up { "; to take the run back: rc-node undo" } else { "" }));
+    }
+
+    fn shown(&self, path: &Path) -> String {
+        path.strip_prefix(self.journal().header.folder.to_path()).unwrap_or(path).display().to_string()
+    }
+
+    /// Begins with the results of a command. Call it before looking at the files that they replace.
+    pub fn begin(&self, left: &OutputFiles, terms: ResultTerms) -> WriterTurn<'_> {
+        let on_delay = || self.tell("waiting for another rc-node that writes results".to_owned());
+        for killed in self.journal().begin(on_delay) {
+            let RunHeader { job, words, .. } = killed.header;
+            let what = format!(
+                "an earlier run was killed while it wrote its results, so some are missing: {}",
+                words.join(" ")
+            );
+            self.tell(format!("{what}; to take it back: rc-node undo {job}"));
+        }
+
+        let top = terms.folder.as_ref().and_then(|folder| folder.canonicalize().ok());
+        self.current.replace(CurrentCommand {
+            terms,
+            folder: top.map(|top| (top.clone(), FolderIgnores::new(&top))),
+            changes_references: left.details.as_ref().is_some_and(|details| details.changes_references),
+            has_missed_tmp: left.details.as_ref().is_some_and(|details| details.has_missed_tmp()),
+            ..CurrentCommand::default()
         });
-        remove_stale_drafts(dir, &PREFIX);
-        let writer = ATTEMPT.get().map_or_else(|| std::process::id().into(), |(_, epoch)| *epoch);
-        loop {
-            let number = NEXT.fetch_add(1, Ordering::Relaxed);
-            let path = dir.join(format!("{}{writer}-{number}.part", *PREFIX));
-            match system::create_private(&path) {
-                // An earlier process with the same number has left it.
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                file => return file.map(|file| (Self(path), file)),
-            }
+        WriterTurn(self)
+    }
+
+    /// Completes what a verb knows about the file at the path of a result with the facts that all verbs share.
+    pub fn examine(&self, result: &FetchedFile, content: LocalContent) -> LocalContent {
+        let (current, path) = (&mut *self.current.borrow_mut(), &result.path);
+        let is_asked = current.terms.are_named;
+        if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
+            return if !is_asked && current.is_cache(path) { LocalContent::Cached } else { content };
+        } else if !path.is_file() {
+            return content;
         }
-    }
 
-    /// Creates the file for `path`; if possible on the same file system, so that it need not be copied.
-    fn create_for(path: &Path) -> io::Result<(Self, File)> {
-        let target = if leads_into_system(path) { path.to_owned() } else { resolved(path) };
-        let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-        let beside = if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
-        let closed = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
-        match beside {
-            // A file can be writable although its directory is not, and a link may be replaced instead.
-            Err(error) if closed.contains(&error.kind()) && path.symlink_metadata().is_ok() => {
-                Self::create_in(&std::env::temp_dir())
-            }
-            beside => beside,
-        }
-    }
-
-    /// Writes a short content for `path`, which takes less time than waking another thread.
-    pub(super) fn write(path: &Path, content: &[u8]) -> Result<Self, FilesError> {
-        let written = Self::create_for(path).and_then(|(draft, mut file)| file.write_all(content).map(|()| draft));
-        written.map_err(|error| FilesError::file("write", path.display(), &error))
-    }
-
-    /// Lets `fill` write the content for `path`.
-    pub async fn fetch(
-        path: &Path,
-        fill: impl AsyncFnOnce(&mut DownloadWriter) -> Result<(), TransferError>,
-    ) -> Result<Self, FilesError> {
-        let fetched = async {
-            let (draft, file) = Self::create_for(path).map_err(TransferError::Local)?;
-            let mut sink = BufWriter::new(tokio::fs::File::from_std(file));
-            fill(&mut sink).await?;
-            sink.shutdown().await.map_err(TransferError::Local)?;
-            Ok(draft)
+        let is_own_code = |builder: &ForeignBuilder| {
+            !builder.is_named && NativePlatform::of(path).is_some_and(|it| it.suits(&builder.own))
         };
-        let unwritten = |error: &io::Error| FilesError::file("write", path.display(), error);
-        fetched.await.map_err(|error| FilesError::transfer(error, unwritten))
+        let differs = || hash_of(path).is_ok_and(|hash| hash != result.content.blob);
+        if current.has_missed_tmp && result.empties() {
+            LocalContent::LostInTmp
+        } else if !is_asked && current.foreign_builder(result).is_some_and(is_own_code) {
+            LocalContent::OwnPlatform
+        } else if content == LocalContent::Sent {
+            if current.changes_references { LocalContent::Stashed } else { content }
+        } else if current.is_other_spelling(&mut self.names.borrow_mut(), path) {
+            LocalContent::OtherSpelling
+        } else if let Some((named, file)) = current.left_out(path).filter(|_| !is_asked) {
+            if self.arrived.borrow_mut().has(&named, &file) {
+                content
+            } else if differs() {
+                LocalContent::LeftOut
+            } else {
+                LocalContent::Cached
+            }
+        } else {
+            content
+        }
     }
 
-    pub(super) fn bytes(&self) -> Option<u64> {
-        fs::metadata(&self.0).ok().map(|about| about.len())
+    /// Carries out a verdict. Returns the backup that it has made, of the old file or of the result.
+    pub fn put(
+        &self,
+        result: FetchedFile,
+        basis: OverwriteBasis<'_>,
+        verdict: FileVerdict,
+    ) -> Result<Option<PathBuf>, FilesError> {
+        let (current, path) = (&mut *self.current.borrow_mut(), result.path.clone());
+        if current.foreign.is_none() && current.foreign_builder(&result).is_some() {
+            current.foreign = Some(path.clone());
+        }
+        match verdict {
+            FileVerdict::Leave => return Ok(None),
+            FileVerdict::SetAside => return result.set_aside(),
+            FileVerdict::Write | FileVerdict::BackUp => {}
+        }
+
+        let appends = matches!(basis, OverwriteBasis::Appended);
+        let empties = !appends && result.empties() && !current.is_cache(&path);
+        let left_out = current.left_out(&path);
+        let is_of_commands = !path.exists()
+            || match &left_out {
+                Some((named, file)) => self.arrived.borrow_mut().has(named, file),
+                None => verdict == FileVerdict::Write,
+            };
+        let backup = result.write(&mut self.journal(), basis, self.backs_up && verdict == FileVerdict::BackUp)?;
+        if empties {
+            self.advise(&format!("the command has emptied {}", self.shown(&path)));
+        }
+
+        if let Some((named, file)) =
+            left_out.or_else(|| marked_cache(&path)).filter(|_| is_of_commands && current.folder.is_some())
+        {
+            self.arrived.borrow_mut().add(&named, &file);
+        }
+        Ok(backup)
     }
 
-    /// Makes this the file at `path` as `>` would, and waits until it is on the disk.
-    pub fn place_durably(self, path: &Path) -> io::Result<()> {
-        durable::sync(&self.0)?;
-        self.place(path, WriteMethod::Overwrite, FileAttributes::default())?;
-        durable::sync_names([path])
-    }
-
-    /// Makes this the file at `path`. The caller syncs the draft before, and the path afterwards.
-    pub(super) fn place(self, path: &Path, method: WriteMethod, attributes: FileAttributes) -> io::Result<()> {
-        self.place_keeping(path, method, attributes, None)
-    }
-
-    /// The same, but keeps the existing file, which has this hash, as a backup. Returns where.
-    pub(super) fn place_with_backup(
-        self,
+    /// Removes a file with this hash, or a link, from the folder of `--here`. Returns its backup. `is_complete`: all results
+    /// of the command are on the disk.
+    pub fn remove(
+        &self,
+        all: &RemovedPaths,
         path: &Path,
         hash: &str,
-        method: WriteMethod,
-        attributes: FileAttributes,
-    ) -> io::Result<PathBuf> {
-        let backup = backup_path(path, hash)?;
-        self.place_keeping(path, method, attributes, Some(&backup))?;
-        Ok(backup)
-    }
-
-    fn place_keeping(
-        self,
-        path: &Path,
-        method: WriteMethod,
-        attributes: FileAttributes,
-        backup: Option<&Path>,
-    ) -> io::Result<()> {
-        let target = if method == WriteMethod::Rename { path.to_owned() } else { resolved(path) };
-        let existing = match fs::metadata(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                fs::create_dir_all(directory_of(&target))?;
-                let mode = Some(new_mode(directory_of(&target), attributes.mode.unwrap_or(0o666 & !system::umask())));
-                return self.rename(&target, FileAttributes { mode, ..attributes });
-            }
-            existing => existing?,
-        };
-        if !existing.is_file() {
-            return io::copy(&mut File::open(&self.0)?, &mut File::options().write(true).open(path)?).map(drop);
-        }
-        if method == WriteMethod::Append {
-            return append(&mut File::open(&self.0)?, &mut File::options().append(true).open(path)?);
-        }
-        let keeps_rights = system::give_owner(&self.0, &existing).and(copy_rights(path, &self.0)).is_ok();
-        let is_beside = directory_of(&self.0) == directory_of(&target);
-        let renames =
-            method == WriteMethod::Rename || (is_beside && keeps_rights && !system::has_other_names(&existing));
-        if let Some(backup) = backup
-            && !(renames && method == WriteMethod::Overwrite && fs::hard_link(&target, backup).is_ok())
-        {
-            Self::copy(path, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
-        }
-        durable::sync_names(backup)?;
-        if renames {
-            return self
-                .rename(&target, FileAttributes { mode: attributes.mode.or(system::mode(&existing)), ..attributes });
-        }
-        self.copy_into(path, &existing)?;
-        attributes.apply(path);
-        Ok(())
-    }
-
-    /// Keeps this as a version of the file at `path` that has not taken its place. Returns where.
-    pub(super) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
-        let backup = backup_path(path, hash)?;
-        self.place(&backup, WriteMethod::Rename, attributes)?;
-        durable::sync_names([&backup])?;
-        Ok(backup)
-    }
-
-    fn rename(self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
-        attributes.apply(&self.0);
-        match fs::rename(&self.0, target) {
-            // The link that it replaces leads to another file system.
-            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.0, target, attributes),
-            renamed => renamed,
+        is_complete: bool,
+    ) -> io::Result<Option<PathBuf>> {
+        if (self.backs_up || !is_complete) && !all.is_cache(path) {
+            all.keep_aside(&mut self.journal(), path, hash).map(Some)
+        } else {
+            self.journal().remove(path).map(|()| None)
         }
     }
 
-    /// Copies a file, with its mode. The copy gets its name once it is complete.
-    fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
-        let (draft, _) = Self::create_in(directory_of(to))?;
-        fs::copy(from, &draft.0)?;
-        durable::sync(&draft.0)?;
-        attributes.apply(&draft.0);
-        fs::rename(&draft.0, to)
-    }
-
-    /// Writes the content into the existing file. The part that needs more room comes first, so that a full disk leaves
-    /// the file as it was.
-    fn copy_into(&self, path: &Path, existing: &Metadata) -> io::Result<()> {
-        let (mut source, mut file) = (File::open(&self.0)?, File::options().write(true).open(path)?);
-        source.seek(SeekFrom::Start(existing.len()))?;
-        file.seek(SeekFrom::End(0))?;
-        append(&mut source, &mut file)?;
-        source.rewind()?;
-        file.rewind()?;
-        io::copy(&mut (&source).take(existing.len()), &mut file)?;
-        file.set_len(source.metadata()?.len())?;
-        // The draft is the only other copy.
-        durable::sync(path)
+    /// Whether a link leads where one of the folder's own links does or did.
+    pub(super) fn is_known_target(&self, path: &Path, target: &Path) -> bool {
+        let ResultTerms { folder: Some(folder), links, .. } = &self.current.borrow().terms else { return false };
+        let reached = |link: &Path, target: &Path| link.with_file_name("").join(target).canonicalize().ok();
+        let mut known =
+            links.iter().filter_map(|link| reached(&folder.join(link.path.to_path()), &link.target.to_path()));
+        reached(path, target).is_some_and(|real| known.any(|known| known == real))
     }
 }
 
-/// Writes the rest of `source` to the end of `file`: all of it or nothing.
-fn append(source: &mut File, file: &mut File) -> io::Result<()> {
-    let before = file.metadata()?;
-    let undo = |file: &File| file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?));
-    io::copy(source, file).map(drop).inspect_err(|_| drop(undo(file)))
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_link_is_replaced_without_writing_where_it_leads() {
-        let dir = tempfile::tempdir().unwrap();
-        // Not even root can create a file in `/sys`.
-        for (name, target, draft_dir) in
-            [("a", "/usr/rc-node-absent", dir.path()), ("b", "/sys/rc-node-absent", &std::env::temp_dir())]
-        {
-            let link = dir.path().join(name);
-            std::os::unix::fs::symlink(target, &link).unwrap();
-            let draft = TempDownload::write(&link, b"new").unwrap();
-            assert_eq!(directory_of(&draft.0), draft_dir);
-
-            draft.place(&link, WriteMethod::Rename, FileAttributes::default()).unwrap();
-            assert_eq!((link.is_symlink(), fs::read(&link).unwrap()), (false, b"new".to_vec()));
-        }
-    }
+/// If a file marks a cache: the absolute paths of the cache, and of the file.
+fn marked_cache(path: &Path) -> Option<(PathBuf, PathBuf)> {
+    let file = CACHE_MARKS.iter().any(|mark| path.ends_with(mark)).then(|| path.canonicalize().ok())??;
+    Some((file.parent()?.to_owned(), file))
 }

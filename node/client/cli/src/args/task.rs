@@ -118,7 +118,7 @@ pub(crate) struct CommandFlags {
 #[derive(Args, Debug, Default, Clone, Copy, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct BackupFlag {
-    /// Keep no copies in .rc-node-backup of files that the command has not seen, and that its results replace or --delete removes, nor of those that it removes with --here
+    /// Keep no originals of the files that are replaced or removed: neither for `undo`, nor in .rc-node-backup
     #[arg(long, help_heading = "Files of a command")]
     pub(crate) no_backup: bool,
 }

@@ -62,6 +62,9 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         super::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
         let scope = if is_attended(&args) { InlineScope::InputsAndResults } else { InlineScope::Inputs };
         files.allow_inline(&mut session.client, scope).await?;
+        if !args.all {
+            files.stager.return_folder(paths, &mut session.client).await;
+        }
         transfers::storing(&progress_bars(), files.stager.bytes(), files.upload(paths)).await?;
         granted.store(&mut session).await?;
 

@@ -50,6 +50,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
             // Many tasks share a blob.
             if !tasks.many {
                 files.allow_inline(&mut session.client, InlineScope::Inputs).await?;
+                files.stager.return_folder(paths, &mut session.client).await;
             }
             transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(paths)).await?;
         }

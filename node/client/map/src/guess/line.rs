@@ -12,11 +12,6 @@ const TESTS: [&str; 3] = ["test", "[", "[["];
 const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
 impl CommandTemplate {
-    /// Whether the command may look at files that it does not name: by patterns, or by names that it computes.
-    pub fn has_unknown_paths(&self) -> bool {
-        self.line.words.iter().any(|word| word.is_pattern || word.pieces.contains(&WordPiece::Computed))
-    }
-
     /// Whether the command line means `~/NAME`, `/tmp/NAME` or `/dev/shm` as a place for results, and not as a temporary
     /// file; `None` if it does not tell. `is_own`: the name is made from that of the command's file.
     pub fn means_local(&self, place: &str, is_own: bool) -> Option<bool> {

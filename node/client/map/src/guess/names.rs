@@ -13,7 +13,7 @@ const ARCHIVERS: [&str; 6] = ["tar", "zip", "7z", "rsync", "restic", "borg"];
 /// Others that look at all of it.
 const SEARCHERS: [&str; 5] = ["find", "du", "grep", "rg", "pytest"];
 /// Further programs and functions that list a directory.
-const LISTERS: [&str; 6] = ["ls", "listdir", "scandir", "iterdir", "walk", "unittest"];
+const LISTERS: [&str; 7] = ["ls", "rglob", "listdir", "scandir", "iterdir", "walk", "unittest"];
 
 /// The facts about a command that the paths of its inputs depend on.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +65,7 @@ impl InputNaming {
 
     /// The same, but a pattern that matches the path counts, too.
     fn use_of(&self, path: &str) -> Option<usize> {
-        let mut patterns = self.words().map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'));
+        let mut patterns = self.patterns();
         self.mention(path)
             .or_else(|| self.command.find(patterns.find(|word| out_matches(word.as_bytes(), path.as_bytes()))?))
     }
@@ -85,7 +85,17 @@ impl InputNaming {
     fn with_scripts(&self, copied: &[NamedInput]) -> Option<Self> {
         let mut whole = self.clone();
         for input in copied.iter().filter(|input| input.typed.is_none() || self.mention(&input.name).is_some()) {
-            whole.command = format!("{}\n{}", whole.command, self.script(input)?);
+            let text = self.script(input)?;
+            let is_shell = input.name.ends_with(".sh")
+                || self.has_any(&["sh", "bash"])
+                || text.lines().next().is_some_and(|line| line.ends_with("sh"));
+            // In other languages, it multiplies.
+            let text = if is_shell {
+                text
+            } else {
+                text.replace(" * ", " ").replace(" ** ", " ").replace(")*(", " ").replace("import *", "")
+            };
+            whole.command = format!("{}\n{text}", whole.command);
         }
         Some(whole)
     }
@@ -94,13 +104,33 @@ impl InputNaming {
     /// own directory and knows neither name.
     fn needs_only_name(&self, path: &str, name: &str) -> bool {
         let top = path.split('/').next().unwrap_or_default();
-        let mut identifiers = self.command.split(|c: char| !c.is_alphanumeric() && c != '_');
-        let matches_name = self.use_of(name).is_some();
-        let knows_path = self.mention(top).is_some()
-            || identifiers.clone().any(|word| word == top)
-            || !matches_name && self.use_of(path).is_some();
-        let lists = matches_name || self.has_any(&SEARCHERS) || identifiers.any(|word| LISTERS.contains(&word));
-        self.mention(&format!("mkdir {top}")).is_some() || lists && !knows_path && self.mention(name).is_none()
+        let by_pattern = self
+            .patterns()
+            .any(|word| word.contains('/') && !word.contains("**") && out_matches(word.as_bytes(), path.as_bytes()));
+        let knows_path = self.mention(top).is_some() || self.identifiers().any(|word| word == top) || by_pattern;
+        self.makes(top) || self.would_list(top) && !knows_path && self.mention(name).is_none()
+    }
+
+    fn identifiers(&self) -> impl Iterator<Item = &str> {
+        self.command.split(|c: char| !c.is_alphanumeric() && c != '_')
+    }
+
+    fn patterns(&self) -> impl Iterator<Item = &str> {
+        self.words().map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'))
+    }
+
+    /// Whether the command creates this very directory, and so fails if it exists.
+    fn makes(&self, dir: &str) -> bool {
+        self.words()
+            .zip(self.words().skip(1))
+            .any(|(first, next)| first == "mkdir" && next.trim_end_matches('/') == dir)
+    }
+
+    /// Whether the command would come across a further directory with this name.
+    fn would_list(&self, dir: &str) -> bool {
+        self.patterns().any(|word| word.starts_with("**/") || out_matches(word.as_bytes(), dir.as_bytes()))
+            || self.has_any(&SEARCHERS)
+            || self.identifiers().any(|word| LISTERS.contains(&word))
     }
 
     /// The notice for an input `a/b` that the command finds twice, or at one place that its line has not asked for.
@@ -108,6 +138,7 @@ impl InputNaming {
         let path = input.typed.as_ref().filter(|path| !path.starts_with("../"))?;
         let name = path.rsplit('/').next()?;
         let places = match input.name == name {
+            _ if self.use_of(name).is_some() && self.mention(path.split('/').next()?).is_none() => return None,
             true if is_twice => format!("twice, also as {name}"),
             true if self.use_of(name).is_none() => format!("as {name}"),
             _ => return None,
@@ -123,7 +154,9 @@ impl InputNaming {
         match (self.use_of(path), self.use_of(name)) {
             (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
-            _ if self.mention(&format!("mkdir {top}")).is_some() => Some(InputPlaces::Name),
+            _ if self.makes(top) || self.is_keyed && self.mention(&format!("mkdir {top}")).is_some() => {
+                Some(InputPlaces::Name)
+            }
             (Some(_), None)
                 if !self.is_keyed && !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
             {
@@ -136,7 +169,11 @@ impl InputNaming {
             }
             _ if self.is_keyed => Some(InputPlaces::Name),
             (None, None) => None,
-            (None, Some(_)) if self.mention(top).is_none() => Some(InputPlaces::Name),
+            (None, Some(_))
+                if self.mention(top).is_none() && (is_result || self.would_list(top) || self.has_any(&["."])) =>
+            {
+                Some(InputPlaces::Name)
+            }
             (_, Some(_)) => Some(InputPlaces::Both),
         }
     }

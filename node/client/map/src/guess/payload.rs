@@ -30,6 +30,18 @@ fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
     words
 }
 
+/// The files below the work directory that a payload's line for a shell names after `>>`, and nowhere else.
+pub fn appended_files(payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
+    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+    let words = line_of(&argv).map(|line| ShellLine::plain(line).words).unwrap_or_default();
+    let cwd = PathBuf::from(payload.cwd.clone().read().unwrap_or_default());
+    let paths = |is_appended| -> BTreeSet<_> {
+        let words = words.iter().filter(|word| (word.role == WordRole::Appended) == is_appended);
+        words.filter_map(ShellWord::text).map(|text| resolved(&cwd, text)).collect()
+    };
+    &paths(true) - &paths(false)
+}
+
 /// The files below the current directory that a payload's command names.
 pub fn named_files(payload: &CommandPayload<'_>, here: &Path) -> BTreeSet<PathBuf> {
     let words = words_of(payload, here);

@@ -49,8 +49,11 @@ impl ChangedFiles {
 
         // Versions up to 0.3.0 have only the journal.
         if all.is_empty() {
+            let undone = super::undone::UndoneResults::read(&journal.path)?;
             MapJournal::read(&journal.path, |line| {
-                let Some(entry) = JournalEntry::of_line(line) else { return };
+                let Some(entry) = JournalEntry::of_line(line).filter(|entry| !undone.has(entry, &journal.here)) else {
+                    return;
+                };
                 for file in
                     entry.wrote.iter().filter(|file| entry.members().any(|own| own.content == Some(file.content)))
                 {

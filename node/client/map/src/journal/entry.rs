@@ -187,6 +187,9 @@ impl SharedResultAddition {
 pub struct JournalEntry {
     /// The digest of its path.
     pub file: ShortHash,
+    /// Its path, if it is the only file of a command with results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<BytePath>,
     /// After the command; `None` if the file is gone.
     pub stamp: Option<ShortHash>,
     /// The outcome.

@@ -1,8 +1,7 @@
-//! Looks at the disk and the journal for the facts that the [decision](super::decision) about a file needs.
+//! Looks at the disk and the journal for the facts that the decision about a file needs.
 
-use super::decision::{FileChange, FileFacts, FileVerdict, LocalContent, decide};
 use super::{GivenFile, ResultCommit};
-use crate::files::{FetchedFile, NO_HASH, OverwriteBasis, hash_of};
+use crate::files::{FetchedFile, FileVerdict, LocalContent, NO_HASH, OverwriteBasis, hash_of};
 use crate::journal::ShortHash;
 use crate::template::FileAccess;
 use std::path::Path;
@@ -19,7 +18,6 @@ impl<'a> ResultCommit<'a> {
     pub(super) fn content_of(&self, given: &GivenFile, path: &Path) -> LocalContent {
         let now = self.work.snapshot(path);
         let writer = self.owner(path).filter(|owner| Some(owner.stamp) == now.0);
-        let is_interim = |blob| writer.is_some_and(|it| it.number > 0 && it.content == ShortHash::of_blob(blob));
         match &given.sent {
             _ if now != given.before && writer.is_some() => LocalContent::Stale,
             _ if now != given.before => LocalContent::Edited,
@@ -28,7 +26,6 @@ impl<'a> ResultCommit<'a> {
             Some(sent) if sent.blob != NO_HASH && !hash_of(path).is_ok_and(|hash| hash == sent.blob) => {
                 LocalContent::Edited
             }
-            Some(sent) if given.named.is_common && is_interim(&sent.blob) => LocalContent::Interim,
             Some(_) => LocalContent::Sent,
         }
     }
@@ -59,6 +56,7 @@ impl<'a> ResultCommit<'a> {
             {
                 return unseen(LocalContent::Stale);
             }
+            Some(owner) if self.work.journal.borrow().is_orphan(owner) => return unseen(LocalContent::Unsent),
             Some(_) if !command.watches => return unseen(LocalContent::OtherResult),
             Some(owner) if owner.number > self.number => return unseen(LocalContent::NewerResult),
             _ => {}
@@ -78,32 +76,12 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    pub(super) fn verdict(&self, change: FileChange, content: LocalContent, is_doubtful: bool) -> FileVerdict {
-        let is_doubtful = is_doubtful || self.unseen.is_some();
-        decide(FileFacts {
-            change,
-            content,
-            is_complete: self.is_complete,
-            is_doubtful,
-            backs_up: self.work.command.backs_up,
-        })
-    }
-
-    /// The verdict on the file whose place a result is to take.
-    pub(super) fn verdict_at(&self, place: ResultPlace<'_>, arrival: &FetchedFile) -> FileVerdict {
-        let path = &arrival.path;
-        let (change, is_doubtful) = match place.basis {
-            OverwriteBasis::Appended => (FileChange::Appended, false),
-            // Here a script might have moved the file away before `>` empties it.
-            OverwriteBasis::Truncated => {
-                (FileChange::Truncated, self.given_at(path).is_some() && self.may_use_unnamed_files())
-            }
-            // In a directory, a device may take a new file for the link that it has replaced.
-            OverwriteBasis::Seen(sent) if sent.details.linked && !arrival.is_replaced => {
-                (FileChange::Wrote, self.named_at(path).is_some_and(|given| given.is_packed))
-            }
-            OverwriteBasis::Seen(_) | OverwriteBasis::Unseen => (FileChange::Wrote, false),
-        };
-        self.verdict(change, place.content, is_doubtful || self.is_earlier_result(path))
+    /// The file whose place a result is to take, as it is now, and the verdict on it.
+    pub(super) fn verdict_at(&self, place: ResultPlace<'_>, arrival: &FetchedFile) -> (LocalContent, FileVerdict) {
+        let content = self.work.writer.examine(arrival, place.content);
+        match content.verdict(place.basis) {
+            FileVerdict::Write if self.is_earlier_result(&arrival.path) => (content, FileVerdict::BackUp),
+            verdict => (content, verdict),
+        }
     }
 }

@@ -86,7 +86,7 @@ impl ResultCommit<'_> {
     pub(super) fn note_missing(&mut self, left: &OutputFiles, has_results: bool) {
         let here = String::from_utf8_lossy(&self.layout.there(&self.work.command.here)).into_owned();
         let root = format!("{}/", here.trim_end_matches('/'));
-        left.gaps().for_each(|why| self.lacks(why.strip_prefix(&root).unwrap_or(why)));
+        left.gaps().for_each(|why| self.lacks(why.strip_prefix(&root).unwrap_or(&why)));
         for why in left.stayed() {
             self.tell(NoticeKind::NotFetched, &format!("not fetched: {}", why.strip_prefix(&root).unwrap_or(why)));
         }
@@ -112,9 +112,6 @@ impl ResultCommit<'_> {
             };
             self.tell(NoticeKind::NotFetched, &text);
         }
-        self.is_complete &= left.stayed().next().is_none()
-            && outside.is_none_or(Vec::is_empty)
-            && left.details.as_ref().is_some_and(|details| details.left_count == 0);
 
         let work = self.work;
         for (flag, out) in work.command.file_flags.outs.iter().enumerate().filter(|_| left.are_listed()) {

@@ -2,16 +2,16 @@
 //! merged, and removed files are kept aside.
 
 use super::ResultCommit;
-use super::decision::LocalContent;
 use super::facts::ResultPlace;
 use crate::error::CliError;
-use crate::files::{FetchedFile, OutputFiles, OverwriteBasis, RemovedPaths, device_path, hash_of, is_database_part};
+use crate::files::{
+    FetchedFile, LocalContent, OutputFiles, OverwriteBasis, RemovedPaths, device_path, hash_of, is_database_part,
+};
 use crate::notices::NoticeKind;
 use crate::sync::not_synced;
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
 use rc_node_model::task_types::folder::repository_of;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Reconciles a result with another command's change of the same file. Returns `false` if it brings nothing new. `repeated`
@@ -68,9 +68,9 @@ impl ResultCommit<'_> {
 
     /// Removes the paths that are in the way of results, or else the others.
     pub(super) fn keep_aside(&mut self, removed: &RemovedPaths, are_in_the_way: bool) -> Result<(), CliError> {
-        let is_complete = !are_in_the_way && self.is_complete && self.has_succeeded && self.problem.is_none();
-        let backs_up = self.work.command.backs_up || !is_complete;
-        if !backs_up && removed.paths(false).next().is_some() {
+        let is_complete = !are_in_the_way && self.has_succeeded && self.problem.is_none();
+        let writer = &self.work.writer;
+        if !self.work.command.backs_up && removed.paths(false).next().is_some() {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
         }
 
@@ -79,21 +79,22 @@ impl ResultCommit<'_> {
             let unremoved = |error| CliError::file("remove", &shown, &error);
             let stays = |why| format!("the command has removed {shown}, which stays here: {why}");
             let given = self.given_at(path).filter(|given| given.is_in_place());
-            let is_seen = |given| matches!(self.content_of(given, path), LocalContent::Sent | LocalContent::Interim);
+            let is_seen = |given| self.content_of(given, path) == LocalContent::Sent;
 
             match given.and_then(|given| given.sent.as_ref()) {
-                None if self.has_directory(path) && removed.remove_directory(path).is_ok() => {}
+                None if self.has_directory(path) && removed.remove_directory(&mut writer.journal(), path).is_ok() => {}
                 None => self.tell(NoticeKind::NotRemoved, &stays("it has not seen all of it")),
                 // The state of a link is that of its target, which may be gone by now.
                 Some(_) if !path.is_symlink() && !given.is_some_and(is_seen) => {
                     self.tell(NoticeKind::NotRemoved, &stays("it has changed since"))
                 }
-                Some(sent) if backs_up => {
-                    let kept = self.layout.shown(&removed.keep_aside(path, &sent.blob).map_err(unremoved)?);
-                    self.tell(NoticeKind::BackedUp, &format!("removed {shown}, and kept it as {}", kept.display()));
+                Some(sent) => {
+                    if let Some(kept) = writer.remove(removed, path, &sent.blob, is_complete).map_err(unremoved)? {
+                        let kept = self.layout.shown(&kept);
+                        self.tell(NoticeKind::BackedUp, &format!("removed {shown}, and kept it as {}", kept.display()));
+                    }
                     self.note_removed(path);
                 }
-                Some(_) => fs::remove_file(path).map(|()| self.note_removed(path)).map_err(unremoved)?,
             }
         }
         Ok(())

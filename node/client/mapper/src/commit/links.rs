@@ -29,7 +29,7 @@ impl ResultCommit<'_> {
                 continue;
             }
             let path = self.target(&path)?;
-            match write_link(link, &path, top, written) {
+            match write_link(&self.work.writer, link, &path, top, written) {
                 Err(error) => self.lacks(&error.to_string()),
                 Ok(Some(backup)) => {
                     let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);

@@ -1,17 +1,14 @@
 //! Removes here what the command has removed on its device.
 
 use super::ResultCommit;
-use super::decision::{FileChange, FileVerdict, LocalContent};
 use crate::error::CliError;
-use crate::files::{OutputFiles, device_path, is_database_part, move_rights, move_to_backup};
+use crate::files::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
 use crate::journal::{ShortHash, journal_path};
 use crate::notices::NoticeKind;
 use crate::sync::not_synced;
-use crate::system::has_other_names;
 use crate::work::delete_setting;
 use rc_node_base::durable;
 use rc_node_map::aliases::PathAliases;
-use std::fs;
 use std::path::Path;
 
 impl ResultCommit<'_> {
@@ -50,16 +47,16 @@ impl ResultCommit<'_> {
                 }
                 _ if !deletes => "the command has failed",
                 _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
-                Some((given, sent)) => {
-                    let content =
-                        if results.contains(&path) { LocalContent::OwnResult } else { self.content_of(given, &path) };
-                    if self.remove_file(&path, content, &sent.blob)? || content == LocalContent::OwnResult {
-                        continue;
-                    }
-                    "it has changed since"
+                // On a disk that ignores case, `a.JPG` is `a.jpg`.
+                Some(_) if results.contains(&path) => continue,
+                Some((given, sent)) if self.content_of(given, &path) == LocalContent::Sent => {
+                    self.remove_file(&path, &sent.blob)?;
+                    continue;
                 }
+                Some(_) => "it has changed since",
                 None if self.has_directory(&path)
-                    && (fs::remove_dir(&path).is_ok() || links.contains(&path) && fs::remove_file(&path).is_ok()) =>
+                    && path.is_dir()
+                    && self.work.writer.journal().remove(&path).is_ok() =>
                 {
                     continue;
                 }
@@ -75,37 +72,16 @@ impl ResultCommit<'_> {
         Ok(())
     }
 
-    /// Removes a file that went along as this blob. Returns `false` if it stays.
-    fn remove_file(&mut self, path: &Path, content: LocalContent, blob: &str) -> Result<bool, CliError> {
-        let shown = self.layout.shown(path);
-        let unremoved = |error| CliError::file("remove", shown.display(), &error);
-        // The command may have moved the file to a place of its device.
-        let is_doubtful =
-            self.may_use_unnamed_files() || (self.entry.wrote.is_empty() && !self.layout.misleading.is_empty());
-        // The content of a link has another name.
-        let is_link = path.symlink_metadata().is_ok_and(|about| about.is_symlink() || has_other_names(&about));
-
-        let hash = ShortHash::of_blob(blob);
-        if let Some(moved) = self.entry.wrote.iter().find(|file| file.content == hash && content == LocalContent::Sent)
-        {
+    /// Removes a file that went along as this blob.
+    fn remove_file(&mut self, path: &Path, blob: &str) -> Result<(), CliError> {
+        if let Some(moved) = self.entry.wrote.iter().find(|file| file.content == ShortHash::of_blob(blob)) {
             // Another disk may have no such lists.
             drop(move_rights(path, &self.local(&moved.path)));
         }
-        match self.verdict(FileChange::Removed, content, is_doubtful) {
-            FileVerdict::Leave => return Ok(false),
-            FileVerdict::BackUp if !is_link => {
-                let kept = self.layout.shown(&move_to_backup(path, blob).map_err(unremoved)?);
-                let why = "because the command may have acted otherwise here";
-                self.tell(
-                    NoticeKind::BackedUp,
-                    &format!("removed {}, but kept it as {}, {why}", shown.display(), kept.display()),
-                );
-            }
-            FileVerdict::BackUp | FileVerdict::Apply => fs::remove_file(path).map_err(unremoved)?,
-        }
-
+        let removed = self.work.writer.journal().remove(path);
+        removed.map_err(|error| CliError::file("remove", self.layout.shown(path).display(), &error))?;
         self.note_removed(path);
-        Ok(true)
+        Ok(())
     }
 
     pub(super) fn note_removed(&mut self, path: &Path) {

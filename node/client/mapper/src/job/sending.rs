@@ -87,6 +87,7 @@ impl MapJob<'_> {
         };
         if self.layout.has_folder() {
             files.folder = self.inputs.trees.first().map(|(_, folder)| folder.origin.clone());
+            files.links = self.inputs.links();
             self.layout.forget_logs(|path| self.inputs.has_file(path));
         }
         files.inline = InlineInputs::new(self.admit_inline(is_detached));
@@ -175,7 +176,7 @@ impl MapJob<'_> {
         let (path, sent) = (&given.named.path, SentFile::new(self.layout.there(&given.named.path), &source, &about));
         // On the device, a directory of `--in` wins over the common one.
         let is_covered = files.are_packed && path.ancestors().any(|above| self.inputs.has_file(above));
-        let may_be_there = is_covered && *path == source && !sent.details.linked;
+        let may_be_there = *path == source && (is_covered && !sent.details.linked || self.is_link_in_folder(path));
         let there = may_be_there.then(|| self.inputs.given_at(self.work, path.clone())).flatten();
         let is_preferred = (given.named.is_common || sent.details.linked) && files.sent.len() < PREFERRED_SINGLES_MAX;
         if let Some(there) = there.filter(|there| there.before == given.before) {
@@ -193,6 +194,13 @@ impl MapJob<'_> {
         }
         self.given.push(given);
         Ok(Ok(()))
+    }
+
+    /// Whether an input is a link that works in the folder of `--here`.
+    fn is_link_in_folder(&self, path: &Path) -> bool {
+        let command = &self.work.command;
+        let is_sent = |real: PathBuf| !real.starts_with(&command.here) || self.inputs.has_file(&real);
+        self.layout.has_folder() && path.is_symlink() && path.canonicalize().is_ok_and(is_sent)
     }
 
     /// Puts a file into the task, or else stores it as a blob. Returns its hash.

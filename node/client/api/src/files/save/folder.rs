@@ -1,4 +1,4 @@
-//! The changes that only a command with `--here` makes on this device: removals, and lines that several have added.
+//! The changes that only a command with `--here` makes on this device: dates, removals, and lines that several have added.
 
 use super::{FileSaver, SaveTarget};
 use crate::client::ApiClient;
@@ -6,15 +6,15 @@ use crate::error::FilesError;
 use crate::files::{
     FetchedFile, OutputFiles, OverwriteBasis, RemovedPaths, SentFile, device_path, hash_of, is_database_part,
 };
+use crate::files::{FileVerdict, last_visit::LastVisit};
 use crate::notices::NoticeKind;
-use rc_node_base::file_details::BytePath;
-use rc_node_model::api::TaskDetail;
+use rc_node_base::file_details::{BytePath, to_nanoseconds};
+use rc_node_model::api::{ResultView, TaskDetail};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::task_types::folder::repository_of;
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The files that a step of a flow with `--here` has got from earlier steps.
@@ -43,6 +43,41 @@ pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> R
 }
 
 impl FileSaver<'_> {
+    /// Gives the results their dates, and remembers the folder's device with its clock.
+    pub(super) fn date(
+        &self,
+        results: &mut [FetchedFile],
+        left: &OutputFiles,
+        view: &ResultView,
+        dir: &SaveTarget<'_>,
+    ) {
+        let written: Vec<_> = results.iter().map(|file| file.attributes.modified.is_none()).collect();
+        let device = view.device_id.clone().unwrap_or_default();
+        let mut lag = dir.hints.lag.clone().filter(|lag| lag.device == device);
+        let behind = if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None };
+
+        // `make` would take the results for newer than the edit.
+        if !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.own.map(|(spec, _)| spec)))
+        {
+            for (file, _) in results.iter_mut().zip(written).filter(|(_, is_written)| *is_written) {
+                file.attributes.modified = Some(dir.time.start);
+            }
+        }
+
+        // Only the process that has waited knows when the command ended.
+        if let Some(behind) = behind.filter(|_| self.own.is_some()) {
+            let lag = lag.get_or_insert_default();
+            if lag.behind_ns == 0 {
+                lag.since_ns = to_nanoseconds(dir.time.start).unwrap_or(0);
+            }
+            lag.device.clone_from(&device);
+            lag.behind_ns = behind;
+        }
+        if let Some(folder) = &dir.hints.returns_as {
+            LastVisit { device, lag: lag.filter(|lag| lag.behind_ns > 0) }.write(self.node, folder);
+        }
+    }
+
     /// Whether another command has written a version that this one has not got as `sent`. Forgets one that it has got.
     pub(super) fn is_changed_by_another(&self, path: &Path, sent: Option<&SentFile>) -> bool {
         let files = &mut self.state.borrow_mut().files;
@@ -55,7 +90,8 @@ impl FileSaver<'_> {
     /// Writes nothing to which a link leads out of the directory, and nothing into the node's data. The path of the
     /// directory must have no links.
     #[must_use]
-    pub const fn confined(mut self) -> Self {
+    pub fn confined(mut self, dir: &Path) -> Self {
+        self.writer.journal().header.folder = BytePath::of(dir);
         self.is_confined = true;
         self
     }
@@ -104,7 +140,7 @@ impl FileSaver<'_> {
         all: &RemovedPaths,
         path: &Path,
         sent: Option<&SentFile>,
-        backs_up: bool,
+        is_complete: bool,
     ) -> Result<(), String> {
         let Ok(metadata) = path.symlink_metadata() else { return Ok(()) };
         let stays = |why| format!("the command has removed {}, which stays here: {why}", path.display());
@@ -112,17 +148,14 @@ impl FileSaver<'_> {
         let sent = sent.ok_or_else(|| stays("the version that was sent is not known"))?;
 
         if metadata.is_dir() {
-            if all.remove_directory(path).is_err() {
+            if all.remove_directory(&mut self.writer.journal(), path).is_err() {
                 self.tell(NoticeKind::NotRemoved, stays("it has files that the command has not seen"));
             }
         } else if !(metadata.is_symlink() || metadata.is_file() && hash_of(path).map_err(unremoved)? == sent.blob) {
-            return Err(stays("it was changed after it was sent"));
-        } else if backs_up {
-            let kept = all.keep_aside(path, &sent.blob).map_err(unremoved)?;
+            return if all.is_cache(path) { Ok(()) } else { Err(stays("it was changed after it was sent")) };
+        } else if let Some(kept) = self.writer.remove(all, path, &sent.blob, is_complete).map_err(unremoved)? {
             self.tell(NoticeKind::BackedUp, format!("removed {}, and kept it as {}", path.display(), kept.display()));
             self.state.borrow_mut().unsynced.push(kept);
-        } else {
-            fs::remove_file(path).map_err(unremoved)?;
         }
         Ok(())
     }
@@ -130,8 +163,13 @@ impl FileSaver<'_> {
     /// Adds a command's lines to a file that another command has changed already.
     pub(super) fn append(&self, lines: FetchedFile) -> Result<(), String> {
         let path = lines.path.clone();
-        lines.write(OverwriteBasis::Appended, false).map_err(|error| error.to_string())?;
-        self.tell(NoticeKind::Differs, format!("{} has the lines that several commands have added", path.display()));
+        self.writer.put(lines, OverwriteBasis::Appended, FileVerdict::Write).map_err(|error| error.to_string())?;
+        if self.state.borrow().files.contains_key(&path) {
+            self.tell(
+                NoticeKind::Differs,
+                format!("{} has the lines that several commands have added", path.display()),
+            );
+        }
         self.state.borrow_mut().unsynced.push(path);
         Ok(())
     }

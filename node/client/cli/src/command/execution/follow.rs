@@ -75,6 +75,11 @@ pub(in crate::command) async fn follow_to_end(
         ExecOutcome::Ended(WaitOutcome::Interrupted) if is_own || (watched.asks && is_asked(&interrupt)) => {
             progress.notice("rc-node: cancelling the command");
             cancel(session, id).await;
+            if watched.own.is_some_and(|own| {
+                own.spec.folder.is_some() && own.spec.secrets.is_empty() && own.args.terminal_key.is_none()
+            }) {
+                progress.notice(&format!("rc-node: if it has finished any files: rc-node workdir get {id}"));
+            }
             Ok(interrupt.code())
         }
         ExecOutcome::Ended(WaitOutcome::Interrupted) => {

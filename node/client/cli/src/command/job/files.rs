@@ -30,6 +30,7 @@ pub(in crate::command) async fn fetch(
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
     let saver = FileSaver::new(place, !backup.no_backup);
+    saver.name_job(&view.batch_id);
     let fetch = async |task: &BatchTaskView| {
         let mut client = session.client.another();
         let view = client.call(RESULT.of(&task.task_id)).await?;

@@ -118,6 +118,7 @@ async fn collect(
     let mut command = super::flags::of_map(place, &args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
     command.sent_settings = Some(stored.header.settings.clone());
+    command.file_flags.inputs_in_folder = stored.header.inputs_in_folder.iter().map(|path| path.to_path()).collect();
     // They were shown when the job began.
     command.differences.clear();
     let (work, mut report) = super::prepare(place, command, &args, stored.id).await?;

@@ -2,13 +2,14 @@
 
 use super::name_list::{ListRefusal, NameList};
 use super::sent::SentCommand;
-use super::subject::{BlockSpool, InputBlock, ValueRule};
+use super::subject::{BlockSpool, InputBlock, ValueRule, ValueSorter};
 use super::work::FileCommand;
 use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
 use crate::replacement::{is_in, replaced_for_group};
 use crate::session::NodePaths;
 use crate::system::{FileId, file_id, file_name, path_bytes};
+use rc_node_base::shell::paths::mentions;
 use rc_node_base::text::{decode, strip_os_error_code};
 use rc_node_map::blocks::BlockRule;
 use rc_node_map::grant::FileGrant;
@@ -27,6 +28,9 @@ use tokio::sync::mpsc;
 const AHEAD: usize = 100_000;
 /// The same for commands that were sent earlier, which take more memory.
 const SENT_AHEAD: usize = 64;
+/// Most lines after the first one that decide whether a list has files, and the time for a slow program to print them.
+const BEYOND_MAX: usize = 1_000;
+const BEYOND_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(1);
 /// The default of `--block`, as in GNU parallel.
 const BLOCK_BYTES: usize = 1 << 20;
 
@@ -263,7 +267,7 @@ impl NameSource {
         (Self { typed: Vec::new().into_iter(), read: Some(read), peeked: None, count }, tell)
     }
 
-    /// Reads all names, and leaves their files out of the folder of `--here`: each goes only with its own command.
+    /// Reads all names, and leaves large files out of the folder of `--here`: each goes only with its own command.
     pub(super) async fn keep_home(&mut self, args: &MapArgs, command: &mut FileCommand) -> Result<(), CliError> {
         let mut all = Vec::new();
         let mut names = if args.pipe { args.names.clone() } else { Vec::new() };
@@ -288,9 +292,44 @@ impl NameSource {
         let own: Vec<_> = own.map(file_name).collect();
         inputs.retain(|name| are_paths || Path::new(name).is_file());
 
+        // Every command needs an input that the line names.
+        let line = String::from_utf8_lossy(&command.identity[1]);
+        inputs.retain(|name| mentions(&line, name.to_string_lossy().trim_start_matches("./")).next().is_none());
+
         let paths = inputs.iter().chain(&own).filter_map(|name| real_file(&command.here, name.as_ref()).ok());
         let stream = Path::new("/dev/stdin").canonicalize().ok().filter(|_| args.pipe);
-        command.file_flags.keep_home(paths.chain(stream));
+        command.file_flags.share_inputs(&command.here, paths.chain(stream).collect());
+        Ok(())
+    }
+
+    /// If the first line of a list is no file, lets the next ones decide whether it is a value.
+    pub(super) async fn look_beyond(
+        &mut self,
+        listed: Option<&ListedWork>,
+        values: &ValueSorter,
+    ) -> Result<(), CliError> {
+        let (ValueRule::ByFirst, Some(ListedWork::Named(first))) = (values.rule.get(), listed) else { return Ok(()) };
+        if Path::new(first).exists() {
+            return Ok(());
+        }
+
+        let deadline = tokio::time::Instant::now() + BEYOND_TIME_MAX;
+        let mut next = Vec::new();
+        while next.len() < BEYOND_MAX
+            && let Some(listed) = tokio::time::timeout_at(deadline, self.next()).await.unwrap_or(Ok(None))?
+        {
+            next.push(listed);
+        }
+        let names = next
+            .iter()
+            .filter_map(|listed| if let ListedWork::Named(name) = listed { Some(Path::new(name)) } else { None });
+        if values.look_ahead(first.as_ref(), &Vec::from_iter(names)) {
+            crate::progress::ProgressReporter::stderr()
+                .notice("rc-node: the lines are taken as files; for a list of values, write :::: FILE");
+        }
+
+        next.extend(&mut self.typed);
+        self.typed = next.into_iter();
         Ok(())
     }
 

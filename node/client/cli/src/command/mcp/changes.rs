@@ -36,7 +36,7 @@ async fn save(cluster: &ToolContext, view: ResultView) -> Result<(), CliError> {
 
     // A saver stays on one thread.
     let saved = tokio::task::spawn_blocking(move || {
-        let saver = FileSaver::new(&node, true).confined();
+        let saver = FileSaver::new(&node, true).confined(&dir);
         tokio::runtime::Handle::current().block_on(saver.save(client, &view, &dir))?;
         saver.end().map(drop)
     });

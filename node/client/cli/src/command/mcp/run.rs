@@ -125,6 +125,8 @@ pub(super) async fn command_task(cluster: &ToolContext, mut args: CommandArgs) -
     let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.place) };
     let mut files = files(cluster, &args)?;
     files.allow_inline(&mut client, InlineScope::Inputs).await?;
+    files.stager.list(&node)?;
+    files.stager.return_folder(&node, &mut client).await;
     cluster.ended().run_until_cancelled(files.stager.upload(&node)).await.ok_or_else(given_up)??;
     files.fill(&mut payload, false);
 

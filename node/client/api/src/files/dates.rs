@@ -1,0 +1,74 @@
+//! Gives the results of `--here` the dates that the command has written. Ninja notes those dates, and builds again if they
+//! differ. The device's clock may be years off, but no result can be older than its command or newer than now.
+
+use super::{FetchedFile, OutputFiles};
+use rc_node_base::file_details::{ClockLag, from_nanoseconds, to_nanoseconds};
+use std::ops::Range;
+use std::time::SystemTime;
+
+/// An earlier correction was measured over the network, and may be too large by this much.
+const TOLERANCE_NS: i64 = 1_000_000_000;
+
+/// The nanoseconds to add to the device's dates: none or the `earlier` ones if possible, so that the device finds its own
+/// dates again. `there` is the time from the first result to the command's end, which lies within `here`.
+fn correction(here: &Range<i64>, there: Range<i64>, earlier: Option<i64>) -> i64 {
+    let (least, most) = (here.start.saturating_sub(there.start), here.end.saturating_sub(there.end));
+    match earlier {
+        Some(earlier) if (least..=most.saturating_add(TOLERANCE_NS)).contains(&earlier) => earlier,
+        _ if (least..=most).contains(&0) => 0,
+        _ => most,
+    }
+}
+
+impl OutputFiles {
+    /// Dates the results of a command that has run within this time, on a device that has applied `lag`. Returns by how
+    /// many nanoseconds its clock is behind, if any result tells.
+    pub fn date(&self, results: &mut [FetchedFile], time: Range<SystemTime>, lag: Option<&ClockLag>) -> Option<i64> {
+        let (_, ended) = self.details.as_ref()?.ran_ns;
+        let here = to_nanoseconds(time.start)?..to_nanoseconds(time.end)?;
+        let first = results
+            .iter()
+            .filter(|file| file.attributes.modified.is_none())
+            .filter_map(|file| file.device_date_ns)
+            .min();
+        let behind = first.map(|first| correction(&here, first..ended, lag.map(|lag| lag.behind_ns)));
+
+        for file in results {
+            let Some(date) = file.device_date_ns else { continue };
+            let own = match (file.attributes.modified, lag) {
+                (None, _) => date.saturating_add(behind.unwrap_or(0)).min(here.end),
+                (Some(_), Some(lag)) if date <= ended => lag.own_date(date),
+                _ => date,
+            };
+            file.attributes.modified = Some(from_nanoseconds(own));
+        }
+        behind
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wrong_clock_is_corrected_and_by_the_same_amount_each_time() {
+        const S: i64 = 1_000_000_000;
+        let seconds = |first: i64, earlier: Option<i64>| {
+            correction(&(100 * S..110 * S), first * S..(first + 5) * S, earlier.map(|it| it * S)) / S
+        };
+        assert_eq!([seconds(102, None), seconds(902, None), seconds(2, None)], [0, -797, 103]);
+        assert_eq!([seconds(2, Some(100)), seconds(102, Some(100))], [100, 0]);
+    }
+
+    #[test]
+    fn a_lag_keeps_the_order_of_dates_and_old_ones_as_they_are() {
+        const HOUR: i64 = 3_600_000_000_000;
+        let mut lag = ClockLag::default();
+        (lag.since_ns, lag.behind_ns) = (100 * HOUR, 10 * HOUR);
+        let dates = [1, 89, 90, 95, 99, 100, 101].map(|hours| hours * HOUR);
+        let there = dates.map(|date| lag.device_date(date));
+        assert!(there.is_sorted_by(|one, next| one < next));
+        assert_eq!([there[1], there[6]], [89 * HOUR, 91 * HOUR]);
+        assert!(dates.iter().zip(there).all(|(date, there)| date.abs_diff(lag.own_date(there)) < 1_000));
+    }
+}

@@ -1,0 +1,87 @@
+//! Remembers the device that has had a folder of `--here` last, so that the next command finds the folder's caches there.
+
+use super::native::{NativePlatform, platform_of};
+use crate::LocalNode;
+use crate::client::ApiClient;
+use crate::system::{file_name, host_name};
+use rc_node_base::durable::{self, PRIVATE, Survives};
+use rc_node_base::file_details::{ClockLag, FolderHints};
+use rc_node_model::api::PeerView;
+use rc_node_model::routes::PEERS;
+use rc_node_tree::{EntryKind, LocalTree, TreeEntry};
+use rc_scheduler::PreferredDevices;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Most files of a folder whose headers are read.
+const CANDIDATES_MAX: usize = 200;
+const NATIVE_ENDINGS: [&str; 9] = ["o", "a", "so", "dylib", "node", "exe", "dll", "obj", "lib"];
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct LastVisit {
+    pub(super) device: String,
+    pub(super) lag: Option<ClockLag>,
+}
+
+impl LastVisit {
+    fn file(node: &LocalNode, folder: &str) -> PathBuf {
+        node.data_dir.join("visits").join(&blake3::hash(folder.as_bytes()).to_hex()[..32])
+    }
+
+    fn read(node: &LocalNode, folder: &str) -> Self {
+        fs::read(Self::file(node, folder)).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+    }
+
+    /// A failure only costs the next command its preference.
+    pub(super) fn write(&self, node: &LocalNode, folder: &str) {
+        if *self != Self::read(node, folder) {
+            let file = Self::file(node, folder);
+            drop(fs::create_dir(file.with_file_name("")));
+            drop(durable::replace(&file, &serde_json::to_vec(self).unwrap_or_default(), PRIVATE, Survives::Crash));
+        }
+    }
+}
+
+/// The platforms of some machine code in a folder.
+fn native_platforms(dir: &Path, tree: &LocalTree) -> Vec<NativePlatform> {
+    let candidate = |entry: &TreeEntry| {
+        let path = PathBuf::from(file_name(entry.path.clone()));
+        let may_be_code = path.extension().map_or(entry.mode & 0o100 != 0 && cfg!(unix), |ending| {
+            ending == "out" || NATIVE_ENDINGS.iter().any(|native| ending == *native)
+        });
+        (may_be_code && matches!(entry.kind, EntryKind::File(_))).then(|| dir.join(path))
+    };
+    tree.entries()
+        .iter()
+        .filter_map(candidate)
+        .take(CANDIDATES_MAX)
+        .filter_map(|path| NativePlatform::of(&path))
+        .collect()
+}
+
+/// Adds the hints for a command that is one of a series in the folder at the absolute path `dir`.
+pub(super) async fn add_hints(
+    hints: &mut FolderHints,
+    node: &LocalNode,
+    client: &mut ApiClient,
+    dir: &Path,
+    tree: &LocalTree,
+) {
+    let name = blake3::hash(format!("{:?}", (host_name(), &node.data_dir, dir)).as_bytes()).to_hex()[..32].to_owned();
+    let last = LastVisit::read(node, &name);
+    hints.prefers = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());
+
+    let built = native_platforms(dir, tree);
+    let peers = if built.is_empty() { Vec::new() } else { client.call(PEERS.call()).await.unwrap_or_default() };
+    let suits = |peer: &&PeerView| built.iter().any(|platform| platform.suits(peer));
+    if let Some((system, arch)) = peers.iter().filter(suits).max_by_key(|peer| peer.me).map(platform_of) {
+        let is_available = |peer: &&PeerView| peer.id == last.device && peer.answers() && peer.blocked.is_empty();
+        if peers.iter().find(is_available).is_none_or(|peer| platform_of(peer) != (system, arch)) {
+            hints.prefers = Some(PreferredDevices::Platform(system, arch).key());
+        }
+    }
+
+    hints.returns_as = Some(name);
+    hints.lag = last.lag;
+}

@@ -1,0 +1,56 @@
+//! Tells a journal which results `rc-node undo` has taken back, so that `--resume` does their files again.
+
+use super::entry::json_line;
+use super::{JournalEntry, MapJournal, ShortHash, SyncMark};
+use crate::error::MapError;
+use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+/// A line of the journal.
+#[derive(Serialize, Deserialize)]
+struct UndoLine {
+    /// `false` if an earlier `undo` was undone.
+    is_undone: bool,
+    run: u32,
+    paths: Vec<ShortHash>,
+}
+
+/// The results that were taken back, each with its run.
+pub(super) struct UndoneResults(HashSet<(u32, ShortHash)>);
+
+/// Notes that the results of a [run](MapJournal::run) at these real paths were taken back, or are back again.
+pub fn note_undo(journal: &Path, run: u32, paths: &[&Path], is_undone: bool) -> io::Result<()> {
+    let line = UndoLine { is_undone, run, paths: paths.iter().map(|path| ShortHash::of_real_path(path)).collect() };
+    // A crash may have cut the last line.
+    let mut file = File::options().create(true).append(true).open(journal)?;
+    file.write_all(&[b"\n", &*json_line(&line)].concat()).and_then(|()| file.sync_data())
+}
+
+impl UndoneResults {
+    pub(super) fn read(journal: &Path) -> Result<Self, MapError> {
+        let mut all = HashSet::new();
+        MapJournal::read(journal, |line| {
+            if line.starts_with(b"{\"is_undone\"")
+                && let Ok(UndoLine { is_undone, run, paths }) = serde_json::from_slice(line)
+            {
+                for path in paths {
+                    _ = if is_undone { all.insert((run, path)) } else { all.remove(&(run, path)) };
+                }
+            }
+        })?;
+        Ok(Self(all))
+    }
+
+    /// Whether an entry no longer counts.
+    pub(super) fn has(&self, entry: &JournalEntry, here: &Path) -> bool {
+        let Some(SyncMark(run, _)) = entry.mark.filter(|_| !self.0.is_empty()) else { return false };
+        let paths =
+            entry.wrote.iter().map(|file| &file.path).chain(&entry.removed).map(|path| here.join(path.to_path()));
+        // The result may have been written through a link.
+        let mut paths = paths.flat_map(|path| path.canonicalize().into_iter().chain([path]));
+        paths.any(|path| self.0.contains(&(run, ShortHash::of_path(&path))))
+    }
+}
