@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,6 +14,7 @@ from . import _notes, _project
 from ._errors import RemoteError
 from ._files import open_draft, sync, sync_group, sync_names, umask
 from ._saver import BACKUP_DIR, back_up, decide
+from ._undo import RunJournal
 from ._worker import content
 from ._worker.files import APPEND, DATABASE, DIRECTORY, FILE, GONE, SYMLINK
 
@@ -47,15 +48,15 @@ class WriteConflict(RemoteError):
     path: str
 
 
-def write(reported: Sequence[tuple[Any, ...]], backup: bool = True) -> None:
+def write(reported: Sequence[tuple[Any, ...]], journal: RunJournal, backup: bool = True) -> None:
     """Raises ``WriteConflict``, and does nothing, if the call has built on content that has changed since."""
     global writes
     changes = [FileChange(*change) for change in reported]
     if not changes:
         return
 
-    with _project.lock:
-        writer = ChangeWriter(_without_scratch(changes))
+    with _project.lock, journal.writing():
+        writer = ChangeWriter(_without_scratch(changes), journal)
         writer.check()
         writes += 1
         try:
@@ -82,7 +83,8 @@ def _without_scratch(changes: list[FileChange]) -> list[FileChange]:
 
 
 class ChangeWriter:
-    def __init__(self, changes: list[FileChange]) -> None:
+    def __init__(self, changes: list[FileChange], journal: RunJournal) -> None:
+        self._journal = journal
         self._removed = {change.path: change for change in changes if change.kind == GONE}
         self._made = [self._followed(change) for change in changes if change.kind != GONE]
         # The path of a new file may still lead through a link that the call has removed.
@@ -152,28 +154,40 @@ class ChangeWriter:
         taken = {change.path.casefold() for change in self._made}
         in_the_way = {path for path in self._removed if taken & {*map(str.casefold, [path, *_project.parents(path)])}}
         for path in sorted(in_the_way, reverse=True):
-            _remove(path)
+            with self._journal.change(path, "unlinks"):
+                _remove(path)
         for change in self._made:
-            self._make(change)
+            with self._recording(change):
+                self._make(change)
 
         if self._losses:
             sync_group([Path(change.path) for change in self._made if change.kind == APPEND])
             sync_names(Path(change.path) for change in self._made)
         for path in sorted(self._removed.keys() - in_the_way, reverse=True):
-            _remove(path)
+            with self._journal.change(path, "unlinks"):
+                _remove(path)
 
         if len(_results) > _RESULTS_MAX:
             _results.clear()
         # A directory may become read-only, so its files come first. Some file systems have no modes.
         for change in reversed(self._made):
-            with suppress(PermissionError):
-                if change.date is not None:
-                    os.utime(change.path, ns=(change.date, change.date))
-                if change.mode is not None:
-                    os.chmod(change.path, change.mode)
+            if (change.date, change.mode) != (None, None):
+                with self._journal.change(os.path.realpath(change.path), "preserves"), suppress(PermissionError):
+                    if change.date is not None:
+                        os.utime(change.path, ns=(change.date, change.date))
+                    if change.mode is not None:
+                        os.chmod(change.path, change.mode)
             # A file with a date was moved, and may be the caller's.
             if change.kind == FILE and change.path not in self._callers and change.date is None:
                 _results[change.path] = _project.stamp(change.path)
+
+    def _recording(self, change: FileChange) -> AbstractContextManager[None]:
+        if change.kind == DIRECTORY:
+            self._journal.make_directories(Path(change.path).parent)
+        if change.kind == SYMLINK or (change.is_unlinked and change.path in self._drafts):
+            return self._journal.change(change.path, "unlinks")
+        is_kept = change.kind in (APPEND, DIRECTORY)
+        return self._journal.change(os.path.realpath(change.path), "preserves" if is_kept else "overwrites")
 
     def _make(self, change: FileChange) -> None:
         path, draft = change.path, self._drafts.get(change.path)
@@ -221,7 +235,7 @@ def _needs_backup(change: FileChange) -> bool:
 
     may_remain = not change.is_seen and change.kind == FILE and size <= len(change.data)
     result = "old" if may_remain and change.data.startswith(content.read(change.path)) else "new"
-    return decide("old" if change.is_seen else None, "old", result, False, False) == "back_up"
+    return decide("old" if change.is_seen else None, "old", result, False) == "back_up"
 
 
 def _remove(path: str) -> None:

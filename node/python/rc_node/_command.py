@@ -23,6 +23,7 @@ from ._inputs import StoreOptions
 from ._naming import InputNaming
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 from ._saver import FileSaver
+from ._undo import RunJournal
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
@@ -300,7 +301,8 @@ async def _fetch(
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     names = []
-    with closing(FileSaver(value, directory, seen, backup, is_folder)) as saver:
+    journal = RunJournal(api._wire.address.data, result.task_id, backup)
+    with closing(FileSaver(value, directory, seen, backup, is_folder, journal)) as saver:
         saver.remove()
         for name, blob, details in saver.singles():
             with saver.file(name, details, blob) as file:

@@ -96,13 +96,18 @@ def list_files(payload: Json, sent: Sequence[SentFile], is_keyed: bool, command:
         payload.setdefault("env", {})[_DETAILS] = json.dumps(details)
 
 
+def is_written_in_place(draft: Path, path: Path) -> bool:
+    """Whether a file would lose its owner or its other names if the draft replaced it."""
+    old, new = path.stat() if path.exists() else None, draft.stat()
+    return old is not None and (old.st_nlink > 1 or (old.st_uid, old.st_gid) != (new.st_uid, new.st_gid))
+
+
 def place(draft: Path, path: Path, mode: int | None, follows: bool = True) -> None:
     """Makes a draft the file at ``path``. As with ``>`` in a shell, the file keeps its owner and its other names."""
     old = path.stat() if path.exists() else None
     if mode is None:
         mode = stat.S_IMODE(old.st_mode) if old else 0o666 & ~umask()
-    new = draft.stat()
-    if old and follows and (old.st_nlink > 1 or (old.st_uid, old.st_gid) != (new.st_uid, new.st_gid)):
+    if follows and is_written_in_place(draft, path):
         shutil.copyfile(draft, path)
         sync(path)
         with suppress(OSError):

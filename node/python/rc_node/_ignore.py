@@ -10,6 +10,7 @@ import subprocess
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
+from unicodedata import normalize
 
 from ._files import log
 
@@ -28,18 +29,27 @@ def _part(match: re.Match[str]) -> str:
 
 
 @lru_cache(256)
-def _rules(text: str) -> list[tuple[re.Pattern[str], bool, bool]]:
+def _rules(text: str, ignores_case: bool) -> list[tuple[re.Pattern[str], bool, bool]]:
     """Each pattern, whether it ignores, and whether only directories; the one that counts comes first."""
     rules = []
-    for line in reversed(re.split("\r?\n|\r$", text)):
+    for line in reversed(re.split("\r?\n|\r$", normalize("NFC", text))):
         pattern = re.sub(r"(?<!\\) +$", "", line).removeprefix("!")
         path = pattern.removesuffix("/")
         if path and not line.startswith("#"):
             anchor = "" if "/" in path else "(?:.*/)?"
             with suppress(re.error):
-                expression = re.compile(anchor + _PARTS.sub(_part, path.removeprefix("/")), re.DOTALL)
+                expression = re.compile(
+                    anchor + _PARTS.sub(_part, path.removeprefix("/")),
+                    re.DOTALL | (re.IGNORECASE if ignores_case else 0),
+                )
                 rules.append((expression, not line.startswith("!"), path != pattern))
     return rules
+
+
+@lru_cache(256)
+def _ignores_case(directory: str, name: str) -> bool:
+    """Whether the disk of a file with patterns ignores case. Git then does, too."""
+    return os.path.exists(os.path.join(directory, name.upper())) and name.upper() not in os.listdir(directory)
 
 
 def _text(file: Path) -> str:
@@ -101,8 +111,8 @@ class IgnoreRules:
     def verdict(self, name: str, path: str, is_directory: bool) -> bool | None:
         """Whether a rule in the files of this name ignores a path or takes it back; ``None`` if none names it."""
         for directory, text in self._chain(os.path.dirname(path), name):
-            below = path[len(directory) :].lstrip("/")
-            for pattern, ignores, is_for_directories in _rules(text):
+            below = normalize("NFC", path[len(directory) :].lstrip("/"))
+            for pattern, ignores, is_for_directories in _rules(text, _ignores_case(directory, name)):
                 if (is_directory or not is_for_directories) and pattern.fullmatch(below):
                     return ignores
         return None

@@ -22,6 +22,7 @@ from ._project import ProjectFiles
 from ._rerun import CallTraits, may_rerun
 from ._results import Json, TaskOutcome
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
+from ._undo import RunJournal
 from ._uploads import ProjectUploads, input_fields
 from ._worker.main import RAW
 from ._worker.output import RESULTS
@@ -130,6 +131,7 @@ class JobPacker:
         self._can_ask = may_rerun("call_restart", options.traits._replace(has_grant=False))
         self.reset()
         self._uploads = ProjectUploads(client)
+        self._journal = RunJournal(client._wire.address.data, keeps_originals=options.backup)
         self._wanted: set[str] = set()
         self._has_packed = self._has_written = False
 
@@ -210,7 +212,7 @@ class JobPacker:
         if not changes:
             return
         with _project.lock:
-            _changes.write(changes, self._options.backup)
+            _changes.write(changes, self._journal, self._options.backup)
             self._has_written = True
             if self._options.warm:
                 call.setting.project.written.update({path: _changes.writes for path, *_ in changes})

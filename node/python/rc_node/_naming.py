@@ -15,7 +15,7 @@ _WORD = re.compile(r"""[^\s'";|&()<>]+""")
 #: Programs that look at all that a directory has.
 _SEARCHERS = {"find", "du", "grep", "rg", "pytest"}
 _WALKERS = {"tar", "zip", "7z", "rsync", "restic", "borg", *_SEARCHERS}
-_LISTERS = {"ls", "listdir", "scandir", "iterdir", "walk", "unittest"}
+_LISTERS = {"ls", "rglob", "listdir", "scandir", "iterdir", "walk", "unittest"}
 _SCRIPT_BYTES_MAX = 64 * 1024
 
 
@@ -62,6 +62,19 @@ class InputNaming:
         at = self._mention(path)
         return next(patterns, None) if at is None else at
 
+    def _patterns(self) -> list[str]:
+        return [word.removeprefix("./") for word in _WORD.findall(self.command) if "*" in word]
+
+    def _makes(self, directory: str) -> bool:
+        """Whether the command creates this very directory, and so fails if it exists."""
+        words = [word.rstrip("/") for word in _WORD.findall(self.command)]
+        return any(words[at : at + 2] == ["mkdir", directory] for at in range(len(words)))
+
+    def _would_list(self, directory: str) -> bool:
+        """Whether the command would come across a further directory with this name."""
+        lists = set(re.findall(r"\w+", self.command)) & _LISTERS or set(_WORD.findall(self.command)) & _SEARCHERS
+        return bool(lists) or any(word.startswith("**/") or _matches(word, directory) for word in self._patterns())
+
     def _asked_for(self, path: str, name: str) -> str | None:
         """``path``, ``name`` or ``both``; ``None`` if the command says nothing, as a script does."""
         top = path.partition("/")[0]
@@ -69,7 +82,7 @@ class InputNaming:
         by_name = self._use(name)
         is_result = not self.is_keyed and any(_matches(out, name) for out in self.outs)
 
-        if self._mention(f"mkdir {top}") is not None:
+        if self._makes(top) or (self.is_keyed and self._mention(f"mkdir {top}") is not None):
             return "name"
         if by_path is not None and (by_name is None or (by_path < by_name and is_result)):
             return "path"
@@ -77,13 +90,18 @@ class InputNaming:
             return "name"
         if by_name is None:
             return None
-        return "name" if by_path is None and self._mention(top) is None else "both"
+        would_see_twice = is_result or self._would_list(top) or "." in _WORD.findall(self.command)
+        return "name" if by_path is None and self._mention(top) is None and would_see_twice else "both"
 
     def _script(self, file: Path, name: str) -> str | None:
         """The text of a short input that the command names."""
         with suppress(OSError, UnicodeError):
             if name in self.command and file.is_file() and file.stat().st_size <= _SCRIPT_BYTES_MAX:
-                return file.read_text("utf-8")
+                text = file.read_text("utf-8")
+                names_shell = name.endswith(".sh") or text.partition("\n")[0].endswith("sh")
+                is_shell = names_shell or {"sh", "bash"} & set(_WORD.findall(self.command))
+                # In other languages, it multiplies.
+                return text if is_shell else re.sub(r" \*\*? |\)\*\(|import \*", " ", text)
         return None
 
     def _needs_only_name(self, path: str, name: str, inputs: Sequence[tuple[PurePath, str]]) -> bool:
@@ -96,11 +114,9 @@ class InputNaming:
         whole = replace(self, command="\n".join([self.command, *filter(None, scripts)]))
         top = path.partition("/")[0]
         identifiers = set(re.findall(r"\w+", whole.command))
-        matches_name = whole._use(name) is not None
         knows = top in identifiers or any(whole._mention(word) is not None for word in (top, name))
-        knows |= not matches_name and whole._use(path) is not None
-        lists = bool(matches_name or identifiers & _LISTERS or set(_WORD.findall(whole.command)) & _SEARCHERS)
-        return whole._mention(f"mkdir {top}") is not None or (lists and not knows)
+        knows |= any("**" not in word and _matches(word, path) for word in whole._patterns())
+        return whole._makes(top) or (whole._would_list(top) and not knows)
 
     def redirected(self, text: str, path: PurePath, cwd: str | None, name: str = "") -> str:
         """A word or a script in which an input's absolute path, or one with ``..``, leads to the input on the device.

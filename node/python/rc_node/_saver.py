@@ -16,8 +16,21 @@ from typing import IO
 
 from . import _compat
 from ._errors import Error, TaskFailed
-from ._files import SeenFile, database_log, decoded_name, log, open_draft, place, sync, sync_group, sync_names, umask
+from ._files import (
+    SeenFile,
+    database_log,
+    decoded_name,
+    is_written_in_place,
+    log,
+    open_draft,
+    place,
+    sync,
+    sync_group,
+    sync_names,
+    umask,
+)
 from ._results import Json, TaskOutcome
+from ._undo import RunJournal
 
 BACKUP_DIR = ".rc-node-backup"
 _SECOND_NS = 1_000_000_000
@@ -27,13 +40,11 @@ _NOT_ON_WINDOWS = re.compile(r'(?is).*[<>:"\\|?*\x00-\x1f].*|.*[. ]|(con|prn|aux
 _SYSTEM = ("/usr/", "/bin/", "/sbin/", "/lib/", "/lib64/", "/nix/store/")
 
 
-def decide(sent: str | None, here: str | None, result: str, is_edited: bool, has_unseen: bool) -> str:
+def decide(sent: str | None, here: str | None, result: str, is_edited: bool) -> str:
     """``write``, ``back_up``, ``set_aside`` or ``leave`` for these versions of a file. The command line has the same
     function, and ``tests/cases/results.json`` tests both."""
-    if here in (None, result):
+    if here in (None, result, sent):
         return "write"
-    if sent == here:
-        return "back_up" if has_unseen else "write"
     if sent == result:
         return "leave"
     return "set_aside" if sent is not None and is_edited else "back_up"
@@ -73,6 +84,10 @@ def _backup_path(path: Path, content: Path, directory: Path) -> Path:
         while part := file.read(1 << 18):
             digest.update(part)
     directory.mkdir(parents=True, exist_ok=True)
+    top = next(each for each in [directory, *directory.parents] if each.name == BACKUP_DIR)
+    if any((above / ".git").exists() for above in top.resolve().parents):
+        with suppress(OSError):
+            (top / ".gitignore").write_text("*\n")
     return directory / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
 
 
@@ -99,8 +114,15 @@ class FileSaver:
     content is kept as a backup."""
 
     def __init__(
-        self, value: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool, is_folder: bool = False
+        self,
+        value: Json,
+        directory: Path,
+        seen: Mapping[str, SeenFile],
+        backup: bool,
+        is_folder: bool,
+        journal: RunJournal,
     ) -> None:
+        self._journal = journal
         self._is_folder = is_folder
         self._value, self._directory, self._backup = value, directory, backup
         self._details: Json = value.get("files_details") or {}
@@ -152,15 +174,17 @@ class FileSaver:
             if any(path.iterdir()):
                 log.warning("the command has removed %s, which stays here: it has other files", path)
             else:
-                path.rmdir()
+                with self._journal.change(path, "unlinks"):
+                    path.rmdir()
         elif not path.is_symlink() and (now.st_size, now.st_mtime_ns) != (sent.size, sent.modified_ns):
             self._missing.append(f"the command has removed {path}, which stays here: it was changed after it was sent")
         else:
             directory = staying / BACKUP_DIR / path.parent.relative_to(staying)
             directory.mkdir(0o700, parents=True, exist_ok=True)
             kept = directory / f"{path.name[:50]}~" if path.is_symlink() else _backup_path(path, path, directory)
-            os.replace(path, kept)
-            path.unlink(missing_ok=True)
+            with self._journal.change(path, "backs_up"):
+                os.replace(path, kept)
+                path.unlink(missing_ok=True)
             log.warning("removed %s, and kept it as %s", path, kept)
 
     def singles(self) -> Iterator[tuple[str, str, Json]]:
@@ -184,7 +208,7 @@ class FileSaver:
         with self._noting(path):
             if path.exists() and not path.is_file():
                 return open(path, "wb")
-            path.parent.mkdir(parents=True, exist_ok=True)
+            self._journal.make_directories(path.parent)
             file = open_draft(path.parent / "-" if _leads_into_system(path) else path)
             self._fetched.append(FetchedFile(name, Path(file.name), path, details, blob))
             return file
@@ -200,7 +224,7 @@ class FileSaver:
         sent = self._seen.get(file.name)
         return sent if sent and os.path.realpath(sent.source) == os.path.realpath(file.path) else None
 
-    def _action(self, file: FetchedFile, has_unseen: bool) -> str:
+    def _action(self, file: FetchedFile) -> str:
         sent = self._sent(file)
         is_unchanged = file.name in self._details.get("unchanged", [])
         longer = (seen for name, seen in self._seen.items() if name.endswith(f"/{file.name}"))
@@ -208,7 +232,7 @@ class FileSaver:
         if is_second_name or not file.path.exists():
             return "leave" if is_second_name else "write"
         if sent is None:
-            return decide(None, "new" if filecmp.cmp(file.draft, file.path, False) else "old", "new", False, True)
+            return decide(None, "new" if filecmp.cmp(file.draft, file.path, False) else "old", "new", False)
 
         is_same = file.blob is not None and file.blob == sent.blob
         if sent.content is not None and file.draft.stat().st_size == len(sent.content):
@@ -221,7 +245,7 @@ class FileSaver:
         is_edited = (sent.size, sent.modified_ns) not in stamps
         result = "old" if is_same else "new"
         here = result if filecmp.cmp(file.draft, file.path, False) else "edit" if is_edited else "old"
-        return decide("old", here, result, is_edited, has_unseen)
+        return decide("old", here, result, is_edited)
 
     def _mode(self, file: FetchedFile) -> int:
         mode: int = file.details["mode"] & 0o777
@@ -243,9 +267,9 @@ class FileSaver:
             kept = back_up(path, path.with_name(BACKUP_DIR))
             log.warning("replaced %s%s; the old one is %s", path, why, kept)
 
-    def _commit(self, file: FetchedFile, has_unseen: bool, has_log: bool) -> None:
+    def _commit(self, file: FetchedFile, has_log: bool) -> None:
         path = file.path
-        action = self._action(file, has_unseen)
+        action = self._action(file)
         if action == "leave":
             return
         if action == "set_aside" or has_log:
@@ -260,8 +284,13 @@ class FileSaver:
             self._back_up(path, "" if self._sent(file) else ", which the command has not seen")
         # Writing through a link without a target would create the target.
         is_replaced = file.name in self._details.get("replaced", []) and (self._sent(file) or not path.exists())
-        place(file.draft, path, self._mode(file), not is_replaced and not _leads_into_system(path))
-        self._date(path, file.details)
+        follows = not is_replaced and not _leads_into_system(path)
+        # The journal may give the file a second name.
+        is_in_place = follows and is_written_in_place(file.draft, path)
+        target, mode = Path(os.path.realpath(path)) if follows else path, self._mode(file)
+        with self._journal.change(target, "overwrites" if is_in_place else "unlinks", file.blob):
+            place(file.draft, target, mode, is_in_place)
+            self._date(path, file.details)
         self._written.add(path)
 
     def _link(self, path: Path, target: str, is_hard: bool) -> None:
@@ -272,16 +301,18 @@ class FileSaver:
                 with suppress(OSError):
                     if path.stat().st_nlink == 1 and filecmp.cmp(first, path, False):
                         os.link(first, draft := path.with_name(f".rc-node-link-{os.getpid()}.part"))
-                        os.replace(draft, path)
+                        with self._journal.change(path, "unlinks"):
+                            os.replace(draft, path)
         elif not (path.is_symlink() and os.readlink(path) == target):
-            path.parent.mkdir(parents=True, exist_ok=True)
+            self._journal.make_directories(path.parent)
             if not _is_harmless(path, PurePosixPath(target), self._directory):
                 self._missing.append(f"refused to make the link {path}: {target} lies outside of the command's files")
                 return
             if path.is_file() and not path.is_symlink():
                 self._back_up(path)
-            path.unlink(missing_ok=True)
-            path.symlink_to(target)
+            with self._journal.change(path, "unlinks"):
+                path.unlink(missing_ok=True)
+                path.symlink_to(target)
             self._written.add(path)
 
     def _date(self, path: Path, details: Json) -> None:
@@ -314,30 +345,33 @@ class FileSaver:
     def end(self, result: TaskOutcome) -> None:
         """Puts the results into their places, waits until they are on the disk, and tells what is missing."""
         sync_group([file.draft for file in self._fetched])
-        has_unseen = any(file.path.is_file() and not self._sent(file) for file in self._fetched)
-        if self._is_folder:
-            has_unseen = False
-            # `make` compares the times at which they are written here.
-            for file in sorted(self._fetched, key=lambda file: file.details.get("modified_ns", 0)):
-                os.utime(file.draft)
-        logged = {file.name for file in self._fetched if database_log(Path(re.sub("-(wal|shm)$", "", str(file.path))))}
-        for file in self._fetched:
-            with self._noting(file.path):
-                self._commit(file, has_unseen, file.name in logged)
-        for link in self._details.get("links", []):
-            with self._noting(path := self._target(decoded_name(link["path"]))):
-                self._link(path, decoded_name(link["target"]), link.get("hard", False))
-        for path, details in self._new_directories:
-            path.mkdir(parents=True, exist_ok=True)
-            path.chmod(details["mode"] & 0o777 & ~self._umask)
-            self._date(path, details)
-        sync_names([*self._written, *(path for path, _ in self._new_directories)])
+        if self._fetched or self._new_directories or self._details.get("links"):
+            with self._journal.writing():
+                self._write_all()
 
         self._tell_differences(result)
         if self._missing:
             raise TaskFailed(
                 "some files were not written: " + "; ".join(self._missing), code="files_missing", result=result
             )
+
+    def _write_all(self) -> None:
+        if self._is_folder:
+            # `make` compares the times at which they are written here.
+            for file in sorted(self._fetched, key=lambda file: file.details.get("modified_ns", 0)):
+                os.utime(file.draft)
+        logged = {file.name for file in self._fetched if database_log(Path(re.sub("-(wal|shm)$", "", str(file.path))))}
+        for file in self._fetched:
+            with self._noting(file.path):
+                self._commit(file, file.name in logged)
+        for link in self._details.get("links", []):
+            with self._noting(path := self._target(decoded_name(link["path"]))):
+                self._link(path, decoded_name(link["target"]), link.get("hard", False))
+        for path, details in self._new_directories:
+            self._journal.make_directories(path)
+            path.chmod(details["mode"] & 0o777 & ~self._umask)
+            self._date(path, details)
+        sync_names([*self._written, *(path for path, _ in self._new_directories)])
 
     def _tell_differences(self, result: TaskOutcome) -> None:
         for skipped in self._value.get("files_skipped", []):

@@ -21,6 +21,7 @@ from celery.utils.log import get_logger, get_task_logger
 from .. import _changes, _command
 from .._errors import ConnectionLost, Error, NoDevice, NoNode, RemoteError, RemoteTraceback, RequestRefused
 from .._results import TaskOutcome
+from .._undo import RunJournal
 from .._wire import finish
 from . import reports
 from .launcher import TaskLauncher, data_hint
@@ -276,7 +277,7 @@ class RemoteRun:
             self._send_with(fields[0])
         else:
             *fields, changes = fields
-            _changes.write(changes)
+            _changes.write(changes, RunJournal(self._client._wire.address.data))
             for send in self._successors:
                 send()
             return RunEnd(outcome.device, kind, *fields)
