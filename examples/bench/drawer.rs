@@ -83,7 +83,7 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
 }
 
 /// Connects the first host to all others. Returns their logins, with two jobs each.
-fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<String> {
+pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<String> {
     let laptop = &lan.hosts[0];
     let key = laptop.run("ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub");
     laptop.write(".ssh/config", SSH_CONFIG);

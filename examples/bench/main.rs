@@ -13,6 +13,7 @@ mod cost;
 mod crowd;
 mod data;
 mod drawer;
+mod edit;
 mod emulation;
 mod forward;
 mod here;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
         "speedup" => speedup::run(args),
         "rough" => rough::run(args),
         "drawer" => drawer::run(args),
+        "edit" => edit::run(args),
         "state" => state::run(args),
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
@@ -78,7 +80,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, drawer, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };
