@@ -71,6 +71,9 @@ class Node:
     def command(self, *words):
         return [rc_node.program(), *words, "--data-dir", str(self.data)]
 
+    def undo(self, folder):
+        subprocess.run(self.command("undo"), cwd=folder, check=True, capture_output=True)
+
     def start(self, http="127.0.0.1:0"):
         command = [*self.command("run"), "--name", self.name, "--http", http, *self.options]
         log = self.home / f"{self.name}.log"

@@ -103,8 +103,9 @@ class Directories(NodeCase):
             (src / "a.tmp").write_text("unseen")
             self.client.run("echo 2 >> größe; echo new > a.tmp", files={".": src}, out=["**"], out_dir=src)
         self.assertEqual((src / "größe").read_text(), "1\n2\n")
-        # Here the command might have stopped at the file that it has not seen.
-        self.assertCountEqual([path.read_text() for path in src.glob(".rc-node-backup/*")], ["unseen", "1\n"])
+        self.assertCountEqual([path.read_text() for path in src.glob(".rc-node-backup/*")], ["unseen"])
+        self.node.undo(".")
+        self.assertEqual([(src / name).read_text() for name in ("größe", "a.tmp")], ["1\n", "unseen"])
 
         def edit(_):
             (src / "größe").write_text("saved meanwhile")

@@ -44,7 +44,9 @@ class Saving(NodeCase):
         command = "[ -e report ] || { wc -c inbox > report; : > inbox; }"
         with self.assertLogs("rc_node"):
             self.client.run(command, files=[root / "inbox"], out=["inbox", "report"], out_dir=root)
-        self.assertEqual({file.read_text() for file in root.glob(".rc-node-backup/*")}, {"precious", "old"})
+        self.assertEqual({file.read_text() for file in root.glob(".rc-node-backup/*")}, {"old"})
+        self.node.undo(".")
+        self.assertEqual([(root / name).read_text() for name in ("inbox", "report")], ["precious", "old"])
 
     def test_a_result_that_cannot_be_written_does_not_stop_the_others(self):
         root = self.folder()

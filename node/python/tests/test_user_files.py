@@ -30,6 +30,21 @@ class WayBack(PoolCase):
         self.assertEqual((lines, self.backups()), (["edited linked longer program replaced there"], kept))
         self.assertEqual(self.errors.count("the old one is"), len(kept))
 
+    def test_undo_takes_back_all_calls_of_an_executor(self):
+        code = """
+        from pathlib import Path
+        def edit(n):
+            Path("edited").write_text(Path("edited").read_text() + str(n))
+            with open("log", "a") as log: log.write("more\\n")
+        def others(): os.makedirs("d/e"); os.rename("moved", "d/e/f"); os.remove("removed")
+        for call in ([edit, 1], [edit, 2], [others]): pool.submit(*call).result()
+        print(Path("edited").read_text(), *sorted(name for name in os.listdir() if "." not in name))
+        """
+        files = {name: name for name in ("edited", "log", "moved", "removed")}
+        self.assertEqual(self.output(code, files), ["edited12 d edited log"])
+        self.node.undo(self.project)
+        self.assertEqual({it.name: it.read_text() for it in self.project.iterdir() if "." not in it.name}, files)
+
     def test_a_scratch_file_leaves_an_older_file_of_its_name(self):
         code = """
         from pathlib import Path
