@@ -74,14 +74,17 @@ fn resume_repeats_what_was_undone_and_replaces_the_result_of_a_deleted_file() {
 fn hard_links_and_backups_have_as_many_names_as_after_a_local_run() {
     in_folder(|place| {
         let before = place.ok(&format!("echo old > a; ln a b; {STATE}"));
-        for command in ["echo new > a", "echo new > a; rm b", "sed -i s/old/new/ a b", "rm a"] {
+        for command in ["echo new > a", "echo longer > a; rm b", "sed -i s/old/new/ a b", "rm a"] {
             assert_eq!(
                 place.ok(&format!("rc-node exec --here -- sh -c '{command}'; rc-node undo >&2; {STATE}")),
                 before,
                 "{command}"
             );
         }
-        assert_eq!(place.ok("echo c > c; rc-node exec --here -- rm c; stat -c %h .rc-node-backup/c.*"), "1\n");
+        assert_eq!(
+            place.ok("echo c > c; ln c twin; rc-node exec --here -- rm c; stat -c %h .rc-node-backup/c.*"),
+            "1\n"
+        );
         place.fails("echo d > d; rc-node exec --here --no-backup -- mv d e; rc-node undo", "e stays");
     });
 }
@@ -99,7 +102,7 @@ fn a_write_that_is_killed_is_named_and_can_be_undone() {
     in_folder(|place| {
         // The writer stops at the pipe, which nobody reads.
         place.ok("echo old > a; mkfifo b; rc-node exec --in a --out a --out '[bc]' -- sh -c 'echo new | tee a b c' &
-            until grep -q new a; do sleep 0.1; done; kill -9 $!");
+            until grep -q new a; do sleep 0.1; done; kill -9 $!; wait");
         says(place, "rc-node exec --here -- true", &["killed while it wrote", "rc-node undo "]);
         assert_eq!(place.ok("rc-node undo; cat a; ls -A"), "restored a\nold\na\nb\n");
     });

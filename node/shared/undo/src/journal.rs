@@ -4,11 +4,12 @@
 use crate::format::{JournalLine, OriginalPath, PathState, RunHeader, linked_id};
 use crate::store::{StoredRun, UndoStore};
 use rc_node_base::clock::system_ms;
+use rc_node_base::disk_names::folded;
 use rc_node_base::disk_space::file_system_space;
 use rc_node_base::durable;
 use rc_node_base::file_details::{BACKUP_DIR, BytePath, from_nanoseconds};
 use rc_node_base::file_system::{FileId, create_private, directory_builder, give_owner, set_mode, set_modified};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
@@ -67,6 +68,8 @@ pub struct RunJournal {
     kept: Vec<PathBuf>,
     seen_after: Option<SystemTime>,
     unpruned_bytes: u64,
+    /// The folded names of the directories that the run has removed.
+    removed_dirs: HashSet<String>,
     /// The first reason for which the run cannot be undone whole.
     gap: Option<String>,
 }
@@ -102,13 +105,28 @@ pub(crate) fn apply_attributes(path: &Path, state: &PathState) {
 }
 
 /// Copies as much of a file as it had in this state.
-pub(crate) fn copy_as(from: &Path, to: &Path, state: &PathState) -> io::Result<()> {
+fn copy_as(from: &Path, to: &Path, state: &PathState) -> io::Result<()> {
     let source = File::open(from)?;
     let copied = io::copy(&mut (&source).take(state.file_bytes().unwrap_or(0)), &mut create_private(to)?);
     copied.inspect_err(|_| drop(fs::remove_file(to)))?;
     drop(give_owner(to, &source.metadata()?));
     apply_attributes(to, state);
     Ok(())
+}
+
+/// Replaces a short backup with a copy if it is a hard link, through which later edits would change it.
+fn part_from_other_names(backup: &Path) {
+    let state = PathState::of(backup);
+    if linked_id(backup).is_some() && state.file_bytes() <= Some(COPIED_BYTES_MAX) {
+        drop(replace_with_copy(backup, backup, &state));
+    }
+}
+
+/// Like [`copy_as`], but in one step that lasts. The caller holds the lock.
+pub(crate) fn replace_with_copy(from: &Path, to: &Path, state: &PathState) -> io::Result<()> {
+    let draft = to.with_file_name(".rc-node-copy.part");
+    drop(fs::remove_file(&draft));
+    copy_as(from, &draft, state).and_then(|()| durable::sync(&draft)).and_then(|()| fs::rename(draft, to))
 }
 
 impl RunJournal {
@@ -129,6 +147,7 @@ impl RunJournal {
             kept,
             seen_after,
             unpruned_bytes: 0,
+            removed_dirs: HashSet::new(),
             gap,
         }
     }
@@ -217,6 +236,7 @@ impl RunJournal {
             return Err(error);
         }
 
+        change.backup.into_iter().for_each(part_from_other_names);
         let state = PathState::of(&real);
         match recorded.and_then(|first| self.append(&JournalLine::After(state.clone())).map(|()| first)) {
             Ok(first) => _ = self.left.insert(real, (state, first)),
@@ -307,6 +327,11 @@ impl RunJournal {
 
     /// Creates a directory and those above it.
     pub fn create_dirs(&mut self, dir: &Path) -> io::Result<()> {
+        // FUSE still shows a removed directory under its other spellings, until they are read.
+        let is_doubtful =
+            |above: &&Path| above.file_name().is_some_and(|name| self.removed_dirs.contains(&folded(name)));
+        dir.ancestors().filter(is_doubtful).flat_map(Path::read_dir).for_each(|mut entries| drop(entries.next()));
+
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.is_dir();
         let missing: Vec<_> = dir.ancestors().take_while(is_missing).collect();
         missing.iter().rev().try_for_each(|dir| self.change(dir, ChangeMethod::Preserves, || fs::create_dir_all(dir)))
@@ -314,6 +339,7 @@ impl RunJournal {
 
     /// Removes a file, a link or an empty directory.
     pub fn remove(&mut self, path: &Path) -> io::Result<()> {
+        self.removed_dirs.extend(path.file_name().filter(|_| path.is_dir()).map(folded));
         self.change(path, ChangeMethod::Unlinks, || match PathState::of(path) {
             PathState::Absent => Ok(()),
             PathState::Directory { .. } => fs::remove_dir(path),

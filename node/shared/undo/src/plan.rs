@@ -1,7 +1,7 @@
 //! Compares the journal of a run with the disk, and takes its changes back. That is a run itself, and so can be undone.
 
 use crate::format::{OriginalPath, PathHistory, PathState, histories, linked_id};
-use crate::journal::{ChangeMethod, RunJournal, apply_attributes, copy_as, real_path};
+use crate::journal::{ChangeMethod, RunJournal, apply_attributes, real_path, replace_with_copy};
 use crate::store::StoredRun;
 use rc_node_base::disk_names::DiskNames;
 use rc_node_base::durable;
@@ -154,10 +154,7 @@ impl UndoPlan {
                 open.extend(other.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
             }
             let own = file_id(&found).and_then(|id| copies.remove(&id)).unwrap_or_default();
-            // The copy was made after the run had written to the other name.
-            let is_rewritten =
-                self.paths.get(&other).is_some_and(|(step, it)| *step == UndoStep::Restore && it.is_in_place);
-            let is_same = |copy| is_rewritten || PathState::of(copy) == PathState::of(&other);
+            let is_same = |copy| PathState::of(copy) == PathState::of(&other);
             for copy in own.into_iter().filter(|copy| **copy != other && is_same(copy)) {
                 let draft = copy.with_file_name(format!(".rc-node-link-{}.part", std::process::id()));
                 // The copy has the content anyway.
@@ -239,11 +236,7 @@ fn restore(journal: &mut RunJournal, run: &StoredRun, path: &Path, original: &Or
                 if run.owns(&kept) && fs::rename(&kept, path).is_ok() {
                     return Ok(());
                 }
-                let draft = path.with_file_name(format!(".rc-node-{}.part", run.id));
-                drop(fs::remove_file(&draft));
-                copy_as(&kept, &draft, state)
-                    .and_then(|()| durable::sync(&draft))
-                    .and_then(|()| fs::rename(draft, path))
+                replace_with_copy(&kept, path, state)
             })
         }
         (PathState::File { bytes, .. }, kept) => {

@@ -4,6 +4,7 @@ use super::FetchedFile;
 use super::draft::{back_up, backup_name};
 use crate::system::path_bytes;
 use rc_node_base::disk_names::{DiskNames, folded};
+use rc_node_base::file_system::file_id;
 use rc_node_map::aliases::PathAliases;
 use rc_node_tree::{BACKUP_DIR, is_cache};
 use rc_node_undo::{RunJournal, create_backup_dir};
@@ -69,6 +70,10 @@ impl RemovedPaths {
         let results: Vec<_> = files.iter().map(|file| file.path.clone()).chain(made).collect();
         let mut replaced: BTreeSet<_> =
             results.iter().filter_map(|path| path.ancestors().find_map(|above| all.get(above)).cloned()).collect();
+        // A result would change the other names of its file.
+        let id_of = |path: &PathBuf| file_id(&path.symlink_metadata().ok()?);
+        let written: BTreeSet<_> = files.iter().filter_map(|file| id_of(&file.path)).collect();
+        replaced.extend(all.iter().filter(|path| id_of(path).is_some_and(|id| written.contains(&id))).cloned());
         // On a disk that ignores case, `a.JPG` is in the way of `a.jpg`, and `Docs` in that of `docs/a`.
         let mut names = DiskNames::default();
         let mut respelled: BTreeSet<_> = results.iter().flat_map(|path| path.ancestors()).collect();

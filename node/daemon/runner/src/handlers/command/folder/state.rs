@@ -23,7 +23,7 @@ const LEFT_OUT_MAX: usize = 8;
 #[derive(Serialize, Deserialize)]
 struct RunDates {
     ended: i64,
-    /// Those of all files of the folder by then.
+    /// The dates of all files of the folder by then.
     files: BTreeSet<i64>,
 }
 
