@@ -44,10 +44,16 @@ fn has_hash(path: &Path, blob: &str) -> bool {
     hasher.finalize().to_hex().as_str() == blob
 }
 
-/// The state of a path, unless a link or another spelling leads there.
-fn state_of(path: &Path, names: &mut DiskNames) -> PathState {
-    let is_own = real_path(path).is_ok_and(|real| real == path) && !names.is_other_spelling(path);
-    if is_own { PathState::of(path) } else { PathState::Absent }
+/// The states of sorted paths. One that is reached through a link or another spelling is absent.
+fn states_of<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> BTreeMap<PathBuf, PathState> {
+    let (mut all, mut names) = (BTreeMap::new(), DiskNames::default());
+    for path in paths {
+        let is_own = path.parent().and_then(|dir| all.get(dir)) != Some(&PathState::Absent)
+            && real_path(path).is_ok_and(|real| real == *path)
+            && !names.is_other_spelling(path);
+        all.insert(path.clone(), if is_own { PathState::of(path) } else { PathState::Absent });
+    }
+    all
 }
 
 impl PathHistory {
@@ -102,10 +108,10 @@ impl UndoPlan {
     /// Looks at all paths of a run. Changes nothing.
     pub fn new(run: &StoredRun) -> io::Result<Self> {
         let mut plan = Self { paths: BTreeMap::new() };
-        let mut names = DiskNames::default();
+        let histories = histories(run.lines()?);
+        let found = states_of(histories.keys());
         // A directory depends on its content, and a database on its log.
-        for (path, history) in histories(run.lines()?).into_iter().rev() {
-            let now = state_of(&path, &mut names);
+        for ((path, history), now) in histories.into_iter().zip(found.into_values()).rev() {
             let Some(step) = history.step(run, &path, &now) else { continue };
             let obstacle = plan.obstacle(&path, &now, &history.original.state);
             plan.paths.insert(path, (obstacle.map_or(step, |why| UndoStep::Spare(why.to_owned())), history.original));
@@ -174,8 +180,7 @@ impl UndoPlan {
         journal.begin(on_delay);
 
         let mut plan = Self::new(run)?;
-        let mut names = DiskNames::default();
-        let found: BTreeMap<_, _> = plan.paths.keys().map(|path| (path.clone(), state_of(path, &mut names))).collect();
+        let found = states_of(plan.paths.keys());
         for_each(plan.paths.iter_mut(), |path, _| match found[path] {
             PathState::Directory { mode: Some(mode) } if mode & 0o700 != 0o700 => {
                 journal.change(path, ChangeMethod::Preserves, || set_mode(path, mode | 0o700))

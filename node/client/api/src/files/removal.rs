@@ -23,6 +23,8 @@ pub struct RemovedPaths {
     replaced: BTreeSet<PathBuf>,
     /// The paths in caches, which need no backups.
     cached: BTreeSet<PathBuf>,
+    /// The results in directories that get another spelling.
+    moved: Vec<PathBuf>,
 }
 
 /// Whether a file belongs to an SQLite database here. SQLite removes the log of its copy, but the database here may
@@ -93,7 +95,9 @@ impl RemovedPaths {
 
         let folder = if folder == Path::new(".") { PathBuf::new() } else { folder.to_owned() };
         let is_cached = |path: &&PathBuf| path.strip_prefix(&folder).is_ok_and(|below| is_cache(&folder, below));
-        Self { cached: all.iter().filter(is_cached).cloned().collect(), folder, all, links, replaced }
+        let is_moved = |path: &&PathBuf| path.ancestors().skip(1).any(|above| respelled.contains(above));
+        let moved = results.iter().filter(is_moved).cloned().collect();
+        Self { cached: all.iter().filter(is_cached).cloned().collect(), folder, all, links, replaced, moved }
     }
 
     /// The paths that have to go before the results are written, or else the others; the deepest first. The files
@@ -129,7 +133,14 @@ impl RemovedPaths {
         if earlier.is_dir() && dir.read_dir()?.count() == 1 {
             self.among_backups(dir, |place| move_all(&earlier, &place))?;
         }
-        journal.remove(dir)
+        journal.remove(dir)?;
+
+        // For a second, FUSE still shows files under the spellings by which they were looked up.
+        let is_last = || self.replaced.contains(dir) && !self.replaced.range(..dir.to_owned()).any(|it| it.is_dir());
+        if !self.moved.is_empty() && is_last() && self.moved.iter().any(|path| path.exists()) {
+            std::thread::sleep(std::time::Duration::from_millis(1100));
+        }
+        Ok(())
     }
 
     /// Moves a link, or a file with this hash, among the backups. Returns where.
