@@ -1,4 +1,4 @@
-//! Measures a day of edits with `exec --here`, beside rsync, SSH and rsync. Needs root, `sshd` and `rsync`.
+//! Measures a day of edits with `exec --here`, beside rsync, SSH and rsync. Needs root; the peer also `sshd`.
 //!
 //! `edit [--quick]`: a folder has 3,000 text files of 6 kB, and 30 MB that do not compress; a tenth with `--quick`. All traffic
 //! shares 40 Mbit/s.
@@ -34,7 +34,12 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         quotas.push(CpuQuota::of_host(&mut lan, host, 2.0)?);
     }
     lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
-    super::drawer::start_ssh(&lan, &quotas)?;
+    let has_peer = std::path::Path::new("/usr/sbin/sshd").exists();
+    if has_peer {
+        super::drawer::start_ssh(&lan, &quotas)?;
+    } else {
+        eprintln!("bench: left out: the peer needs sshd");
+    }
     share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
 
     let (laptop, there) = (&lan.hosts[0], lan.net.address(1));
@@ -45,10 +50,11 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     ));
     let moved = || laptop.run("awk '/eth0/ { print ($2 + $10) / 1e6 }' /proc/net/dev").trim().parse::<f64>();
     for [step, edit, command] in STEPS {
-        for (tool, line) in [
+        let lines = [
             ("here", format!("rc-node exec --here --only-device {} -- sh -c '{command}'", NAMES[1])),
             ("rsync", format!("rsync -az . {there}:w && ssh {there} 'cd w; {command}' && rsync -az {there}:w/ .")),
-        ] {
+        ];
+        for (tool, line) in lines.into_iter().filter(|(tool, _)| has_peer || *tool == "here") {
             let (before, began) = (moved()?, Instant::now());
             laptop.run(&format!("cd {tool}; {edit}; {line}"));
             figure(&format!("{tool}_{step}_s"), began.elapsed().as_secs_f64());
