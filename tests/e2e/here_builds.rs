@@ -119,6 +119,9 @@ fn only_changes_travel() {
         ("true", "echo row >> db", 600_000),
         ("true", "head -c 3000000 /dev/urandom | split -b 10000", 4_000_000),
         ("true", "true", 100_000),
+        // The folder grows so much that all of it gets longer packs.
+        ("true", "head -c 3500000 /dev/urandom | split -b 10000 - y", 4_500_000),
+        ("true", "true", 200_000),
     ] {
         let before = moved();
         place.ok(&format!("{edit}; rc-node exec --here --only-device cellar -- sh -c '{command}'"));

@@ -176,13 +176,20 @@ pub(crate) fn group_links<Id: Hash + Eq>(entries: &mut [TreeEntry], files: impl 
     }
 }
 
-/// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight. In a tree
-/// that `changes_often`, the segments stay as short as pieces.
-pub(crate) fn segments(entries: &[TreeEntry], changes_often: bool) -> Vec<Range<usize>> {
-    let weight = |entry: &TreeEntry| ENTRY_WEIGHT + entry.packed_bytes();
-    let wanted = entries.iter().map(weight).sum::<u64>() / SEGMENTS_WANTED;
+fn weight(entry: &TreeEntry) -> u64 {
+    ENTRY_WEIGHT + entry.packed_bytes()
+}
+
+/// The mean weight of a tree's segments. In a tree that `changes_often`, they stay as short as pieces.
+pub(crate) fn segment_weight<'a>(entries: impl Iterator<Item = &'a TreeEntry>, changes_often: bool) -> u64 {
+    let wanted = entries.map(weight).sum::<u64>() / SEGMENTS_WANTED;
     let wanted = if changes_often { wanted.min(LARGE_BYTES) } else { wanted };
-    let mean = SEGMENT_WEIGHTS.into_iter().rfind(|mean| *mean <= wanted).unwrap_or(SEGMENT_WEIGHTS[0]);
+    SEGMENT_WEIGHTS.into_iter().rfind(|mean| *mean <= wanted).unwrap_or(SEGMENT_WEIGHTS[0])
+}
+
+/// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight.
+pub(crate) fn segments(entries: &[TreeEntry], changes_often: bool) -> Vec<Range<usize>> {
+    let mean = segment_weight(entries.iter(), changes_often);
     let (mut all, mut begin, mut packed) = (Vec::new(), 0, 0);
     for (at, entry) in entries.iter().enumerate() {
         packed += entry.packed_bytes();

@@ -4,7 +4,7 @@
 use crate::cache::{CacheKey, HashCache};
 use crate::error::{TreeError, TreeFailure, blocking};
 use crate::format::{
-    EntryKind, LARGE_BYTES, MARK, RootBuilder, SegmentIndex, StoredTree, TreeEntry, blob_of, segments,
+    EntryKind, LARGE_BYTES, MARK, RootBuilder, SegmentIndex, StoredTree, TreeEntry, blob_of, segment_weight, segments,
 };
 use crate::pieces::{hash_pieces, piece_lengths, read_piece};
 use crate::stamp::{FileStamp, changed_while_read};
@@ -316,23 +316,26 @@ impl LocalTree {
         Ok(stored)
     }
 
-    /// Stores only the blobs with the contents of some files.
+    /// Stores only the blobs with the contents of some files, and all packs if the `earlier` version was cut otherwise.
     ///
     /// # Errors
     /// See [`Self::store`].
     pub async fn store_contents<S: BlobSink>(
         &self,
         sink: &S,
+        earlier: &crate::TreeListing,
         is_wanted: impl Fn(&Path) -> bool,
     ) -> Result<(), TreeFailure<S::Error>> {
         let cached = CachedSink { sink, cache: HashCache::default(), always_hashes: true };
+        let is_cut_anew =
+            segment_weight(earlier.entries(), self.cuts_files) != segment_weight(self.entries.iter(), self.cuts_files);
         for range in segments(&self.entries, self.cuts_files) {
             let top = self.top_for_reading();
             let mut entries = self.entries[range.clone()].to_vec();
             let mut has_packed = false;
             for entry in &mut entries {
                 let is_wanted = is_wanted(&system::path_of(&entry.path));
-                has_packed |= is_wanted && entry.packed_bytes() > 0;
+                has_packed |= (is_wanted || is_cut_anew) && entry.packed_bytes() > 0;
                 if is_wanted && entry.large().is_some() {
                     let (file, stamp) = open_entry(&top, entry).map_err(TreeError::read(&self.shown))?;
                     cached.put_large(&entry.path, &self.shown, &file, stamp).await?;

@@ -58,6 +58,6 @@ impl LentFolder {
         let tree = blocking(move || LocalTree::walk(&top, &options).map_err(io::Error::other)).await.ok()?;
 
         let is_changed = |path: &Path| path.ancestors().any(|above| changed.contains(above));
-        tree.store_contents(&OwnStore(ctx.blobs()?.repository()?), is_changed).await.ok()
+        tree.store_contents(&OwnStore(ctx.blobs()?.repository()?), &self.copy.listing, is_changed).await.ok()
     }
 }
