@@ -105,6 +105,9 @@ pub struct TaskScript {
     /// It asks for the one warm process that the simulator knows.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub warm: bool,
+    /// The key of the [`rc_scheduler::PreferredDevices`] that it asks for instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefers: Option<u32>,
     /// How long after the reply to the submit the devices that are running then annotate the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotated_after: Option<TrueMicros>,
@@ -202,7 +205,7 @@ pub const fn large_blob(number: u8) -> BlobRef {
     BlobRef { hash: BlobHash([number; 32]), bytes: if number < PHOTO { 1 << 30 } else { 4 << 20 } }
 }
 
-/// The word in its payload by which a task asks for a warm process.
+/// The word in its payload by which a task asks for a warm process. Another key may follow.
 const WARM: &str = " warm";
 const WARM_KEY: u32 = 7;
 
@@ -232,7 +235,7 @@ fn map_place(spec: &TaskSpec) -> Option<JobPlace> {
 /// The process that a task asks for.
 #[must_use]
 pub fn warm_process(_: &TaskSpec, payload: &[u8]) -> Option<u32> {
-    payload.ends_with(WARM.as_bytes()).then_some(WARM_KEY)
+    Some(std::str::from_utf8(payload).ok()?.split_once(WARM)?.1.parse().unwrap_or(WARM_KEY))
 }
 
 /// From some time on, the last device takes [`SLOWER`] times the length of a task for one step.
@@ -282,7 +285,8 @@ impl TaskScript {
         let mut spec = self.spec.clone();
         spec.blobs.extend(self.large_blob.map(large_blob));
         let warm = if self.warm { WARM } else { "" };
-        NewTask::new(spec, format!("{{\"n\":{index}}}{warm}").into_bytes().into())
+        let key = self.prefers.map(|key| key.to_string()).unwrap_or_default();
+        NewTask::new(spec, format!("{{\"n\":{index}}}{warm}{key}").into_bytes().into())
     }
 
     /// The expected end if there are no faults and no cancel.
@@ -322,7 +326,7 @@ impl TaskScript {
 #[must_use]
 pub fn script_of(payload: &[u8]) -> Option<usize> {
     let text = std::str::from_utf8(payload).ok()?;
-    text.strip_prefix("{\"n\":")?.trim_end_matches(WARM).strip_suffix('}')?.parse().ok()
+    text.strip_prefix("{\"n\":")?.split(WARM).next()?.strip_suffix('}')?.parse().ok()
 }
 
 /// A request of a client.

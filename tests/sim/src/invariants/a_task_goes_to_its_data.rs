@@ -1,12 +1,12 @@
 //! A task with large data does not start on a device that lacks the data while an idle device that may run it has it:
 //! the one that accepted the task, or one that ran a task with the same data. The same holds for a warm
-//! process, which the device that accepted the task does not have.
+//! process, which the device that accepted the task does not have, and for a device that the task prefers.
 
 use super::CheckResult;
 use crate::oracle::ObservedStart;
 use crate::workload::{large_blob, warm_process};
 use crate::world::SimWorld;
-use rc_scheduler::{StartAttempt, TaskId};
+use rc_scheduler::{PreferredDevices, StartAttempt, TaskId};
 
 /// Checks a start. Only scenes without faults have such tasks; one device accepts them, one at a time.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
@@ -23,8 +23,15 @@ pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> 
         *task != start.task && world.oracle.accepted.get(task).is_some_and(|accepted| reads(&accepted.script))
     };
     let ran = world.oracle.starts.iter().filter(|(task, _)| is_earlier(task)).flat_map(|(_, starts)| starts);
-    let have: Vec<_> =
-        ran.map(|start| start.device).chain((!is_warm).then_some(world.scripts[script].device)).collect();
+    let preferred = world
+        .devices
+        .iter()
+        .position(|it| Some(PreferredDevices::Device(it.id).key()) == world.scripts[script].prefers);
+    let have: Vec<_> = ran
+        .map(|start| start.device)
+        .chain((!is_warm).then_some(world.scripts[script].device))
+        .chain(preferred)
+        .collect();
     let needs = &start.spec.requirements;
     let could = |device: &&usize| {
         let it = &world.devices[**device];

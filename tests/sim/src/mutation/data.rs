@@ -24,6 +24,10 @@ mutations! {
         "coordinator/locality.rs": "|| data.blobs.contains_key(&blob) &&" => "|| (MUTANT || data.blobs.contains_key(&blob)) &&";
     }
 
+    "a preferred device is as good as any" breaks "22d" in Scene("a-preferred-device") => {
+        "placement/fetch.rs": "|| PreferredDevices::keys_of(" => "|| !MUTANT && PreferredDevices::keys_of(";
+    }
+
     "an evicted record is not annotated" breaks "6a" in Scene("files-are-removed-while-a-device-is-off") => {
         "handler/annotate.rs": "self.store.keeps(task)" => "self.store.keeps(task) && (!MUTANT || self.store.get(task).is_some())";
     }

@@ -6,7 +6,7 @@ use crate::clock::SECOND;
 use crate::fault::CALM_BEFORE;
 use crate::plan::RunPlan;
 use crate::scenario::Scenario;
-use rc_scheduler::Requirements;
+use rc_scheduler::{PreferredDevices, Requirements};
 
 /// One device accepts tasks with large data, one at a time. Every second one may not run there, and the first of these
 /// takes their data to a second device. Both are busier than all others.
@@ -44,6 +44,17 @@ pub(super) fn a_warm_process(seed: u64) -> Scenario {
     for script in scenario.scripts.values_mut() {
         (script.large_blob, script.warm) = (None, true);
         script.spec.requirements.exclude_devices.clear();
+    }
+    scenario
+}
+
+/// The same tasks prefer that busy device by its id, and none is sent there in another way.
+pub(super) fn a_preferred_device(seed: u64) -> Scenario {
+    let mut scenario = a_warm_process(seed);
+    let busy =
+        scenario.scripts.pop_first().and_then(|(_, first)| first.spec.requirements.only_devices.first().copied());
+    for script in scenario.scripts.values_mut() {
+        script.prefers = busy.map(|busy| PreferredDevices::Device(busy).key());
     }
     scenario
 }

@@ -182,6 +182,7 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "large-data", about: "the devices with a task's large data are the busiest", draw: data::large_data },
     Scene { name: "a-warm-process", about: "the device with a warm process is busy", draw: data::a_warm_process },
+    Scene { name: "a-preferred-device", about: "the device of a folder is busy", draw: data::a_preferred_device },
     Scene {
         name: "a-full-disk-under-running-tasks",
         about: "one device's disk is full while it runs tasks of others, which must end elsewhere",
