@@ -74,6 +74,10 @@ impl PageStep {
         // Whether and when `map` notices the killed device depends on the time of its next look at the peers.
         let outage = Regex::new(r"(?s)rc-node: (barn|cellar) does not answer\. If.*?stay *\n").expect("valid");
         let output = outage.replace(output, "");
+        // The kill is the test's doing. A page that speaks of it has to show this line as it is.
+        let lost =
+            Regex::new(r"rc-node: repeated \w+ attempts? on (barn|cellar): lost with its device *\n").expect("valid");
+        let output = if lost.is_match(&self.output) { output.clone() } else { lost.replace(&output, "") };
         // The estimate and the limit at the end of a job differ from run to run, and so does the place where they wrap.
         let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices)";
         // A worker may or may not end a command before it is killed, or before the other one has done all.
