@@ -245,6 +245,7 @@ async def run(
 ) -> CompletedCommand:
     """Runs a command. If it is interrupted, it cancels the command."""
     keeps_files = fields.get("keep_files", False) is not False
+    began_ns = time.time_ns()
     seen = await _send(api, payload, inputs, bool(fields.get("idempotency_key")), keeps_files)
     fields = awaited(payload, fields)
     accepted = await api._submit(_calls.task("command", payload, **fields), prefer="follow")
@@ -267,7 +268,7 @@ async def run(
         raise
     inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
-    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup, inputs.here))
+    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup, inputs.here, began_ns))
     if fields.get("keep_files") is False:
         await release(api, result, inline)
     return completed
@@ -296,13 +297,14 @@ async def _fetch(
     directory: Path,
     seen: Mapping[str, SeenFile],
     backup: bool,
-    is_folder: bool = False,
+    is_folder: bool,
+    began_ns: int,
 ) -> list[str]:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     names = []
     journal = RunJournal(api._wire.address.data, result.task_id, backup)
-    with closing(FileSaver(value, directory, seen, backup, is_folder, journal)) as saver:
+    with closing(FileSaver(value, directory, seen, backup, is_folder, journal, began_ns)) as saver:
         saver.remove()
         for name, blob, details in saver.singles():
             with saver.file(name, details, blob) as file:

@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import stat
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -121,7 +122,11 @@ class FileSaver:
         backup: bool,
         is_folder: bool,
         journal: RunJournal,
+        began_ns: int,
     ) -> None:
+        #: From before the inputs were read until the command's end was known, by this device's clock.
+        self._began_ns, self._ended_ns = began_ns, time.time_ns()
+        self._listings: dict[Path, set[str]] = {}
         self._journal = journal
         self._is_folder = is_folder
         self._value, self._directory, self._backup = value, directory, backup
@@ -132,8 +137,8 @@ class FileSaver:
         self._fetched: list[FetchedFile] = []
         self._written: set[Path] = set()
         self._missing: list[str] = [value["files_limit"]] if value.get("files_limit") else []
-        listed = [(self._target(decoded_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
-        self._new_directories = [(path, entry) for path, entry in listed if not path.is_dir()]
+        listed = self._details.get("directories", [])
+        self._new_directories = [(self._target(decoded_name(entry["path"])), entry) for entry in listed]
 
     def _target(self, name: str) -> Path:
         """Where a file goes; the device must not choose a place outside the directory."""
@@ -163,6 +168,9 @@ class FileSaver:
                     staying = next(above for above in path.parents if above not in paths)
                     is_on_disk = staying.stat().st_dev == self._directory.stat().st_dev
                     self._keep_aside(path, sent, self._directory if is_on_disk else staying)
+
+        # On a disk that ignores case, `docs` exists until `Docs` is removed.
+        self._new_directories = [(path, entry) for path, entry in self._new_directories if not path.is_dir()]
 
     def _keep_aside(self, path: Path, sent: SeenFile, staying: Path) -> None:
         now = path.lstat()
@@ -267,16 +275,30 @@ class FileSaver:
             kept = back_up(path, path.with_name(BACKUP_DIR))
             log.warning("replaced %s%s; the old one is %s", path, why, kept)
 
-    def _commit(self, file: FetchedFile, has_log: bool) -> None:
+    def _is_other_spelling(self, name: str) -> bool:
+        """Whether the disk lists an existing file, or a directory above it, in another case or Unicode form."""
+        directory = self._directory
+        for part in PurePosixPath(name).parts:
+            if part not in self._listings.get(directory, ()):
+                self._listings[directory] = set(os.listdir(directory))
+            if part not in self._listings[directory]:
+                return True
+            directory /= part
+        return False
+
+    def _commit(self, file: FetchedFile, has_log: bool, date_ns: int | None) -> None:
         path = file.path
         action = self._action(file)
         if action == "leave":
             return
-        if action == "set_aside" or has_log:
+        is_respelled = action == "back_up" and self._is_folder and self._is_other_spelling(file.name)
+        if action == "set_aside" or has_log or is_respelled:
             kept = _backup_path(path, file.draft, path.with_name(BACKUP_DIR))
             place(file.draft, kept, self._mode(file))
             sync_names([kept])
             why = "belongs to a database that may be open here" if has_log else "was changed here after it was sent"
+            if is_respelled:
+                why = "stays: this disk has it in another spelling, which the device takes for another file"
             self._missing.append(f"{path} {why}, so the result is in {kept}")
             return
 
@@ -290,7 +312,7 @@ class FileSaver:
         target, mode = Path(os.path.realpath(path)) if follows else path, self._mode(file)
         with self._journal.change(target, "overwrites" if is_in_place else "unlinks", file.blob):
             place(file.draft, target, mode, is_in_place)
-            self._date(path, file.details)
+            self._date(path, file.details, date_ns)
         self._written.add(path)
 
     def _link(self, path: Path, target: str, is_hard: bool) -> None:
@@ -315,12 +337,38 @@ class FileSaver:
                 path.symlink_to(target)
             self._written.add(path)
 
-    def _date(self, path: Path, details: Json) -> None:
-        """Gives a file the date that the command has chosen. Any other comes from the device's clock."""
+    def _has_edit(self) -> bool:
+        """Whether an input was edited after it was sent."""
+        for sent in self._seen.values():
+            with suppress(OSError):
+                now = sent.source.stat()
+                if stat.S_ISREG(now.st_mode) and self._began_ns <= now.st_mtime_ns <= time.time_ns():
+                    return True
+        return False
+
+    def _written_dates(self) -> dict[str, int]:
+        """The times at which the command has written its results, by this device's clock. Ninja notes those dates, and
+        builds again if they differ."""
+        began, ended = self._details.get("ran_ns", (0, 0))
+        dates = {file.name: file.details.get("modified_ns", -1) for file in self._fetched}
+        dates = {name: date for name, date in dates.items() if began <= date <= ended}
+        if dates and self._has_edit():
+            # `make` would take the results for newer than the edit.
+            return dict.fromkeys(dates, self._began_ns)
+        if not dates or not self._is_folder:
+            return {}
+
+        is_clock_right = self._began_ns <= min(dates.values()) and ended <= self._ended_ns
+        return dates if is_clock_right else {name: date + self._ended_ns - ended for name, date in dates.items()}
+
+    def _date(self, path: Path, details: Json, date_ns: int | None = None) -> None:
+        """Gives a file the date that the command has chosen, as with ``touch -d``, or else ``date_ns``."""
         date = details.get("modified_ns")
         if date is not None and self._details and not self._details["ran_ns"][0] <= date <= self._details["ran_ns"][1]:
+            date_ns = date
+        if date_ns is not None:
             with suppress(OSError):
-                os.utime(path, ns=(date, date))
+                os.utime(path, ns=(date_ns, date_ns))
 
     def unpack(self, archive: IO[bytes]) -> list[str]:
         """Writes the regular files of an archive; returns their names."""
@@ -356,14 +404,11 @@ class FileSaver:
             )
 
     def _write_all(self) -> None:
-        if self._is_folder:
-            # `make` compares the times at which they are written here.
-            for file in sorted(self._fetched, key=lambda file: file.details.get("modified_ns", 0)):
-                os.utime(file.draft)
+        dates = self._written_dates()
         logged = {file.name for file in self._fetched if database_log(Path(re.sub("-(wal|shm)$", "", str(file.path))))}
         for file in self._fetched:
             with self._noting(file.path):
-                self._commit(file, file.name in logged)
+                self._commit(file, file.name in logged, dates.get(file.name))
         for link in self._details.get("links", []):
             with self._noting(path := self._target(decoded_name(link["path"]))):
                 self._link(path, decoded_name(link["target"]), link.get("hard", False))
